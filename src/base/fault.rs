@@ -90,6 +90,12 @@ pub enum InjectedFault {
     RetrySkipsLock,
     /// A free lock is not given to the run that waits for it.
     LockWaiterForgotten,
+    /// A failed attempt counts as a result once its fire has ended, although it was retried.
+    RetriedIsForgotten,
+    /// A run that has no process counts as running since its claim.
+    UnstartedRunIsLong,
+    /// A skipped due time still counts as missed after its rerun.
+    RerunLeavesMiss,
 }
 
 /// Whether this build has the hooks for tests, which cost time.

@@ -1,16 +1,14 @@
 //! Compares the alerts of a job with those that its recipients have been notified of.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_base::ident::{Index, JobId, RecipientId};
+use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::fields::recipient::recipients;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
-use bellwether_core::schedule::{JobHealth, RecentRuns, Scheduler};
-use bellwether_core::store::{
-    FinalState, Job, Notification, NotifiedAlert, RunState, Silence, State,
-};
+use bellwether_core::schedule::{JobHealth, RecentRuns, RunStarts, Scheduler, earliest_start};
+use bellwether_core::store::{FinalState, Job, Notification, NotifiedAlert, Silence, State};
 
 use super::subscribers::is_subscribed;
 
@@ -18,6 +16,9 @@ use super::subscribers::is_subscribed;
 const CHANGES_MAX: usize = 6;
 /// The time in which changes count, and after which it is repeated that a job is unstable.
 const DAY: Duration = Duration::from_secs(86_400);
+/// How often a job is examined while one of its runs would be long if it were running. No record
+/// says when a run starts, or when its node responds again.
+const START_CHECK_SECONDS: i64 = 5;
 
 /// The notifications that are due about a job now.
 #[derive(Debug, Default)]
@@ -86,6 +87,7 @@ impl AlertSubscription {
 struct Examined<'a> {
     state: &'a State,
     scheduler: &'a Scheduler,
+    starts: RunStarts<'a>,
     job: &'a Job,
     recent: RecentRuns,
     now: Second,
@@ -100,9 +102,9 @@ struct Examined<'a> {
 pub(super) fn examine(
     state: &State,
     scheduler: &Scheduler,
+    starts: RunStarts<'_>,
     id: JobId,
-    rules: &[NotificationRule],
-    defaults: &[NotificationRule],
+    [rules, defaults]: [&[NotificationRule]; 2],
     wall: Wall,
 ) -> Examination {
     let now = wall.second();
@@ -124,8 +126,17 @@ pub(super) fn examine(
         }
         let recent = RecentRuns::of(job);
         let ended_silence = job.last_silence().filter(|silence| silence.until <= wall);
-        let mut examined =
-            Examined { state, scheduler, job, recent, now, ended_silence, resolver, findings };
+        let mut examined = Examined {
+            state,
+            scheduler,
+            starts,
+            job,
+            recent,
+            now,
+            ended_silence,
+            resolver,
+            findings,
+        };
         let mut subscriptions = BTreeMap::<RecipientId, AlertSubscription>::new();
         for rule in rules {
             let alert = examined.alert(rule);
@@ -160,7 +171,7 @@ impl Examined<'_> {
     fn alert(&mut self, rule: &NotificationRule) -> Option<Alert> {
         let wants = |kind| rule.on.contains(&kind);
         let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
-        let health = JobHealth::of(self.scheduler, self.job, &self.recent, after);
+        let health = JobHealth::of(self.scheduler, self.job, &self.recent, self.starts, after);
         let health = health.active(self.state.paused().is_some());
         if let Some(since) = health.failing_since {
             let wants_failure = wants(NotificationKind::Failure);
@@ -178,6 +189,16 @@ impl Examined<'_> {
             (NotificationKind::Late, health.late_from),
             (NotificationKind::Long, health.long_from),
         ];
+        if wants(NotificationKind::Long)
+            && health.long_from.is_none_or(|from| from > self.now)
+            && let Some(from) = self.may_be_long_from()
+        {
+            self.look_again(if from > self.now {
+                from
+            } else {
+                self.now.plus(START_CHECK_SECONDS)
+            });
+        }
         let mut found = None;
         for (kind, at) in times {
             let Some(at) = at else { continue };
@@ -193,6 +214,19 @@ impl Examined<'_> {
         found
     }
 
+    /// The earliest time from which an open run can be long, whether or not it is known to run.
+    fn may_be_long_from(&self) -> Option<Second> {
+        self.recent.long_run(self.job, &earliest_start).map(|(from, _)| from)
+    }
+
+    /// Whether the run that was long is still open, but no longer known to run: it is ending, its
+    /// node is away, or a new leader has not heard of it yet.
+    fn is_still_open(&self, notified: NotifiedAlert) -> bool {
+        notified.kind == NotificationKind::Long
+            && self.recent.long_run(self.job, self.starts).is_none()
+            && self.may_be_long_from().is_some_and(|from| from <= notified.since.second())
+    }
+
     /// Whether the recipients of `rule` get a report of each run, instead of alerts of failures.
     fn reports(&self, rule: &NotificationRule) -> bool {
         rule.each_run && self.state.supports(Feature::Reports)
@@ -200,7 +234,7 @@ impl Examined<'_> {
 
     /// Whether nobody got a report of the last failure.
     fn last_failure_was_silenced(&self) -> bool {
-        let failed = self.recent.last.map(|ending| ending.finished);
+        let failed = self.recent.last.map(|(_, ending)| ending.finished);
         failed.is_some_and(|at| self.job.silence_at(at).is_some())
     }
 
@@ -291,6 +325,7 @@ impl Examined<'_> {
                 }
                 _ => {}
             },
+            (Some(notified), None) if self.is_still_open(notified) => {}
             (Some(notified), None) => self.end(recovers, to, notified),
             // Being late or long is new only for those who know of no alert.
             (Some(notified), Some(alert))
@@ -337,15 +372,12 @@ impl Examined<'_> {
         self.recent.last_success.is_some_and(|at| at >= notified.since)
     }
 
-    /// Whether the newest fire that is over has succeeded on all its nodes. For the health of the
-    /// job, those on which it did not start do not count.
+    /// Whether the newest due time that was to run has succeeded on all its nodes. For the health
+    /// of the job, those on which it did not start do not count.
     fn has_succeeded_everywhere(&self) -> bool {
-        let open: BTreeSet<Index> = self.job.open_fires().map(|fire| fire.group).collect();
-        let ended = self.job.newest_executions().filter(|one| !open.contains(&one.group));
-        let mut ended = ended.filter(|one| !one.run.retried).peekable();
-        let newest = ended.peek().map(|one| one.group);
-        let ends = ended.take_while(|one| Some(one.group) == newest);
-        ends.filter_map(|one| one.run.outcome()).all(|ending| ending.end == FinalState::Succeeded)
+        let outcomes = self.job.due_times().filter_map(|due| due.outcome());
+        let mut outcomes = outcomes.filter(|end| *end != FinalState::Skipped);
+        outcomes.next().is_none_or(|end| end == FinalState::Succeeded)
     }
 
     fn notify(
@@ -355,14 +387,12 @@ impl Examined<'_> {
         since: Wall,
         notified: Option<NotifiedAlert>,
     ) {
-        let is_newest = |end: FinalState| end.may_have_started();
-        let mut ended = self.job.newest_executions().filter(|execution| {
-            matches!(execution.run.state, RunState::Ended(ending) if is_newest(ending.end))
-        });
         let run = match kind {
-            NotificationKind::Long => self.job.open_runs().next(),
+            NotificationKind::Long => {
+                self.recent.long_run(self.job, self.starts).map(|(_, run)| run)
+            }
             NotificationKind::Late => None,
-            _ => ended.next().map(|execution| execution.id()),
+            _ => self.recent.last.map(|(run, _)| run),
         };
         self.findings.notifications.push(Notification {
             job: self.job.id,
@@ -382,14 +412,10 @@ impl Examined<'_> {
     /// How often the job has changed between failures and successes within a day.
     fn changes(&self) -> usize {
         let from = Wall(self.now.wall().0.saturating_sub(DAY.as_millis() as i64));
-        let ends = self.job.newest_executions().filter_map(|execution| match execution.run.state {
-            RunState::Ended(ending) if ending.end.may_have_started() && !execution.run.retried => {
-                Some(ending)
-            }
-            _ => None,
-        });
-        let ends = ends.take_while(|ending| ending.finished >= from);
-        let outcomes: Vec<bool> = ends.map(|ending| ending.end == FinalState::Succeeded).collect();
+        let results =
+            self.job.due_times().filter_map(|due| Some((due.verdict()?, due.finished()?)));
+        let recent = results.take_while(|(_, finished)| *finished >= from);
+        let outcomes: Vec<bool> = recent.map(|(verdict, _)| verdict.is_failure()).collect();
         outcomes.windows(2).filter(|pair| pair[0] != pair[1]).count()
     }
 }

@@ -70,7 +70,7 @@ impl<'a> NotificationFacts<'a> {
         };
         let clock = LocalClock::new(job.map_or_else(Zone::utc, |job| zone(context, job)), now);
         let mono = Mono(0);
-        let next = |job: &Job| scheduler.next_due(job, Now { mono, wall: now });
+        let next = |job: &Job| scheduler.next_run(state, job, Now { mono, wall: now });
         let about_node = subject_node(notification.job)
             .map(|node| NodeFacts::new(context, notification, node, &clock));
         let name =
@@ -91,7 +91,8 @@ impl<'a> NotificationFacts<'a> {
             node: node.unwrap_or_default(),
             about_node,
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
-            missed_because: job.map_or_else(String::new, |job| missed(context, job, &clock)),
+            missed_because: job
+                .map_or_else(String::new, |job| missed(context, job, execution, &clock)),
             clock,
             alert,
             now,
@@ -338,7 +339,8 @@ impl<'a> NotificationFacts<'a> {
     }
 
     fn took(&self) -> String {
-        let took = self.ending().filter(|ending| ending.end.may_have_started());
+        let is_measured = |it: &Ending| it.end.may_have_started() && it.end != FinalState::Lost;
+        let took = self.ending().filter(is_measured);
         took.map_or_else(String::new, |ending| {
             format!(", after {}", spoken(Duration::from_millis(ending.duration_ms)))
         })
@@ -353,8 +355,8 @@ impl<'a> NotificationFacts<'a> {
     fn ended_alert(&self) -> String {
         let since = self.notification.since;
         let time = spoken(between(since, self.notification.at));
-        let runs = self.job.into_iter().flat_map(Job::newest_executions);
-        match runs.filter(|run| has_failed_since(run, since)).count() {
+        let due_times = self.job.into_iter().flat_map(Job::due_times);
+        match due_times.filter(|due| due.first_failure() >= Some(since)).count() {
             0 => format!("after {time}"),
             1 => format!("after {time} and 1 failure"),
             count => format!("after {time} and {count} failures"),
@@ -387,7 +389,7 @@ impl<'a> NotificationFacts<'a> {
     /// How long the open run takes, and how long it usually takes.
     fn runs_for(&self) -> String {
         let execution = self.execution.filter(|execution| execution.run.is_open());
-        let started = execution.map(|open| open.run.not_before.unwrap_or(open.claimed));
+        let started = execution.map(|open| open.recorded_start());
         let time = spoken(between(started.unwrap_or(self.notification.since), self.now));
         match self.job.and_then(usual_duration) {
             Some(usual) => format!("{time}, usually {}", spoken(usual)),
@@ -438,7 +440,15 @@ fn zone(context: &MessageContext<'_>, job: &Job) -> Zone {
 }
 
 /// Why the last due times of the job were missed, as a clause.
-fn missed(context: &MessageContext<'_>, job: &Job, clock: &LocalClock) -> String {
+fn missed(
+    context: &MessageContext<'_>,
+    job: &Job,
+    run: Option<Execution>,
+    clock: &LocalClock,
+) -> String {
+    if let Some(cause) = run.and_then(|run| Cause::of(job, &run)) {
+        return escape_control(&cause.describe(Some(&[])));
+    }
     let Some((.., skip)) = job.skips().next_back() else { return String::new() };
     let covers = |skip: &Skip, from: Wall, until: Wall| {
         from.second() <= skip.until && skip.first <= until.second()
@@ -455,11 +465,5 @@ fn missed(context: &MessageContext<'_>, job: &Job, clock: &LocalClock) -> String
         InterruptionCause::DiskFull => "the disk of the leader was full",
         InterruptionCause::ClockJump => "the leader slept or its clock was set",
     };
-    format!("{what} from {} to {}", clock.show(one.from), clock.show(one.until))
-}
-
-fn has_failed_since(run: &Execution, since: Wall) -> bool {
-    let RunState::Ended(ending) = run.run.state else { return false };
-    let is_last = ending.end.may_have_started() && !run.run.retried;
-    is_last && ending.end != FinalState::Succeeded && ending.finished >= since
+    format!("{what} {}", clock.show_period(one.from, one.until))
 }

@@ -27,18 +27,32 @@ impl LocalClock {
     /// `03:31` for a time of today, `Mon 03:31` within six days, and otherwise `2026-12-17 03:31`.
     pub(super) fn show(&self, at: Wall) -> String {
         let text = format_in(at.second(), &self.zone);
-        let date = text.get(..10).unwrap_or_default();
         let time = text.get(11..16).unwrap_or_default();
         let today = day(self.now.second(), &self.zone);
         let day = day(at.second(), &self.zone);
         match day.abs_diff(today) {
             0 => time.to_owned(),
             1..=6 => format!("{} {time}", weekday(day)),
-            _ => format!("{date} {time}"),
+            _ => self.show_with_date(at),
         }
     }
 
-    /// The same with the name of the zone, which one time of a text needs.
+    /// `from A to B`. If one of the times needs its date, both have it.
+    pub(super) fn show_period(&self, from: Wall, until: Wall) -> String {
+        let today = day(self.now.second(), &self.zone);
+        let is_far = |at: Wall| day(at.second(), &self.zone).abs_diff(today) > 6;
+        if is_far(from) || is_far(until) {
+            format!("from {} to {}", self.show_with_date(from), self.show_with_date(until))
+        } else {
+            format!("from {} to {}", self.show(from), self.show(until))
+        }
+    }
+
+    fn show_with_date(&self, at: Wall) -> String {
+        format_in(at.second(), &self.zone).get(..16).unwrap_or_default().replace('T', " ")
+    }
+
+    /// [`LocalClock::show`] with the name of the zone, which one time of a text needs.
     pub(super) fn show_with_zone(&self, at: Wall) -> String {
         format!("{} ({})", self.show(at), self.zone.name())
     }

@@ -12,7 +12,8 @@ use bellwether_core::job::fields::recipient::{own_rules, recipients, rules};
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::RecentRuns;
 use bellwether_core::store::{
-    Execution, FinalState, Fire, Job, Notification, RunPosition, RunState, State, StateChange,
+    EndedRun, Execution, FinalState, Fire, Job, Notification, RunPosition, RunState, State,
+    StateChange,
 };
 
 /// Most events that wait for a decision. Further ones are dropped and counted.
@@ -75,7 +76,7 @@ impl RunEvents {
     pub(super) fn applied(&mut self, state: &State, change: &StateChange) {
         let index = state.applied();
         let at = state.newest_wall();
-        for &(job, execution) in state.ended() {
+        for &EndedRun { job, execution, .. } in state.ended() {
             if self.concerns(state, job) {
                 let is_last = state.owed_retry(execution.id()).is_none();
                 if !is_last {

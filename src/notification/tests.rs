@@ -14,7 +14,7 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_core::cron::Zone;
 use bellwether_core::cron::civil::parse_rfc3339;
 use bellwether_core::job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
-use bellwether_core::schedule::{Scheduler, timing};
+use bellwether_core::schedule::{Scheduler, earliest_start, timing};
 use bellwether_core::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, MemberState,
     Notification, NotificationChanges, Operation, Overlap, Reason, Record, Servers, Skip,
@@ -792,7 +792,8 @@ fn a_new_leader_does_not_repeat_missed_due_times() {
     world.apply("03:00", Record::Skip(skip));
     for expected in [&[NotificationKind::Missed][..], &[]] {
         let mut watch = Watch::new(&world.state, &[]);
-        let changes = watch.decide(&world.state, &world.scheduler, &[], at("03:01"));
+        let changes =
+            watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at("03:01"));
         let kinds: Vec<NotificationKind> =
             changes.decided.iter().map(|notification| notification.kind).collect();
         assert_eq!(kinds, expected);
@@ -816,8 +817,8 @@ fn a_new_leader_tells_what_its_predecessor_has_missed_also_if_the_job_runs_at_on
         world.apply(NOW, Record::Finished(Finished { run, ending, tail: Vec::new() }));
         let mut watch = Watch::new(&world.state, &[]);
         let next = world.run(job, NOW, None);
-        watch.applied(&world.state, &StateChange::Claimed(job, next.group), std::iter::empty());
-        let changes = watch.decide(&world.state, &world.scheduler, &[], at(NOW));
+        watch.applied(&world.state, &StateChange::Claimed(job, next.group));
+        let changes = watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW));
         let found: Vec<_> = changes.decided.iter().map(|one| (one.kind, one.run)).collect();
         assert_eq!(found, [(NotificationKind::Missed, Some(run))], "{end:?}");
     }

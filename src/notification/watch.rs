@@ -14,10 +14,10 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::recipient::{recipients, rules};
 use bellwether_core::job::{NotificationKind, NotificationRule};
-use bellwether_core::schedule::Scheduler;
+use bellwether_core::schedule::{RunStarts, Scheduler};
 use bellwether_core::store::{
-    FinalState, Job, JobCursor, Notification, NotificationChanges, NotifiedAlert, RunState,
-    SkipReason, State, StateChange,
+    Execution, FinalState, Job, JobCursor, Notification, NotificationChanges, NotifiedAlert, Skip,
+    SkipReason, SkippedTimes, State, StateChange,
 };
 
 use super::alerts::examine;
@@ -85,50 +85,26 @@ impl Watch {
         }
     }
 
-    /// Notes what an applied record has changed. `ends` are the jobs whose runs it has ended or
-    /// skipped, with the outcome and the number.
-    pub fn applied(
-        &mut self,
-        state: &State,
-        change: &StateChange,
-        ends: impl Iterator<Item = (JobId, FinalState, u64)>,
-    ) {
+    /// Notes what an applied record has changed, ended and skipped.
+    pub fn applied(&mut self, state: &State, change: &StateChange) {
         let at = state.newest_wall();
         self.runs.applied(state, change);
-        match change {
-            StateChange::Restored(_) => self.cursor = JobCursor::START,
-            StateChange::Claimed(job, _)
-            | StateChange::Completed(job, ..)
-            | StateChange::JobPut(job)
-            | StateChange::JobDeleted(job)
-            | StateChange::Cleared(job)
-            | StateChange::Silenced(job)
-            | StateChange::Ended(job, _)
-            | StateChange::Killed(job, _)
-            | StateChange::Skipped(job) => self.note(state, *job, None),
-            StateChange::Retried(..)
-            | StateChange::EpochStarted(_)
-            | StateChange::Members
-            | StateChange::Paused
-            | StateChange::ClockCorrected
-            | StateChange::Checkpoint
-            | StateChange::Staged
-            | StateChange::Noted
-            | StateChange::Unlinked(_)
-            | StateChange::Void(_) => {}
+        if let StateChange::Restored(_) = change {
+            self.cursor = JobCursor::START;
+        } else if let Some(job) = change.job() {
+            self.note(state, job, None);
         }
-        let run = match change {
-            StateChange::Ended(_, run) => Some(*run),
-            _ => None,
-        };
-        if matches!(change, StateChange::Void(_)) {
-            return;
+        for run in state.ended() {
+            let event = MissEvent { at, count: 1, run: Some(run.execution.id()) };
+            self.note(state, run.job, is_missed(&run.execution).then_some(event));
         }
-        for (job, end, count) in ends {
-            if matches!(end, FinalState::Missed | FinalState::Lost) {
-                let count = u32::try_from(count).unwrap_or(u32::MAX);
-                self.note(state, job, Some(MissEvent { at, count, run }));
-            }
+        for SkippedTimes { skip, runs, .. } in state.skipped() {
+            let count = u32::try_from(*runs).unwrap_or(u32::MAX);
+            self.note(
+                state,
+                skip.job,
+                is_notified(skip).then_some(MissEvent { at, count, run: None }),
+            );
         }
     }
 
@@ -182,6 +158,7 @@ impl Watch {
         &mut self,
         state: &State,
         scheduler: &Scheduler,
+        starts: RunStarts<'_>,
         defaults: &[NotificationRule],
         now: Wall,
     ) -> NotificationChanges {
@@ -200,7 +177,7 @@ impl Watch {
             let rules = state.job_or_deleted(id).map(|job| rules(&job.spec, defaults));
             let rules = rules.unwrap_or(defaults.into());
             self.runs.see(&rules);
-            let findings = examine(state, scheduler, id, &rules, defaults, now);
+            let findings = examine(state, scheduler, starts, id, [&rules, defaults], now);
             self.watch(id, findings.again);
             let mut new = findings.notifications;
             let mut forgotten = findings.forgotten;
@@ -414,19 +391,27 @@ fn notifications_of(
 fn missed_since(job: &Job, since: Wall) -> Vec<MissEvent> {
     let event = |at, count, run| MissEvent { at, count, run };
     let skips = job.skips().rev().take_while(|(_, wall, _)| *wall > since);
-    let missed = skips
-        .filter(|(.., skip)| !matches!(skip.reason, SkipReason::Overlap | SkipReason::Withdrawn));
+    let missed = skips.filter(|(.., skip)| is_notified(skip));
     let mut events: Vec<MissEvent> =
         missed.map(|(_, wall, skip)| event(*wall, skip.count, None)).collect();
-    let ended = job.newest_executions().filter_map(|execution| match execution.run.state {
-        RunState::Ended(ending) => Some((execution.id(), ending)),
-        _ => None,
-    });
-    let is_missed = |end| matches!(end, FinalState::Missed | FinalState::Lost);
     // A run may have ended after those that began later.
-    let lost = ended.filter(|(_, ending)| ending.finished > since && is_missed(ending.end));
-    events.extend(lost.map(|(run, ending)| event(ending.finished, 1, Some(run))));
+    for execution in job.newest_executions().filter(is_missed) {
+        if let Some(ending) = execution.run.outcome().filter(|ending| ending.finished > since) {
+            events.push(event(ending.finished, 1, Some(execution.id())));
+        }
+    }
     events
+}
+
+/// Whether the run was missed or lost. A retry that never started leaves a failure instead.
+fn is_missed(execution: &Execution) -> bool {
+    let end = execution.run.outcome().map(|ending| ending.end);
+    matches!(end, Some(FinalState::Missed | FinalState::Lost))
+}
+
+/// Whether recipients hear of `skip`. They don't if the definition of the job has asked for it.
+fn is_notified(skip: &Skip) -> bool {
+    !matches!(skip.reason, SkipReason::Overlap | SkipReason::Withdrawn)
 }
 
 /// Marks the ids of those that deliver test messages.

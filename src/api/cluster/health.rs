@@ -88,7 +88,7 @@ impl ApiView<'_> {
     }
 
     /// Whether `node` responds, as far as this node knows.
-    pub(super) fn responds(&self, node: NodeId) -> bool {
+    pub(crate) fn responds(&self, node: NodeId) -> bool {
         let voters = &self.state.servers().voters;
         let now = self.now.mono;
         let polls_voters =

@@ -12,8 +12,8 @@ use bellwether_base::time::Second;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::store::{
-    Ending, Execution, FinalState, Finished, Job, Killed, Member, MemberState, Operation,
-    PAUSE_NOTE_MAX_BYTES, Reason, RunState,
+    Execution, Finished, Job, Killed, Member, MemberState, Operation, PAUSE_NOTE_MAX_BYTES, Reason,
+    RunState,
 };
 use bellwether_http::Response;
 
@@ -48,7 +48,7 @@ pub(crate) fn kill(call: &Call<'_>) -> Handled {
     })
 }
 
-/// Marks a run as lost because its node is unreachable.
+/// Gives up a run because its node is unreachable.
 pub(crate) fn forget(call: &Call<'_>) -> Handled {
     let is_over = |execution: &Execution| !execution.run.is_open();
     end(call, &is_over, &|execution| {
@@ -63,7 +63,8 @@ pub(crate) fn forget(call: &Call<'_>) -> Handled {
             (run.node, &node_name(call.view.state, run)),
             "kill the run instead",
         )?;
-        let ending = Ending::decided(FinalState::Lost, Reason::Forgotten, call.view.now.wall);
+        let Some(leads) = call.view.leads else { unreachable!("only the leader decides") };
+        let ending = leads.dispatch.given_up(run, Reason::Forgotten, call.view.now.wall);
         execution.run.state = RunState::Ended(ending);
         Ok(Change::Finish(Finished { run, ending, tail: Vec::new() }))
     })

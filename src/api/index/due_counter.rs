@@ -79,7 +79,8 @@ impl DueCounter {
         budget.spend(1);
         let Some(times) = view.scheduler.due_times(job) else { return Ok(Some(Counts::default())) };
         let version = (job.id, job.version);
-        let after = self.after.max(job.decided_until);
+        let suspended = job.disabled_until().map_or(self.after, |until| until.plus(-1));
+        let after = self.after.max(job.decided_until).max(suspended);
         if let Some(counts) = self.shared.get(&(Rc::clone(&job.timing), after)) {
             budget.scan_entries(counts.len());
             return Ok(Some(Rc::clone(counts)));

@@ -6,11 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_base::ident::Index;
+use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Execution, FinalState, Job, JobCursor, RunState, State, StateChange};
+use bellwether_core::store::{
+    EndedRun, Execution, Job, JobCursor, RunState, Skip, SkippedTimes, State,
+};
 
 use crate::ApiView;
 use crate::runs::history::newest_first;
@@ -24,8 +26,10 @@ const RARE_MAX: u64 = 24;
 /// How many parents of a job are searched for a schedule.
 const PARENTS_MAX: usize = 100;
 
-/// How many runs ended in each [`FinalState`], by its `kind`.
-pub(crate) type OutcomeCounts = [u32; 7];
+/// How many runs ended in each final state, by its `kind`, and at [`RETRIED`] how many of them
+/// were retried.
+pub(crate) type OutcomeCounts = [u32; 8];
+pub(crate) const RETRIED: usize = 7;
 
 /// Whether `job` runs more often than hourly on its days, so that its runs would hide those of
 /// others. A job that runs after another one is like that one.
@@ -70,21 +74,20 @@ impl EndedRuns {
     }
 
     /// Counts the runs that the newest record has ended.
-    pub(crate) fn note(&mut self, state: &State, change: &StateChange) {
+    pub(crate) fn note(&mut self, state: &State) {
         let before = Index(state.applied().0.saturating_sub(1));
         self.since.get_or_insert((before, state.newest_wall()));
         // A record is applied in one turn, whatever it costs.
         let budget = &mut Budget::step();
-        for (job, execution) in state.ended() {
-            let job = state.job_or_deleted(*job);
-            let is_frequent = job.is_some_and(|job| is_frequent(state, job, budget));
-            self.count_run(state, execution, is_frequent);
+        let mut is_frequent = |job: JobId| {
+            state.job_or_deleted(job).is_some_and(|job| is_frequent(state, job, budget))
+        };
+        for EndedRun { job, execution, .. } in state.ended() {
+            let is_retried = state.owed_retry(execution.id()).is_some();
+            self.count_run(state, execution, is_retried, is_frequent(*job));
         }
-        if let StateChange::Skipped(job) = change {
-            let newest = state.job(*job).and_then(|job| Some((job, job.skips().next_back()?)));
-            if let Some((job, (_, wall, skip))) = newest {
-                self.count(state, *wall, skip.reason.outcome(), is_frequent(state, job, budget));
-            }
+        for SkippedTimes { skip, at, .. } in state.skipped() {
+            self.count_skip(state, skip, *at, is_frequent(skip.job));
         }
     }
 
@@ -105,7 +108,7 @@ impl EndedRuns {
         let minutes = self.minutes.range(from.0.div_euclid(60)..until.0.div_euclid(60));
         for counts in minutes.flat_map(|(_, both)| wanted(both, frequent)) {
             for (sum, count) in sums.iter_mut().zip(counts) {
-                *sum = sum.saturating_add(*count);
+                add(sum, *count);
             }
         }
         sums
@@ -143,35 +146,41 @@ impl EndedRuns {
         for shown in newest_first(job) {
             match shown {
                 HistoryEntry::Run(execution) if execution.run.record <= until => {
-                    self.count_run(state, &execution, is_frequent);
+                    self.count_run(state, &execution, execution.run.retried, is_frequent);
                 }
                 HistoryEntry::Skip(index, wall, skip) if index <= until => {
-                    self.count(state, wall, skip.reason.outcome(), is_frequent);
+                    self.count_skip(state, skip, wall, is_frequent);
                 }
                 HistoryEntry::Run(_) | HistoryEntry::Skip(..) => {}
             }
         }
     }
 
-    fn count_run(&mut self, state: &State, execution: &Execution, is_frequent: bool) {
-        if let RunState::Ended(ending) = execution.run.state {
-            self.count(state, ending.started, ending.end, is_frequent);
-        }
+    fn count_run(&mut self, state: &State, run: &Execution, is_retried: bool, is_frequent: bool) {
+        let RunState::Ended(ending) = run.run.state else { return };
+        let counts = self.counts_at(state, ending.started, is_frequent);
+        add(&mut counts[usize::from(ending.end.kind())], 1);
+        add(&mut counts[RETRIED], is_retried.into());
     }
 
-    fn count(&mut self, state: &State, at: Wall, outcome: FinalState, is_frequent: bool) {
+    fn count_skip(&mut self, state: &State, skip: &Skip, at: Wall, is_frequent: bool) {
+        let counts = self.counts_at(state, at, is_frequent);
+        add(&mut counts[usize::from(skip.reason.outcome().kind())], skip.count);
+    }
+
+    fn counts_at(&mut self, state: &State, at: Wall, is_frequent: bool) -> &mut OutcomeCounts {
         let minute = |at: Wall| at.second().0.div_euclid(60);
-        // The clock of a node may be wrong.
         let now = minute(state.newest_wall());
-        let both = self.minutes.entry(minute(at).min(now)).or_default();
-        let counts = &mut both[usize::from(is_frequent)];
-        if let Some(count) = counts.get_mut(usize::from(outcome.kind())) {
-            *count = count.saturating_add(1);
-        }
         while self.minutes.first_key_value().is_some_and(|(&first, _)| first < now - KEPT_MINUTES) {
             self.minutes.pop_first();
         }
+        // The clock of a node may be wrong.
+        &mut self.minutes.entry(minute(at).min(now)).or_default()[usize::from(is_frequent)]
     }
+}
+
+fn add(sum: &mut u32, count: u32) {
+    *sum = sum.saturating_add(count);
 }
 
 /// The counts of the jobs that `frequent` stands for: of `both`, those of other jobs come first.

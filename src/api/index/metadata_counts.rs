@@ -13,7 +13,6 @@ use bellwether_core::schedule::Budget;
 use bellwether_core::store::JobCursor;
 
 use crate::ApiView;
-use crate::response::paging::is_failing;
 use crate::router::params::SET;
 use crate::types::{MetadataKey, MetadataSummary, MetadataValue};
 
@@ -106,7 +105,7 @@ impl MetadataCounter {
             budget.scan_bytes(job.spec.len());
             for (key, value) in SpecReader::new(&job.spec).metadata().get() {
                 budget.spend(1);
-                self.count(key, value, is_failing(job));
+                self.count(key, value, job.is_failing());
             }
         }
         self.full_steps += 1;

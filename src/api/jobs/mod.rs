@@ -4,7 +4,7 @@
 //! `preview` lists its due times; `why` explains one; `notify` tests its recipients; `versions`
 //! rolls it back; `silence` suspends its notifications until an `expiry`. `definition` reads a job
 //! from a request and `stored` from the state, `locks` checks its lock, and `render` writes it,
-//! with its `dependents`.
+//! with its `dependents` and its `state`.
 
 pub(super) mod definition;
 pub(super) mod dependents;
@@ -17,6 +17,7 @@ pub(super) mod preview;
 pub(super) mod recipients;
 pub(super) mod render;
 pub(super) mod silence;
+pub(super) mod state;
 mod stored;
 pub(super) mod suspension;
 pub(super) mod trigger;
@@ -32,12 +33,17 @@ use super::index::order::{Order, Rank, Snapshot};
 use super::response::etag::{Responder, body_hash, job_tag, tagged};
 use super::response::fields::Fields;
 use super::response::fingerprint::Print;
-use super::response::incremental::once;
+use super::response::incremental::{next_within, once};
 use super::response::paging::{JobQuery, Page};
 use super::response::stream::{Items, ResponseStream};
 use super::response::{fingerprint, incremental};
-use super::{ApiAction, Call, Handled};
+use super::router::params::JOB_STATE;
+use super::router::source::leader_knows_states;
+use super::types::JobStateName;
+use super::{ApiAction, ApiView, Call, Handled};
+use bellwether_base::ident::JobId;
 use bellwether_base::rng::stable_hash;
+use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{RunTotals, known_keys};
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::State;
@@ -49,14 +55,22 @@ use dependents::ParentObject;
 pub(super) fn list(call: &Call<'_>) -> Handled {
     let page = Page::of(call, false)?;
     let query = JobQuery::of(call)?;
-    let fields = Fields::of(call, known_keys().chain(render::NAMED_KEYS))?;
+    let fields = Fields::of(call, known_keys().chain(render::named_keys()))?;
+    let wanted = call.word(&JOB_STATE)?.and_then(JobStateName::from_word);
+    let query = query.for_state(wanted);
+    if (wanted.is_some() || fields.names_state()) && leader_knows_states(call.view) {
+        return Ok(ApiAction::Forward);
+    }
     let style = call.job_style();
     let responder = Responder::of(call);
     let mut by_name = PageByName::default();
+    let mut by_state = PageByState::default();
     let mut found = None;
     Ok(incremental::start(call.view, move |view, budget| {
         let (jobs, total, print) = once(&mut found, || {
-            let (jobs, total) = if query == JobQuery::default() && !view.scope.is_limited() {
+            let (jobs, total) = if let Some(wanted) = wanted {
+                by_state.step(view, &query, wanted, &page, budget)?
+            } else if query == JobQuery::default() && !view.scope.is_limited() {
                 (by_name.step(view.state, &page, budget)?, view.state.jobs().len())
             } else {
                 let order = view.overview.list(view, ListQuery::Jobs(query.clone()))?;
@@ -76,7 +90,7 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
     let view = call.view;
     let job = call.job()?;
     let style = call.job_style();
-    let fields = Fields::of(call, known_keys().chain(render::NAMED_KEYS).chain([FILE]))?;
+    let fields = Fields::of(call, known_keys().chain(render::named_keys()).chain([FILE]))?;
     let totals = render::totals_to_read(view, job, &|tags| render::has_node(view, tags));
     let totals = RunTotals { undelivered: render::undelivered_about(view, job), ..totals };
     let mut body = render::rendered(&style.definition(job), &totals);
@@ -104,6 +118,40 @@ fn page_of(order: &Order, page: &Page) -> Snapshot {
     let mut jobs = order.snapshot(mirrored).reversed();
     jobs.append(order.snapshot(positions.start.max(ranked)..positions.end));
     jobs
+}
+
+/// Collects a page of the jobs to which a state applies. States change without a record, so no
+/// index has them.
+#[derive(Default)]
+struct PageByState {
+    /// The jobs that are still to be read, in the order of the page.
+    unread: Option<Snapshot>,
+    found: Vec<(i64, JobId)>,
+}
+
+impl PageByState {
+    /// Reads the next jobs of `query`. The last step returns the page, and the number of all.
+    fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        query: &JobQuery,
+        wanted: JobStateName,
+        page: &Page,
+        budget: &mut Budget,
+    ) -> Result<(Snapshot, usize), Pending> {
+        let unread = once(&mut self.unread, || {
+            let order = view.overview.list(view, ListQuery::Jobs(query.clone()))?;
+            Ok(page_of(order, &page.widened()))
+        })?;
+        while let Some((number, id)) = next_within(budget, unread)? {
+            let Some(job) = view.job(id) else { continue };
+            budget.read_state(view.scheduler, job);
+            if state::applies(view, job, wanted) {
+                self.found.push((number, id));
+            }
+        }
+        Ok((Vec::from(page.cut(self.found.iter().copied())).into(), self.found.len()))
+    }
 }
 
 /// Collects a page of all jobs in order of name, for which the state has an index.

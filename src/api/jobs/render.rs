@@ -11,15 +11,17 @@ use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::format::canonical::masked;
 use bellwether_core::job::warnings::{self, TagLookup, limited};
 use bellwether_core::job::{
-    JobSilence, NamedKeys, RunTotals, SpecReader, UndeliveredNotification, render,
+    Counts, JobSilence, NamedKeys, RunTotals, SpecReader, UndeliveredNotification, render,
 };
-use bellwether_core::schedule::fits;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::schedule::{RecentRuns, fits};
 use bellwether_core::store::{Job, Silence};
 
 use super::recipients::undelivered_to;
+use super::state;
 use crate::ApiView;
-use crate::runs::history::{failures_in_a_row, outcomes};
-use crate::types::JsonStr;
+use crate::runs::history::outcomes;
+use crate::types::{JobStateKeys, JsonStr};
 
 /// Approximate size of a job object without its stored definition, in bytes.
 const SHOWN_BYTES: usize = 1_536;
@@ -30,8 +32,6 @@ const RECIPIENTS_MAX: usize = 1_000;
 /// Most child jobs whose names a reading request sorts in one turn.
 const CHILDREN_AT_ONCE: usize = 1_000;
 
-/// The keys that only those get who name them: the schedule in words, and the number of open runs.
-pub(super) const NAMED_KEYS: [&str; 2] = [WORDS, OPEN_RUNS];
 const WORDS: &str = "schedule_text";
 pub(crate) const OPEN_RUNS: &str = "open_runs";
 
@@ -68,7 +68,12 @@ pub(super) fn rendered(spec: &[u8], totals: &RunTotals) -> Vec<u8> {
     out
 }
 
-/// Adds the wanted ones of [`NAMED_KEYS`] to the JSON object of `job` at the end of `out`.
+/// The keys that only those get who name them.
+pub(super) fn named_keys() -> impl Iterator<Item = &'static str> + Clone {
+    [WORDS, OPEN_RUNS].into_iter().chain(JobStateKeys::keys())
+}
+
+/// Adds the wanted ones of [`named_keys`] to the JSON object of `job` at the end of `out`.
 pub(crate) fn add_named(
     view: &ApiView<'_>,
     job: &Job,
@@ -83,6 +88,9 @@ pub(crate) fn add_named(
         keys.schedule_text = schedule_words(view, job).map(Into::into);
     }
     keys.add_to(out);
+    if JobStateKeys::keys().any(wants) && out.pop_if(|last| *last == b'}').is_some() {
+        state::keys(view, job).finish_object(out);
+    }
 }
 
 /// The schedule of `job` in words. A job that this node can't read, or that runs after another one,
@@ -164,15 +172,20 @@ fn childless(
     has_node: TagLookup<'_>,
 ) -> RunTotals {
     let definition = (&*job.spec, &*job.timing.timezone);
+    let status = job.status();
     RunTotals {
-        counts: job.counts(),
+        counts: Counts { status, ..job.counts() },
         next: view.scheduler.next_due(job, view.now).map(|due| due.wall()),
         dependent_jobs: Vec::new(),
         version: job.version,
         created_at: job.created,
         updated_at: job.updated,
         recent: outcomes(job).into(),
-        failures_in_a_row: failures_in_a_row(job),
+        failures_in_a_row: if status.is_failure() {
+            RecentRuns::of(job).failures.max(1)
+        } else {
+            0
+        },
         silence: job.silence_at(view.now.wall).map(silence),
         undelivered: Vec::new(),
         warnings: JsonStr::all(limited(

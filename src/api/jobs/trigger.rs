@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::Second;
+use bellwether_core::job::Spec;
 use bellwether_core::run::dispatch::BY_HAND_MAX;
 use bellwether_core::run::launch::execution_id;
-use bellwether_core::schedule::{NODES_WITHIN, TargetChoice, choose_targets, why_no_node};
+use bellwether_core::schedule::{
+    NODES_WITHIN, NodeReach, TargetChoice, choose_targets, fits, why_no_node,
+};
 use bellwether_core::store::{Claim, FireTrigger, Job, Overlap, Reason, RunState, State};
 use bellwether_http::{Body, Response};
 
@@ -81,13 +84,13 @@ pub fn runs_of_group(
     (with_group(Response::new(status, Body::Empty), group), stream)
 }
 
-/// A due time that is to be repeated.
-pub(crate) struct Rerun<'a> {
-    pub(crate) due: Second,
+/// Where a due time is to be repeated.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rerun {
     /// The nodes whose runs are repeated; `None` if the due time was skipped.
     pub(crate) nodes: Option<BTreeSet<NodeId>>,
-    /// The nodes that must not take over the run of another one.
-    pub(crate) succeeded: &'a BTreeSet<NodeId>,
+    /// The other nodes that have a result. They must not take over the run of another one.
+    pub(crate) settled: BTreeSet<NodeId>,
 }
 
 /// The claim of a manual run of `job`.
@@ -115,10 +118,18 @@ pub(crate) fn claim_rerun(
     view: &ApiView<'_>,
     job: &Job,
     force: bool,
-    rerun: &Rerun<'_>,
+    due: Second,
+    rerun: &Rerun,
 ) -> Result<Claim, ApiError> {
     let claim = check_not_paused(view, force).and_then(|()| claim(view, job, Some(rerun)));
-    claim.map_err(|error| error.of_job(&*job.name))
+    let claim = claim.map_err(|error| error.of_job(&*job.name))?;
+    Ok(Claim { due: Some(due), ..claim })
+}
+
+/// Whether `job` has a node for `rerun`, even if that does not respond at the moment.
+pub(crate) fn has_node_for(view: &ApiView<'_>, job: &Job, rerun: &Rerun) -> bool {
+    let choice = |spec| choose(view.state, job, &spec, Some(rerun), &|_| true);
+    stored_spec(job).is_ok_and(|spec| !choice(spec).targets.is_empty())
 }
 
 fn check_not_paused(view: &ApiView<'_>, force: bool) -> Result<(), ApiError> {
@@ -142,7 +153,7 @@ fn check_alone(view: &ApiView<'_>, job: &Job) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::Overlap, format!("{what}, and the job forbids two at once")))
 }
 
-fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun<'_>>) -> Result<Claim, ApiError> {
+fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Claim, ApiError> {
     if view.leads.is_some_and(|leads| !leads.dispatch.has_room_for_manual()) {
         let message =
             format!("{BY_HAND_MAX} manual runs are waiting to start; try again in a moment");
@@ -156,48 +167,27 @@ fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun<'_>>) -> Result<Cla
     };
     let runs = view.state.admission(job, (trigger, &targets), view.now.wall);
     if let Some(reasons) = runs.into_iter().map(refusal).collect::<Option<Vec<_>>>() {
-        let message = if reasons.contains(&Some(Reason::Overlap)) {
-            "another run of the job is open, and as many wait for it as queue_max allows"
+        let message = if !reasons.contains(&Some(Reason::Overlap)) {
+            "the lock of the job is held, and too many runs wait for a lock already".into()
+        } else if let Some(run) = view.state.namesake_runs(job).next() {
+            let run = execution_id(view.state, run);
+            format!("the run {run} of a deleted job with this name is still open")
         } else {
-            "the lock of the job is held, and too many runs wait for a lock already"
+            "another run of the job is open, and as many wait for it as queue_max allows".into()
         };
         return Err(ApiError::new(ErrorCode::Overlap, message));
     }
-    let due = rerun.map(|rerun| rerun.due);
+    let due = None;
     let clock_era = view.state.clock_era();
     Ok(Claim { job: job.id, version: job.version, due, clock_era, trigger, targets, parent: None })
 }
 
 /// The nodes for a requested fire of `job`; at least one.
-fn targets(
-    view: &ApiView<'_>,
-    job: &Job,
-    rerun: Option<&Rerun<'_>>,
-) -> Result<Vec<NodeId>, ApiError> {
+fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<NodeId>, ApiError> {
     let spec = stored_spec(job)?;
-    let salt = view.state.applied().0 as i64;
     let sessions = view.leads.map(|leads| leads.sessions);
     let is_reachable = |node| sessions.is_some_and(|all| all.is_responsive(node, view.now.mono));
-    let among = |is_wanted: &dyn Fn(NodeId) -> bool| {
-        choose_targets(view.state, &spec, job.id, salt, &|node| {
-            is_reachable(node) && is_wanted(node)
-        })
-    };
-    let TargetChoice { mut targets, mut missing } = among(&|_| true);
-    if let Some(Rerun { nodes: Some(nodes), succeeded, .. }) = rerun {
-        let wanted = nodes.len().min(targets.len() + missing);
-        if spec.runs_on_each() {
-            targets.retain(|node| nodes.contains(node));
-        } else {
-            targets = among(&|node| nodes.contains(&node)).targets;
-            targets.extend(
-                among(&|node| !nodes.contains(&node) && !succeeded.contains(&node)).targets,
-            );
-            targets.truncate(wanted);
-            targets.sort_unstable();
-            missing = wanted - targets.len();
-        }
-    }
+    let TargetChoice { targets, missing } = choose(view.state, job, &spec, rerun, &is_reachable);
     let why = why_no_node(view.state, &spec.tags, &is_reachable);
     // Nodes need a few seconds to reconnect to a new leader. After that time, the run starts on the
     // reachable nodes without the others.
@@ -217,9 +207,40 @@ fn targets(
     let message = if !why.is_empty() {
         format!("no node can run this job: {why}")
     } else if rerun.is_some_and(|rerun| rerun.nodes.is_some()) {
-        "the node of that run may no longer run this job: see its tags".into()
+        "the job no longer has the node of that run, and its other nodes have a result".into()
     } else {
         "no registered node may run this job: see its tags and run_on".into()
     };
     Err(ApiError::new(ErrorCode::NoNode, message))
+}
+
+/// A rerun stays on the nodes that it repeats. Another node takes the place of one that the job no
+/// longer has or, if the job may choose its nodes, that is not available.
+fn choose(
+    state: &State,
+    job: &Job,
+    spec: &Spec,
+    rerun: Option<&Rerun>,
+    is_reachable: NodeReach<'_>,
+) -> TargetChoice {
+    let salt = state.applied().0 as i64;
+    let all = choose_targets(state, spec, job.id, salt, is_reachable);
+    let Some(Rerun { nodes: Some(nodes), settled }) = rerun else { return all };
+    let among = |is_wanted: &dyn Fn(NodeId) -> bool| {
+        let is_candidate = |node| is_reachable(node) && is_wanted(node);
+        let mut targets = choose_targets(state, spec, job.id, salt, &is_candidate).targets;
+        targets.retain(|node| is_wanted(*node));
+        targets
+    };
+    let mut targets = among(&|node| nodes.contains(&node));
+    let mut wanted = nodes.len().min(all.targets.len() + all.missing);
+    if spec.runs_on_each() {
+        let is_kept = |node: NodeId| state.member(node).is_some_and(|it| fits(it, &spec.tags));
+        wanted = targets.len() + nodes.iter().filter(|node| !is_kept(**node)).count();
+    }
+    targets.extend(among(&|node| !nodes.contains(&node) && !settled.contains(&node)));
+    targets.truncate(wanted);
+    targets.sort_unstable();
+    let missing = if spec.runs_on_each() { 0 } else { wanted - targets.len() };
+    TargetChoice { targets, missing }
 }

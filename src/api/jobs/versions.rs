@@ -106,6 +106,7 @@ fn history<'a>(call: &Call<'a>) -> Result<Vec<Step<'a>>, ApiError> {
     for job in namesakes(call)? {
         let versions = call.view.state.versions(job).into_iter();
         let visible = versions.filter(|version| call.view.scope.allows_definition(&version.spec));
+        let visible = visible.map(|it| Version { stored: call.view.state.stored_at(&it), ..it });
         steps.extend(visible.map(Step::Stored).chain(job.deletion().map(Step::Deleted)));
     }
     Ok(steps)

@@ -9,10 +9,11 @@ pub(crate) mod moment;
 pub(crate) mod reply;
 
 use crate::response::stream::{Items, ResponseStream};
+use crate::router::params::READER_ZONE;
 use crate::runs::render::HistoryEntry;
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::Second;
-use bellwether_core::cron::civil::format_in;
+use bellwether_core::cron::civil::format_local;
 use bellwether_core::cron::{JobTraits, Schedule, Zone};
 use bellwether_core::job::format::canonical::disabled_reason;
 use bellwether_core::json::object::ToJson;
@@ -30,6 +31,8 @@ struct WhyQuestion<'a> {
     view: &'a ApiView<'a>,
     job: &'a Job,
     zone: Zone,
+    /// The zone of who asks.
+    reader: Option<Zone>,
     /// The first second, and the one after the last.
     from: Second,
     until: Second,
@@ -53,7 +56,8 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
     // A change in this second holds from the next one on.
     let from = view.now.wall.second().plus(1);
     let zone = moment::zone_of(view, &job.timing);
-    let current = WhyQuestion { view, job, zone, from, until: from.plus(1) };
+    let reader = view.zones.zone(call.text(&READER_ZONE).unwrap_or(view.default_zone));
+    let current = WhyQuestion { view, job, zone, reader, from, until: from.plus(1) };
     let is_latest = matches!(subject, Subject::Latest);
     let (question, mut explained) = match subject {
         Subject::Latest => current.latest(),
@@ -91,12 +95,16 @@ impl WhyQuestion<'_> {
         (self, explained)
     }
 
-    /// Explains what keeps the job from running now, or else its newest run without a success.
+    /// Explains what keeps the job from running now, or else its newest due time without a success.
     fn latest(self) -> (Self, Explained) {
         let is_idle = !self.job.has_open_fire() && self.view.state.job(self.job.id).is_some();
         let obstacle = if is_idle { self.obstacle() } else { None };
-        match (obstacle, history::newest(self.job, ..)) {
-            (None, Some(at)) => self.about(at, 1).explained(),
+        match (obstacle, self.newest(..)) {
+            (None, Some(due)) => {
+                let question = self.about(due.at, 1);
+                let explained = question.of_latest(&due);
+                (question, explained)
+            }
             (obstacle, _) => {
                 let explained = obstacle.or_else(|| self.deleted()).unwrap_or_else(|| self.never());
                 (self, explained)
@@ -104,24 +112,19 @@ impl WhyQuestion<'_> {
         }
     }
 
-    /// Narrows a day to its newest run without a success, its newest run, or its first due time.
+    /// Narrows a day to its newest due time without a success, its newest one, or its first one.
     fn narrowed(self) -> Self {
         let from = self.from.max(self.job.created.second().plus(1));
         let first_due = || Self { from, ..self.clone() }.due();
-        match history::newest(self.job, self.from..self.until).or_else(first_due) {
+        match self.newest(self.from..self.until).map(|due| due.at).or_else(first_due) {
             Some(at) => self.about(at, 1),
             None => self,
         }
     }
 
     fn execution(&self, shown: &HistoryEntry<'_>) -> (Self, Explained) {
-        let question = self.about(history::due_time(shown), 1);
-        let explained = match *shown {
-            HistoryEntry::Run(run) => {
-                question.of_runs(vec![run]).unwrap_or_else(|| self.forgotten())
-            }
-            HistoryEntry::Skip(_, wall, skip) => question.of_skip(skip.until, wall, skip),
-        };
+        let question = self.about(shown.due_time(), 1);
+        let explained = question.of_execution(shown);
         (question, explained)
     }
 
@@ -189,7 +192,7 @@ impl WhyQuestion<'_> {
     }
 
     fn next(&self) -> Option<Second> {
-        self.view.scheduler.next_due(self.job, self.view.now)
+        self.view.scheduler.next_run(self.view.state, self.job, self.view.now)
     }
 
     fn explanation(&self) -> Explained {
@@ -214,9 +217,7 @@ impl WhyQuestion<'_> {
 
     /// A time as the job's zone shows it.
     fn show(&self, at: Second) -> String {
-        let text = format_in(at, &self.zone).replace('T', " ");
-        let end = if text.get(17..19) == Some("00") { 16 } else { 19 };
-        text[..end].to_owned()
+        format_local(at, &self.zone, self.reader.as_ref())
     }
 
     /// The job did not exist yet, or no longer.
@@ -278,11 +279,12 @@ impl WhyQuestion<'_> {
             let note = Some(&valid.note).filter(|note| !note.is_empty());
             let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
             let mut explained = Explained::new("disabled", format!("{since}{note}."));
-            explained.advice = "Enable the job.".into();
-            if valid.ended.is_none()
-                && let Some(until) = self.job.disabled_until()
-            {
-                explained.text += &format!(" It is enabled again at {}.", self.show(until));
+            match (valid.ended, self.job.disabled_until()) {
+                (None, Some(until)) => {
+                    explained.text += &format!(" It is enabled again at {}.", self.show(until));
+                }
+                (_, None) if self.job.facts.disabled => explained.advice = "Enable the job.".into(),
+                _ => {}
             }
             return Some(explained);
         }
@@ -316,7 +318,9 @@ impl WhyQuestion<'_> {
                 text += &format!(" The pause ends at {}.", self.show(until));
             }
             let mut explained = Explained::new("paused", text);
-            explained.advice = "End the pause.".into();
+            if paused.until.is_none() {
+                explained.advice = "End the pause.".into();
+            }
             return Some(explained);
         }
         for one in self.view.state.interruptions().rev() {

@@ -10,6 +10,7 @@ use crate::Call;
 use crate::error::ApiError;
 use crate::router::call::bad_query;
 use crate::router::params::FIELDS;
+use crate::types::JobStateKeys;
 
 /// Most characters of an unknown key that an error message shows.
 const SHOWN_MAX: usize = 64;
@@ -62,6 +63,11 @@ impl Fields {
     /// Whether the query names `key`.
     pub(crate) fn names(&self, key: &str) -> bool {
         self.0.as_ref().is_some_and(|keys| keys.contains(key))
+    }
+
+    /// Whether the query names a key with the state of a job.
+    pub(crate) fn names_state(&self) -> bool {
+        JobStateKeys::keys().any(|key| self.names(key))
     }
 
     /// Removes the other keys from the compact JSON object that `out` has from `start` on.

@@ -4,6 +4,7 @@ use bellwether_base::codec::Encoder;
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
+use bellwether_core::json::object::ToJson;
 use bellwether_core::schedule::{Budget, usual_duration};
 
 use super::fields::Fields;
@@ -13,6 +14,7 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::Snapshot;
 use crate::jobs::render::{JobStyle, OPEN_RUNS, has_many_children};
+use crate::jobs::state;
 use crate::runs::history::outcomes;
 use crate::runs::render::{HistoryEntry, Style};
 
@@ -54,13 +56,17 @@ pub(crate) fn of_jobs(
         budget.read_job(view.scheduler, job);
         let counts = job.counts();
         let time = |at: Option<Wall>| at.map_or(i64::MIN, |at| at.0) as u64;
-        out.u64(job.id.0).u64(job.version).u64(counts.status as u64);
+        out.u64(job.id.0).u64(job.version).u64(job.status() as u64);
         out.u64(counts.success_count).u64(counts.error_count).u64(counts.missed_count);
         out.u64(time(counts.last_success)).u64(time(counts.last_error)).str(&outcomes(job));
         out.u64(time(view.scheduler.next_due(job, view.now).map(|next| next.wall())));
         out.put(&job.silence_at(view.now.wall).cloned());
         if fields.names(OPEN_RUNS) {
             out.u64(job.open_runs().count() as u64);
+        }
+        if fields.names_state() {
+            budget.read_state(view.scheduler, job);
+            out.bytes(&state::keys(view, job).to_json());
         }
         if has_many_children(view, job) {
             out.put(&view.state.applied());

@@ -14,6 +14,7 @@ use bellwether_core::store::Job;
 use crate::error::ApiError;
 use crate::index::order::Rank;
 use crate::router::params::{DISABLED, END, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT};
+use crate::types::JobStateName;
 use crate::{ApiView, Call};
 
 /// The items of a page, and the number of all items if the list ends on it.
@@ -56,6 +57,11 @@ impl Page {
     /// The first `count` items of a list.
     pub(crate) fn first(count: usize) -> Self {
         Self { start: 0, end: Some(count), descending: false }
+    }
+
+    /// All items, in the order of this page.
+    pub(crate) fn widened(&self) -> Self {
+        Self { start: 0, end: None, ..*self }
     }
 
     /// The positions of this page in a list of `total` items.
@@ -166,6 +172,14 @@ impl JobQuery {
         })
     }
 
+    /// Leaves out the jobs to which `state` can't apply until a record changes them.
+    pub(crate) fn for_state(mut self, state: Option<JobStateName>) -> Self {
+        use JobStateName::{Failing, Long, Queued, Running, Unknown};
+        self.failing |= state == Some(Failing);
+        self.running |= matches!(state, Some(Unknown | Long | Running | Queued));
+        self
+    }
+
     /// The disabled jobs, in order of name.
     pub(crate) fn disabled() -> Self {
         Self { disabled: Some(true), ..Self::default() }
@@ -213,9 +227,9 @@ impl JobQuery {
 
     fn takes(&self, job: &Job) -> bool {
         let cheap = self.disabled.is_none_or(|wanted| wanted == job.facts.disabled)
-            && self.status.is_none_or(|wanted| wanted == job.counts().status)
+            && self.status.is_none_or(|wanted| wanted == job.status())
             && (!self.running || job.has_open_fire())
-            && (!self.failing || is_failing(job));
+            && (!self.failing || job.is_failing());
         if !cheap {
             return false;
         }
@@ -229,12 +243,6 @@ impl JobQuery {
         (self.tags.is_empty() || has_all(&spec.tags().get(), &self.tags))
             && (self.metadata.is_empty() || has_all(&spec.metadata().get(), &self.metadata))
     }
-}
-
-/// Whether `job` is enabled, and some run of its last fire has failed.
-pub(crate) fn is_failing(job: &Job) -> bool {
-    let has_failed = matches!(job.counts().status, Status::Failed | Status::PartiallyFailed);
-    has_failed && !job.facts.disabled
 }
 
 fn has_all(own: &Texts, wanted: &[(String, String)]) -> bool {

@@ -281,6 +281,9 @@ impl ResponseStream {
                         parent = Some(job);
                     }
                     budget.read_job(view.scheduler, job);
+                    if self.fields.names_state() {
+                        budget.read_state(view.scheduler, job);
+                    }
                     budget.spend(totals.dependent_jobs.len());
                     render(&style.definition(job), &totals, piece);
                     render::add_named(view, job, |key| self.fields.names(key), piece);

@@ -166,16 +166,27 @@ impl<'a> Call<'a> {
         direction: Direction,
         start: Option<Wall>,
     ) -> Result<Option<Wall>, ApiError> {
-        let mut end = self.moment(param, self.view.now.wall, direction)?;
-        if let Some(Moment { form: Form::TimeOfDay, .. }) = end
-            && let Some(start) = start
-        {
-            end = self.moment(param, start, Direction::Future)?;
-        }
-        Ok(end.map(|moment| moment.at))
+        Ok(self.end_moment(param, direction, start)?.map(|moment| moment.at))
     }
 
-    fn moment(
+    /// Like [`Call::end_time`], with the form of the text.
+    pub(crate) fn end_moment(
+        &self,
+        param: &Param,
+        direction: Direction,
+        start: Option<Wall>,
+    ) -> Result<Option<Moment>, ApiError> {
+        let end = self.moment(param, self.view.now.wall, direction)?;
+        match (end, start) {
+            (Some(Moment { form: Form::TimeOfDay, .. }), Some(start)) => {
+                self.moment(param, start, Direction::Future)
+            }
+            _ => Ok(end),
+        }
+    }
+
+    /// The time of `param` as seen from `now`, with the form of the text.
+    pub(crate) fn moment(
         &self,
         param: &Param,
         now: Wall,

@@ -9,7 +9,9 @@ use bellwether_core::json::object::{JsonSchema, described};
 
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::route::{BodyKind, ReplyBody, Route, Scoping};
-use crate::types::{ErrorBody, Execution, JsonStr, Member, Readiness, SchedulePreview};
+use crate::types::{
+    ErrorBody, Execution, JobStateKeys, JsonStr, Member, Readiness, SchedulePreview,
+};
 
 const JSON: &str = "application/json";
 
@@ -29,7 +31,7 @@ pub(crate) fn document(routes: &[Route]) -> Value {
         "components": {
             "securitySchemes": security_schemes(),
             "schemas": {
-                "Job": job_schema(),
+                "Job": job_with_state_schema(),
                 "JobDefinition": definition_schema(),
                 "Execution": Execution::schema(),
                 "AuditLogEntry": LogEntry::schema(),
@@ -38,6 +40,14 @@ pub(crate) fn document(routes: &[Route]) -> Value {
             },
         },
     })
+}
+
+fn job_with_state_schema() -> Value {
+    let mut schema = job_schema();
+    for row in JobStateKeys::rows() {
+        schema["properties"][row.key] = row.schema;
+    }
+    schema
 }
 
 /// How a client sends its token, see [`auth`](crate::auth::tokens).

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use bellwether_core::job::fields::value::Word as _;
 
-use crate::types::ExecutionState;
+use crate::types::{ExecutionState, JobStateName};
 use crate::{ApiError, ErrorCode};
 
 /// One parameter.
@@ -98,6 +98,16 @@ const fn word(key: &'static str, words: &'static [&'static str], help: &'static 
     Param { key, kind: ParamKind::Word(words), help }
 }
 
+const fn job_states() -> [&'static str; JobStateName::WORDS.len()] {
+    let mut words = [""; JobStateName::WORDS.len()];
+    let mut at = 0;
+    while at < words.len() {
+        words[at] = JobStateName::WORDS[at].1;
+        at += 1;
+    }
+    words
+}
+
 const fn sort(keys: &'static [&'static str]) -> Param {
     word("_sort", keys, "The key to sort by")
 }
@@ -141,12 +151,14 @@ pub(crate) const STATUS: Param = word(
     "Only jobs whose last run had this outcome, or that are running; failing excludes disabled \
      jobs",
 );
+pub(crate) const JOB_STATE: Param =
+    word("state", &job_states(), "Only jobs to which this state applies");
 pub(crate) const DISABLED: Param =
     word("disabled", &["true", "false"], "Only jobs that are disabled, or that are not");
 pub(crate) const METADATA: Param = texts("metadata", "Only jobs with these metadata");
 pub(crate) const TAGS: Param = texts("tags", "Only jobs with these tags");
 /// What [`crate::response::paging::Filters`] reads.
-pub(super) const JOB_FILTERS: [Param; 5] = [TEXT, STATUS, DISABLED, METADATA, TAGS];
+pub(super) const JOB_FILTERS: [Param; 6] = [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS];
 
 pub(crate) const FIELDS: Param =
     text("fields", "Only these keys of each object, separated by commas");
@@ -181,6 +193,8 @@ pub(crate) const FOLLOW: Param = flag("follow", "Continue until the run ends");
 
 pub(crate) const AT: Param =
     time("at", "The time or day to explain, in the job's time zone, or the id of an execution");
+pub(crate) const READER_ZONE: Param =
+    text("timezone", "The text names the job's zone if it differs from this one, or the server's");
 pub(crate) const WHO: Param = text("who", "Only changes by this user or token");
 pub(crate) const SUBJECT: Param = text("name", "Only changes of this job or node");
 pub(crate) const ACTION: Param = word("action", &ACTIONS, "Only changes of this kind");
@@ -214,9 +228,10 @@ pub(crate) const KILL: Param = flag("kill", "Also kill the open runs of the job"
 pub(crate) const FORCE: Param = flag("force", "Run the job even if the cluster is paused");
 pub(crate) const FORCE_RERUN: Param =
     flag("force", "Rerun even if the cluster is paused, or a lost run may still be running");
-pub(crate) const DUE_AT: Param = time("at", "The due time to repeat");
+pub(crate) const DUE_AT: Param = time("at", "The due time to repeat, or its day");
 pub(crate) const DUE_SINCE: Param = time("since", "Only due times then or later");
-pub(crate) const DUE_BEFORE: Param = time("until", "Only due times then or earlier");
+pub(crate) const DUE_BEFORE: Param =
+    time("until", "Only due times then or earlier; a date includes its day");
 pub(crate) const WAIT: Param = text(
     crate::WAIT,
     "Return the executions when all have ended, or 202 after this timeout, such as 90s",

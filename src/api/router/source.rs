@@ -65,6 +65,13 @@ pub(crate) fn require_leader(view: &ApiView<'_>, what: &str) -> Result<(), ApiEr
     Err(ApiError::new(code, format!("only the leader knows {what}, and {why}")))
 }
 
+/// Whether another node leads, and can tell the states of jobs.
+pub(crate) fn leader_knows_states(view: &ApiView<'_>) -> bool {
+    let leader = view.leader.and_then(|(leader, _)| view.state.member(leader));
+    view.leads.is_none()
+        && leader.is_some_and(|it| it.id != view.me && it.supports(Feature::Outcomes))
+}
+
 /// Why this server cannot get the leader's response.
 fn obstacle(view: &ApiView<'_>) -> Option<ErrorCode> {
     if view.leads.is_some() {

@@ -15,9 +15,9 @@ use super::params::{
     DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT, ENTRIES,
     EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
     JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT, NAME, NEW, NODE,
-    NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE, REACHES, REASON,
-    REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START,
-    STATE, STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
+    NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE, REACHES, READER_ZONE,
+    REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE,
+    START, STATE, STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -27,12 +27,12 @@ use crate::cluster::operations::{forget, kill};
 use crate::cluster::{audit, operations, voters};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::{edit, notify, preview, silence, trigger, versions, why};
-use crate::runs::{all_jobs, output, rerun};
+use crate::runs::{all_jobs, outcomes, output, rerun};
 use crate::status::{lanes, locks, metadata, summary, suspensions, timeline};
 use crate::types::{
-    AllowedMethods, AttentionItem, AuditItem, Explanation, Health, HeldLock, Identity, JobVersion,
-    JsonStr, Lanes, MetadataSummary, NodeStatus, NotifyResult, PauseState, RerunPlan, RestoredJob,
-    Summary, Suspension, Timeline, UpcomingJob, VoterList,
+    AllowedMethods, AttentionItem, AuditItem, DueTimeOutcome, Explanation, Health, HeldLock,
+    Identity, JobVersion, JsonStr, Lanes, MetadataSummary, NodeStatus, NotifyResult, PauseState,
+    RerunPlan, RestoredJob, Summary, Suspension, Timeline, UpcomingJob, VoterList,
 };
 use crate::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 
@@ -87,6 +87,7 @@ fn jobs_routes() -> Vec<Route> {
     let runs =
         |path| changes(Post, path, Role::Run, ReplyBody::Run, trigger::run).takes(&[FORCE, WAIT]);
     let results = json::<Vec<NotifyResult<'_>>>("the delivery result for each recipient");
+    let ended = json::<Vec<DueTimeOutcome>>("the outcomes");
     let reason = json::<Explanation<'_>>("why the job did or did not run");
     vec![
         reads("/v1/jobs", ReplyBody::Jobs, jobs::list)
@@ -127,7 +128,10 @@ fn jobs_routes() -> Vec<Route> {
             .takes(&[COUNT, EXPLAIN]),
         reads("/v1/jobs/{job}/why", reason, why::explain)
             .does("Explain why a job did or did not run", Filtered)
-            .takes(&[AT]),
+            .takes(&[AT, READER_ZONE]),
+        reads("/v1/jobs/{job}/outcomes", ended, outcomes::list)
+            .does("List what has become of each due time of a job, newest first", Filtered)
+            .takes(&[START, END]),
     ]
 }
 
@@ -243,9 +247,9 @@ fn control_routes() -> Vec<Route> {
             .does("Store an earlier version of a job again", Filtered)
             .with(BodyKind::Keys(&[VERSION])),
         reads("/v1/jobs/{job}/rerun", json::<RerunPlan>("the due times"), rerun::plan)
-            .does("List the due times that have failed or were missed, oldest first", Filtered)
+            .does("List the due times that lack a success, oldest first", Filtered)
             .served_by(Source::Copy)
-            .takes(&[DUE_SINCE, DUE_BEFORE, LOCAL_ZONE]),
+            .takes(&[DUE_SINCE, DUE_BEFORE, DUE_AT, LOCAL_ZONE]),
         reruns("/v1/jobs/{job}/rerun", rerun::of_due_time)
             .does("Repeat a due time that has not succeeded", Filtered)
             .takes(&[DUE_AT, LOCAL_ZONE]),

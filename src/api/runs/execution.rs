@@ -36,6 +36,7 @@ pub(super) struct ExecutionFacts<'a> {
     pub(super) skipped: Option<&'a Skip>,
     /// When the process gets SIGKILL, if a user has killed the run.
     pub(super) kill_at: Option<Wall>,
+    pub(super) unknown_since: Option<Wall>,
     /// Whether the job was deleted while the run was open.
     pub(super) job_deleted: bool,
     /// Only for the list of open runs: whether the node is reachable, and when it last responded.
@@ -81,6 +82,7 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             skipped_from: run.skipped.map(|skip| skip.first.wall()),
             skipped_count: run.skipped.map(skipped_count),
             kill_at: run.kill_at,
+            unknown_since: run.unknown_since,
             job_deleted: run.job_deleted,
             reachable: run.contact.map(|contact| contact.0),
             last_seen: run.contact.map(|contact| contact.1),
@@ -124,6 +126,7 @@ mod tests {
         job_version: None,
         skipped: None,
         kill_at: None,
+        unknown_since: None,
         job_deleted: false,
         contact: None,
     };

@@ -2,18 +2,20 @@
 //!
 //! `all_jobs` lists the runs of all jobs, and `output` serves the output of one. A `query` selects
 //! runs from the `history` of a job. `render` makes an `execution` of each, with the `reason` for a
-//! failure, or the `holders` of its lock. `rerun` repeats the `due_times` that have not succeeded.
+//! failure, or the `holders` of its lock. `outcomes` shows what has become of each due time, and
+//! `rerun` repeats those that lack a success, also single ones of a range that was `skipped`.
 
 pub(super) mod all_jobs;
-mod due_times;
 mod execution;
 pub(super) mod history;
 pub(super) mod holders;
+pub(super) mod outcomes;
 pub(super) mod output;
 pub(super) mod query;
 pub(super) mod reason;
 pub(super) mod render;
 pub(super) mod rerun;
+pub(super) mod skipped;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;

@@ -1,18 +1,16 @@
 //! Which runs a client wants to see in a list.
 
-use std::cell::OnceCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use bellwether_base::ident::NodeId;
-use bellwether_base::time::{Second, Wall};
+use bellwether_base::time::Wall;
 use bellwether_core::cron::moment::Direction;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Execution, FinalState, FireTrigger, Job};
+use bellwether_core::store::{FinalState, Job};
 
 use super::history::{id_of, newest_first};
+use super::outcomes::Selection;
 use super::render::HistoryEntry;
 use crate::error::ApiError;
 use crate::index::order::Rank;
@@ -37,7 +35,7 @@ pub(crate) struct RunQuery {
     before: Option<i64>,
     /// The id of the last run before the page, whose fire may have more.
     last: Option<String>,
-    /// Whether runs are left out that a rerun has taken the place of.
+    /// Whether only the runs are wanted that nothing has taken the place of, by their end.
     hides_repeated: bool,
 }
 
@@ -81,7 +79,7 @@ impl RunQuery {
     }
 
     /// The query for the jobs that have such runs.
-    pub(super) fn for_jobs(&self) -> Self {
+    pub(crate) fn for_jobs(&self) -> Self {
         let floor = |at: Wall| Wall(at.0.div_euclid(TIME_STEP_MS) * TIME_STEP_MS);
         let until = self.until.map(|until| Wall(floor(until).0 + TIME_STEP_MS));
         Self { since: self.since.map(floor), until, before: None, last: None, ..self.clone() }
@@ -106,19 +104,8 @@ impl RunQuery {
 
     /// Tells whether a run of `job` that the query otherwise takes is left out.
     pub(super) fn hides<'a>(&self, job: &'a Job) -> impl Fn(&HistoryEntry<'_>) -> bool + use<'a> {
-        let hides_repeated = self.hides_repeated;
-        let reruns = OnceCell::<BTreeMap<_, _>>::new();
-        let read = || {
-            let all = job.executions().filter(|run| run.trigger == FireTrigger::Rerun);
-            all.map(|run| (place(job, &run), run.group)).collect()
-        };
-        move |shown| match shown {
-            _ if !hides_repeated => false,
-            HistoryEntry::Run(run) => {
-                reruns.get_or_init(read).get(&place(job, run)) > Some(&run.group)
-            }
-            HistoryEntry::Skip(_, _, skip) => job.was_all_rerun(skip),
-        }
+        let unaccounted = self.hides_repeated.then(|| Selection::unaccounted(job));
+        move |shown| unaccounted.as_ref().is_some_and(|selection| !selection.contains(shown))
     }
 
     /// Tells whether runs follow the last one before the page. They must be passed in order.
@@ -146,18 +133,14 @@ impl RunQuery {
             HistoryEntry::Run(execution) => node_name(view.state, execution.id()) == **name,
             HistoryEntry::Skip(..) => false,
         };
-        let at = shown.recorded_start();
+        // A run may be lost long after its start.
+        let end = if self.hides_repeated { shown.finished_at() } else { None };
+        let at = end.unwrap_or(shown.recorded_start());
         self.before.is_none_or(|before| group(shown) < before)
             && self.since.is_none_or(|since| at >= since)
             && self.until.is_none_or(|until| at <= until)
             && self.node.as_ref().is_none_or(is_on)
     }
-}
-
-/// What a rerun has in common with the run that it repeats.
-fn place(job: &Job, run: &Execution) -> (Second, Option<NodeId>) {
-    let node = if job.facts.per_node { Some(run.run.node) } else { None };
-    (run.scheduled_for().second(), node)
 }
 
 /// The states that a list of runs shows. Without `state` in the query, skipped and missed runs are

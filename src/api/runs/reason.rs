@@ -15,13 +15,15 @@ use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::http;
 use bellwether_core::job::warnings::lasting;
-use bellwether_core::run::dispatch::{Dispatch, RunContact};
+use bellwether_core::run::dispatch::RunContact;
+use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{
-    Ending, Execution, FinalState, Job, LockMiss, Reason, RunState, SkipReason,
+    Ending, Execution, FinalState, Job, Killed, LockMiss, Reason, RunState, SkipReason,
 };
 
 use super::holders;
-use crate::ApiView;
+use super::render::unknown_since;
+use crate::{ApiView, LeaderView};
 
 /// Most bytes of output that a cause quotes.
 const QUOTE_MAX_BYTES: usize = 1_024;
@@ -163,15 +165,23 @@ pub(super) fn start_errno(ending: &Ending) -> Option<i32> {
 /// The `reason` of an open run whose node has no connection to the leader.
 pub const NODE_UNREACHABLE: &str = "its node cannot be reached";
 
-/// Why an open run has no process yet, as a clause; empty if it may have one. The leader knows this
-/// from `dispatch`.
-pub(crate) fn of_waiting(view: &ApiView<'_>, dispatch: &Dispatch, execution: &Execution) -> String {
+/// What an open run waits for, as a clause; empty if it runs, or if only the leader knows.
+pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> String {
     if execution.run.is_queued() {
         let for_lock = holders::awaited(view, execution.id());
         return for_lock
             .unwrap_or_else(|| "it waits until another run of the job has ended".into());
     }
+    let Some(LeaderView { dispatch, .. }) = view.leads else { return String::new() };
     let run = execution.id();
+    if unknown_since(view, execution).is_some() {
+        return match execution.run.killed {
+            Killed::No => NODE_UNREACHABLE.into(),
+            Killed::OnRequest | Killed::Replaced => {
+                format!("the kill waits for {}, which does not respond", node_name(view.state, run))
+            }
+        };
+    }
     let retried_at = execution.run.not_before.filter(|&at| at > view.now.wall);
     match (dispatch.contact(run), retried_at) {
         (RunContact::Starting | RunContact::Running(_) | RunContact::Concluding, _) => "".into(),

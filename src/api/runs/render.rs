@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use bellwether_base::ident::{Index, NodeId};
-use bellwether_base::time::{Now, Wall};
+use bellwether_base::time::{Now, Second, Wall};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::dispatch::RunContact;
 use bellwether_core::run::launch::{claimed_spec, node_name};
@@ -48,12 +48,14 @@ impl HistoryEntry<'_> {
                     ExecutionState::Terminating
                 }
                 RunState::Queued(_) => ExecutionState::Queued,
-                RunState::Open => match run_contact(view, execution) {
-                    RunContact::Nothing | RunContact::Unsent | RunContact::Ordered => {
-                        ExecutionState::Claimed
+                RunState::Open if run_contact(view, execution) == RunContact::Starting => {
+                    ExecutionState::Starting
+                }
+                RunState::Open => match view.leads {
+                    Some(leads) if leads.dispatch.has_started(execution.id()) => {
+                        ExecutionState::Running
                     }
-                    RunContact::Starting => ExecutionState::Starting,
-                    RunContact::Running(_) | RunContact::Concluding => ExecutionState::Running,
+                    Some(_) | None => ExecutionState::Claimed,
                 },
             },
         }
@@ -64,6 +66,14 @@ impl HistoryEntry<'_> {
         match self {
             HistoryEntry::Run(execution) => execution.group,
             HistoryEntry::Skip(index, _, _) => *index,
+        }
+    }
+
+    /// The due time of the run, or the last one that was skipped.
+    pub(crate) fn due_time(&self) -> Second {
+        match self {
+            HistoryEntry::Run(execution) => execution.due_second(),
+            HistoryEntry::Skip(_, _, skip) => skip.until,
         }
     }
 
@@ -95,12 +105,7 @@ impl HistoryEntry<'_> {
     /// [`Self::started_at`], this changes only with a record.
     pub(super) fn recorded_start(&self) -> Wall {
         match self {
-            HistoryEntry::Run(execution) => match execution.run.state {
-                RunState::Ended(ending) => ending.started,
-                RunState::Open | RunState::Queued(_) => {
-                    execution.run.not_before.unwrap_or(execution.claimed)
-                }
-            },
+            HistoryEntry::Run(execution) => execution.recorded_start(),
             HistoryEntry::Skip(_, wall, _) => *wall,
         }
     }
@@ -163,6 +168,7 @@ struct RunProgress {
     started_at: Wall,
     reason: String,
     kill_at: Option<Wall>,
+    unknown_since: Option<Wall>,
     contact: Option<(bool, Wall)>,
 }
 
@@ -174,9 +180,7 @@ fn progress(
     output: Option<&[u8]>,
 ) -> RunProgress {
     let reason = match execution.run.state {
-        RunState::Open | RunState::Queued(_) => view
-            .leads
-            .map_or(String::new(), |leads| reason::of_waiting(view, leads.dispatch, execution)),
+        RunState::Open | RunState::Queued(_) => reason::of_open(view, execution),
         // The list of open runs contains a finished run only if it was given up and is still alive.
         RunState::Ended(_) if style.contact => "it was abandoned, but is still running".into(),
         RunState::Ended(ending) => {
@@ -186,11 +190,13 @@ fn progress(
         }
     };
     let shows_contact = style.contact && view.leads.is_some();
+    let unknown_since = unknown_since(view, execution);
     RunProgress {
         state: HistoryEntry::Run(*execution).state(view),
         started_at: started(view, execution),
         reason,
-        kill_at: kill_at(view, job, execution),
+        kill_at: if unknown_since.is_none() { kill_at(view, job, execution) } else { None },
+        unknown_since,
         contact: if shows_contact { Some(contact(view, execution.run.node)) } else { None },
     }
 }
@@ -211,8 +217,15 @@ pub fn execution_object<'a>(
             reason::of_run(job, execution.group, &ending, output),
         ),
     };
-    let started_at = HistoryEntry::Run(*execution).recorded_start();
-    let progress = RunProgress { state: name, started_at, reason, kill_at: None, contact: None };
+    let started_at = execution.recorded_start();
+    let progress = RunProgress {
+        state: name,
+        started_at,
+        reason,
+        kill_at: None,
+        unknown_since: None,
+        contact: None,
+    };
     let style = Style { output_max: Some(output_max), ..Style::default() };
     run_object(state, job, execution, progress, style, output)
 }
@@ -256,6 +269,7 @@ fn run_object<'a>(
         job_version: state.version_at(job, execution.group),
         skipped: None,
         kill_at: progress.kill_at,
+        unknown_since: progress.unknown_since,
         job_deleted: state.job(job.id).is_none(),
         contact: progress.contact,
     }
@@ -301,6 +315,23 @@ impl LeaderView<'_> {
     }
 }
 
+impl ApiView<'_> {
+    /// Since when an open run has been running; `None` if this node does not know that it is.
+    pub(crate) fn running_since(&self, execution: &Execution) -> Option<Wall> {
+        let since = self.leads?.dispatch.running_since(execution)?;
+        self.responds(execution.run.node).then_some(since)
+    }
+}
+
+/// When the node of a run that may have a process last responded, if it no longer does.
+pub(crate) fn unknown_since(view: &ApiView<'_>, execution: &Execution) -> Option<Wall> {
+    let contact_of_run = view.leads?.dispatch.contact(execution.id());
+    let may_run = execution.run.state == RunState::Open
+        && !matches!(contact_of_run, RunContact::Unsent | RunContact::Concluding);
+    let node = execution.run.node;
+    (may_run && !view.responds(node)).then(|| contact(view, node).1)
+}
+
 /// Whether a node is reachable, and when it last responded. Only the leader knows this of other
 /// nodes; elsewhere, other nodes are shown as unreachable.
 pub(crate) fn contact(view: &ApiView<'_>, node: NodeId) -> (bool, Wall) {
@@ -331,6 +362,7 @@ fn skip_object<'a>(job: &'a Job, index: Index, wall: Wall, skip: &'a Skip) -> ty
         job_version: None,
         skipped: Some(skip),
         kill_at: None,
+        unknown_since: None,
         job_deleted: false,
         contact: None,
     }
@@ -345,7 +377,7 @@ fn run_contact(view: &ApiView<'_>, execution: &Execution) -> RunContact {
 fn started(view: &ApiView<'_>, execution: &Execution) -> Wall {
     match (execution.run.state, run_contact(view, execution)) {
         (RunState::Open, RunContact::Running(since)) => since,
-        _ => HistoryEntry::Run(*execution).recorded_start(),
+        _ => execution.recorded_start(),
     }
 }
 

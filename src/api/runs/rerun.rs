@@ -1,19 +1,23 @@
 //! Routes that repeat due times. A rerun has the due time of the original, and the definition that
 //! the job has now.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::{FIRST, format_utc};
-use bellwether_core::cron::moment::Direction;
+use bellwether_core::cron::moment::{Direction, Form};
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::{FinalState, Job};
+use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job};
 use bellwether_http::Response;
 
-use super::due_times::{DueTime, due_times};
 use super::history::id_of;
+use super::outcomes::decisive;
 use super::render::HistoryEntry;
+use super::skipped::not_rerun;
 use super::{existing_job, find_named};
 use crate::error::{ApiError, ErrorCode, Remedy};
-use crate::jobs::trigger::{Rerun, claim_rerun};
+use crate::jobs::trigger::{Rerun, claim_rerun, has_node_for};
 use crate::response::etag::check_version;
 use crate::router::params::{DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
 use crate::types::{ExecutionState, FailedDueTime, RerunPlan};
@@ -22,91 +26,194 @@ use crate::{ApiAction, ApiView, Call, Handled, conflict};
 /// Most open reruns of one job.
 pub(crate) const RERUNS_MAX: usize = 100;
 
-/// Lists the due times that have failed or were missed, oldest first.
+/// Results of one due time.
+type Results<'a> = Vec<HistoryEntry<'a>>;
+
+/// Lists the due times that lack a success, oldest first; or the one that `at` names.
 pub(crate) fn plan(call: &Call<'_>) -> Handled {
     call.refuse_unknown_keys()?;
     let view = call.view;
     let job = existing_job(call, call.segment(0))?;
+    let mut plan = RerunPlan { limit: RERUNS_MAX, ..RerunPlan::default() };
+    if call.has(&DUE_AT) {
+        let due = named_due_time(call, job)?;
+        plan.due_times.extend(decisive(&due).map(|shown| listed(view, due.at, &shown)));
+        return Ok(ApiAction::Now(Response::json(200, plan.to_json())));
+    }
     let since = call.time(&DUE_SINCE, Direction::Past)?;
-    let until = call.end_time(&DUE_BEFORE, Direction::Past, since)?.unwrap_or(view.now.wall);
-    let range = since.map_or(FIRST, Wall::second_rounded_up)..=until.second();
-    let all = due_times(view, job, &range, RERUNS_MAX + 1);
-    let ended = || all.iter().filter(|(_, due)| !due.is_open);
-    let mut failed = ended().filter_map(|(at, due)| {
-        let (end, shown) = due.failures(job).last()?;
-        let state = ExecutionState::Ended(*end).into();
-        let execution_id = id_of(view, shown).into();
-        Some(FailedDueTime { scheduled_for: at.wall(), state, execution_id })
-    });
-    let is_lost = |due: &DueTime<'_>| due.unsuccessful.iter().any(|it| it.0 == FinalState::Lost);
-    let lost = ended().filter(|(_, due)| is_lost(due) && !job.facts.ends.is_idempotent());
-    let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
-    let plan = RerunPlan {
-        due_times: failed.by_ref().take(room).collect(),
-        more: failed.next().is_some(),
-        limit: RERUNS_MAX,
-        lost: lost.count() as u64,
-        complete_since: complete_since(view, job).filter(|&complete| Some(complete) > since),
+    let until = match call.end_moment(&DUE_BEFORE, Direction::Past, since)? {
+        Some(until) => last_second(until.at, until.form),
+        None => view.now.wall.second(),
     };
+    let range = since.map_or(FIRST, Wall::second_rounded_up)..=until;
+    let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
+    let mut has_node = BTreeMap::new();
+    for due in due_times(view, job, &range, RERUNS_MAX + 1).values().filter(|due| !due.is_open()) {
+        let (lacking, doubtful) = unsuccessful(job, due);
+        let has =
+            |end| doubtful.iter().any(|shown| shown.state(view) == ExecutionState::Ended(end));
+        plan.lost += u64::from(has(FinalState::Lost));
+        plan.killed += u64::from(lacking.is_empty() && has(FinalState::Killed));
+        let Some(shown) = lacking.last() else { continue };
+        let rerun = rerun_of(due, &lacking);
+        if !*has_node.entry(rerun).or_insert_with_key(|rerun| has_node_for(view, job, rerun)) {
+            plan.without_node += 1;
+        } else if plan.due_times.len() < room {
+            plan.due_times.push(listed(view, due.at, shown));
+        } else {
+            plan.more = true;
+        }
+    }
+    plan.complete_since = complete_since(view, job).filter(|&complete| Some(complete) > since);
     Ok(ApiAction::Now(Response::json(200, plan.to_json())))
 }
 
 /// Repeats the due time in the query where it has not succeeded.
 pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
-    let at = call.time(&DUE_AT, Direction::Past)?;
-    let at = at.ok_or_else(|| DUE_AT.invalid("is missing; give the due time to repeat"))?.second();
-    let Some(due) = due_times(call.view, job, &(at..=at), 1).remove(&at) else {
-        let message = format!("the history of the job has no due time {}", shown(at));
-        return Err(ApiError::new(ErrorCode::NotFound, message).of_job(&*job.name));
-    };
-    let mut repeated: Vec<HistoryEntry<'_>> = due.failures(job).map(|(_, shown)| *shown).collect();
-    if repeated.is_empty() {
-        repeated.extend(due.unsuccessful.iter().map(|(_, shown)| *shown));
-    }
-    if repeated.is_empty() && !due.is_open {
-        let message = format!("the due time {} has succeeded; rerun its run by id", shown(at));
+    let due = named_due_time(call, job)?;
+    let (lacking, doubtful) = unsuccessful(job, &due);
+    let repeated = if lacking.is_empty() { doubtful } else { lacking };
+    if repeated.is_empty() && !due.is_open() {
+        let message = format!("the due time {} has succeeded; rerun its run by id", shown(due.at));
         return Err(conflict(&message).of_job(&*job.name));
     }
-    start(call, job, (at, &due), &repeated)
+    start(call, job, &due, &repeated)
 }
 
-/// Repeats the due time of an execution: on its node, and wherever else it has failed.
+/// Repeats the due time of an execution: on its node, and wherever else it lacks a success.
 pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
     let (owner, original) = find_named(call, call.segment(0), call.segment(1))?;
     let job = existing_job(call, call.segment(0))?;
-    let at = match original {
-        HistoryEntry::Run(execution) => execution.scheduled_for().second(),
+    let at = original.due_time();
+    let due = match original {
+        HistoryEntry::Run(run) => {
+            owner.due_times().find(|due| due.runs.iter().any(|(it, _)| it.id() == run.id()))
+        }
         HistoryEntry::Skip(_, _, skip) if skip.count > 1 && skip.parent.is_none() => {
             let first = shown(skip.first);
-            let last = shown(skip.until);
-            let message = format!("this stands for the due times from {first} to {last}");
+            let message = format!("this stands for the due times from {first} to {}", shown(at));
             return Err(conflict(&format!("{message}; rerun them by time")).of_job(&*job.name));
         }
-        HistoryEntry::Skip(_, _, skip) => skip.until,
+        HistoryEntry::Skip(..) => due_times(call.view, job, &(at..=at), 1).remove(&at),
     };
-    let mut due = due_times(call.view, job, &(at..=at), 1).remove(&at).unwrap_or_default();
-    due.is_open |= call.view.state.fire(owner.id, original.group()).is_some();
-    let mut repeated: Vec<HistoryEntry<'_>> = due.failures(job).map(|(_, shown)| *shown).collect();
+    let due = due.unwrap_or(DueTime { at, count: 1, skip: None, runs: Vec::new() });
+    let (mut repeated, _) = unsuccessful(job, &due);
     if job.facts.per_node || repeated.is_empty() {
         repeated.push(original);
     }
-    start(call, job, (at, &due), &repeated)
+    start(call, job, &due, &repeated)
+}
+
+/// The due times in `range`, and of each range of skipped ones the first `max`. Manual runs have
+/// none. Of several in one second, the one counts that is open or has not succeeded.
+fn due_times<'a>(
+    view: &ApiView<'_>,
+    job: &'a Job,
+    range: &RangeInclusive<Second>,
+    max: usize,
+) -> BTreeMap<Second, DueTime<'a>> {
+    let all = job.due_times().filter(|due| due.trigger() != FireTrigger::Manual);
+    let (ranges, mut single): (Vec<_>, Vec<_>) = all.partition(|due| due.range().is_some());
+    single.retain(|due| range.contains(&due.at));
+    single.sort_by_key(|due| (due.is_open(), !unsuccessful(job, due).0.is_empty()));
+    let mut found = BTreeMap::new();
+    for due in single {
+        found.insert(due.at, due);
+    }
+    for due in ranges {
+        let Some(skip) = due.range() else { continue };
+        let times = not_rerun(view, job, skip, range).filter(|at| !found.contains_key(at));
+        for at in times.take(max).collect::<Vec<_>>() {
+            found.insert(at, DueTime { at, count: 1, ..due.clone() });
+        }
+    }
+    found
+}
+
+/// The due time that the query names by its time, or by its day if that has only one.
+fn named_due_time<'a>(call: &Call<'_>, job: &'a Job) -> Result<DueTime<'a>, ApiError> {
+    let at = call.moment(&DUE_AT, call.view.now.wall, Direction::Past)?;
+    let at = at.ok_or_else(|| DUE_AT.invalid("is missing; give the due time to repeat"))?;
+    let range = at.at.second()..=last_second(at.at, at.form);
+    let mut found = due_times(call.view, job, &range, 2);
+    // A date has always stood for its midnight.
+    if let Some(due) = found.remove(range.start()) {
+        return Ok(due);
+    }
+    let (code, problem) = match found.pop_first() {
+        Some((_, due)) if found.is_empty() => return Ok(due),
+        Some(_) => (ErrorCode::Conflict, "several due times in the day from"),
+        None if range.start() < range.end() => (ErrorCode::NotFound, "no due time in the day from"),
+        None => (ErrorCode::NotFound, "no due time"),
+    };
+    let message = format!("the history of the job has {problem} {}", shown(*range.start()));
+    Err(ApiError::new(code, message).of_job(&*job.name))
+}
+
+/// The last second of a day, or else the second of `at`.
+fn last_second(at: Wall, form: Form) -> Second {
+    match form {
+        Form::Day { end } => end.plus(-1),
+        Form::Exact | Form::TimeOfDay => at.second(),
+    }
+}
+
+/// The results of `due` that are no success: those whose work is certainly still wanted, and those
+/// that a user must name. A lost run may have succeeded, and other ends were intended.
+fn unsuccessful<'a>(job: &Job, due: &DueTime<'a>) -> (Results<'a>, Results<'a>) {
+    let mut results = Vec::new();
+    for (execution, ending) in due.results() {
+        results.push((ending.end, ending.is_interrupted(), HistoryEntry::Run(*execution)));
+    }
+    if results.is_empty()
+        && let Some((index, wall, skip)) = due.skip
+    {
+        results.push((skip.reason.outcome(), false, HistoryEntry::Skip(*index, *wall, skip)));
+    }
+    let mut lacking = Vec::new();
+    let mut doubtful = Vec::new();
+    for (end, is_interrupted, shown) in results {
+        let is_wanted = match end {
+            FinalState::Succeeded => continue,
+            FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
+            FinalState::Lost => job.facts.ends.is_idempotent(),
+            FinalState::Killed => is_interrupted,
+            FinalState::Skipped => false,
+        };
+        if is_wanted {
+            lacking.push(shown);
+        } else {
+            doubtful.push(shown);
+        }
+    }
+    (lacking, doubtful)
+}
+
+fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDueTime {
+    let state = match shown {
+        HistoryEntry::Run(execution) => execution.run.outcome().map(|ending| ending.end),
+        HistoryEntry::Skip(..) => None,
+    };
+    let state = state.map_or(shown.state(view), ExecutionState::Ended).into();
+    FailedDueTime { scheduled_for: at.wall(), state, execution_id: id_of(view, shown).into() }
+}
+
+fn rerun_of(due: &DueTime<'_>, repeated: &Results<'_>) -> Rerun {
+    let nodes: Option<BTreeSet<_>> = repeated.iter().map(HistoryEntry::node).collect();
+    let mut settled: BTreeSet<_> = due.results().map(|(execution, _)| execution.run.node).collect();
+    settled.retain(|node| nodes.as_ref().is_some_and(|nodes| !nodes.contains(node)));
+    Rerun { nodes, settled }
 }
 
 /// Claims a rerun that takes the place of the `repeated` executions.
-fn start(
-    call: &Call<'_>,
-    job: &Job,
-    (at, due): (Second, &DueTime<'_>),
-    repeated: &[HistoryEntry<'_>],
-) -> Handled {
+fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, repeated: &Results<'_>) -> Handled {
     check_version(call, Some(job))?;
     let view = call.view;
     let force = call.has(&FORCE_RERUN);
     let refused = |message: String| ApiError::new(ErrorCode::Overlap, message).of_job(&*job.name);
-    if due.is_open {
-        return Err(refused(format!("a run for the due time {} is still open", shown(at))));
+    if due.is_open() || job.open_reruns().any(|fire| fire.due == Some(due.at)) {
+        return Err(refused(format!("a run for the due time {} is still open", shown(due.at))));
     }
     if job.open_reruns().count() >= RERUNS_MAX {
         return Err(refused(format!("{RERUNS_MAX} reruns are open, which is the limit")));
@@ -119,21 +226,19 @@ fn start(
         let message = format!("the run {} is lost, and may still be running", id_of(view, lost));
         return Err(refused(message).with_remedy(Remedy::Force));
     }
-    let nodes = repeated.iter().map(HistoryEntry::node).collect();
-    let claim =
-        claim_rerun(view, job, force, &Rerun { due: at, nodes, succeeded: &due.succeeded })?;
+    let claim = claim_rerun(view, job, force, due.at, &rerun_of(due, repeated))?;
     Ok(call.claim(job, claim))
 }
 
 /// The start of the oldest run in the history, if that has dropped runs that did not succeed.
 fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     let ends = job.executions().filter(|one| !one.run.retried).filter_map(|one| one.run.outcome());
-    let errors = ends.filter(|it| it.end.may_have_started() && it.end != FinalState::Succeeded);
+    let errors = ends.filter(|ending| ending.is_error());
     if job.counts().error_count <= errors.count() as u64 {
         return None;
     }
     let oldest = job.executions().next();
-    Some(oldest.map_or(view.now.wall, |oldest| HistoryEntry::Run(oldest).recorded_start()))
+    Some(oldest.map_or(view.now.wall, |oldest| oldest.recorded_start()))
 }
 
 fn shown(at: Second) -> String {

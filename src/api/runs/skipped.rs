@@ -1,95 +1,34 @@
-//! Finds the due times of a job that have not succeeded, in its runs and in its skips.
+//! Finds the single due times in a range of skipped ones, which the history only counts.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::Second;
 use bellwether_core::cron::JobTraits;
-use bellwether_core::store::{Execution, FinalState, FireTrigger, InterruptionCause, Job, Skip};
+use bellwether_core::store::{DueTime, InterruptionCause, Job, Skip};
 
-use super::render::HistoryEntry;
 use crate::ApiView;
 use crate::jobs::why::moment::schedule;
 
 /// Most due times of one skip that are looked at.
 const SEARCHED_MAX: usize = 20_000;
+/// Most of them that are passed on the way to the last one, for a list of jobs.
+const LEFT_MAX: usize = 1_000;
 
-/// What has become of one due time.
-#[derive(Default)]
-pub(super) struct DueTime<'a> {
-    /// Whether one of its runs is open, or needs a retry.
-    pub(super) is_open: bool,
-    /// The last attempts that have not succeeded, or its skip.
-    pub(super) unsuccessful: Vec<(FinalState, HistoryEntry<'a>)>,
-    /// The nodes on which it has succeeded.
-    pub(super) succeeded: BTreeSet<NodeId>,
+/// The time of `due`; for a range, the last one that was not rerun.
+pub(crate) fn last_due_time(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Second {
+    let Some(skip) = due.range().filter(|skip| job.was_rerun(skip.until)) else { return due.at };
+    let left = not_rerun(view, job, skip, &(skip.first..=skip.until));
+    left.take(LEFT_MAX).last().unwrap_or(due.at)
 }
 
-impl<'a> DueTime<'a> {
-    /// What has failed or was missed. A lost run counts only for an idempotent job, because it may
-    /// have succeeded.
-    pub(super) fn failures(
-        &self,
-        job: &Job,
-    ) -> impl Iterator<Item = &(FinalState, HistoryEntry<'a>)> {
-        let is_idempotent = job.facts.ends.is_idempotent();
-        self.unsuccessful.iter().filter(move |(end, _)| match end {
-            FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
-            FinalState::Lost => is_idempotent,
-            FinalState::Succeeded | FinalState::Killed | FinalState::Skipped => false,
-        })
-    }
-
-    /// Adds the runs of the next fire.
-    fn add(&mut self, job: &Job, fire: &[Execution]) {
-        let last_attempts = || fire.iter().filter(|execution| !execution.run.retried);
-        if fire.first().is_some_and(|first| first.trigger == FireTrigger::Rerun) {
-            // Unless each node has its own run, a rerun may have replaced a run on another node.
-            let is_left = |node| last_attempts().all(|execution| execution.run.node != node);
-            let is_left = |shown: &HistoryEntry<'_>| shown.node().is_some_and(is_left);
-            self.unsuccessful.retain(|(_, shown)| job.facts.per_node && is_left(shown));
-        }
-        for execution in last_attempts() {
-            match execution.run.outcome().map(|ending| ending.end) {
-                Some(FinalState::Succeeded) => {
-                    self.succeeded.insert(execution.run.node);
-                }
-                Some(end) => self.unsuccessful.push((end, HistoryEntry::Run(*execution))),
-                None => {}
-            }
-        }
-    }
-}
-
-/// The due times in `range` that have runs in the history, and of each skip the first `max` that
-/// were not rerun. A fire after a parent job counts as due when it was claimed.
-pub(super) fn due_times<'a>(
-    view: &ApiView<'_>,
+/// The due times of `skip` in `range` for which no rerun was claimed, oldest first.
+pub(crate) fn not_rerun<'a>(
+    view: &'a ApiView<'_>,
     job: &'a Job,
+    skip: &'a Skip,
     range: &RangeInclusive<Second>,
-    max: usize,
-) -> BTreeMap<Second, DueTime<'a>> {
-    let mut found = BTreeMap::<Second, DueTime<'_>>::new();
-    let open: BTreeSet<Index> = job.open_fires().map(|fire| fire.group).collect();
-    let runs = job.executions().filter(|execution| execution.trigger != FireTrigger::Manual);
-    let runs: Vec<_> = runs.filter(|run| range.contains(&run.scheduled_for().second())).collect();
-    for fire in runs.chunk_by(|one, next| one.group == next.group) {
-        let due = found.entry(fire[0].scheduled_for().second()).or_default();
-        due.is_open |= open.contains(&fire[0].group);
-        due.add(job, fire);
-    }
-    for (index, wall, skip) in job.skips() {
-        let is_left = |due: &Second| !job.was_rerun(*due) && !found.contains_key(due);
-        let times: Vec<Second> =
-            skipped(view, job, skip, range).filter(is_left).take(max).collect();
-        for due in times {
-            let unsuccessful =
-                vec![(skip.reason.outcome(), HistoryEntry::Skip(*index, *wall, skip))];
-            found.insert(due, DueTime { unsuccessful, ..DueTime::default() });
-        }
-    }
-    found
+) -> impl Iterator<Item = Second> + use<'a> {
+    skipped(view, job, skip, range).filter(|due| !job.was_rerun(*due))
 }
 
 /// The due times of `skip` in `range`. Skips in a row share one entry, so the job may have been

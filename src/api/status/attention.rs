@@ -7,16 +7,16 @@
 use std::rc::Rc;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::{Budget, JobHealth, RecentRuns};
-use bellwether_core::store::{FinalState, Job};
+use bellwether_core::run::launch::execution_id;
+use bellwether_core::schedule::{Budget, JobHealth, RecentRuns, earliest_start};
+use bellwether_core::store::Job;
 
 use crate::ApiView;
 use crate::index::order::Rank;
-use crate::runs::history::{id_of, newest_first};
-use crate::runs::render::HistoryEntry;
+use crate::jobs::state::health;
 use crate::types::AttentionItem;
 
-/// What is wrong with a job, or will be from these times on.
+/// Since when a job is failing, late or long.
 pub(crate) struct JobAlerts {
     job_name: Rc<str>,
     /// `None` if the history no longer has all of them.
@@ -24,7 +24,7 @@ pub(crate) struct JobAlerts {
     failing_since: Option<Second>,
     late_since: Option<Second>,
     long_since: Option<Second>,
-    /// See [`JobAlerts::with_execution`].
+    /// The newest failure, or else the run that is long.
     execution_id: Option<String>,
     silenced_until: Option<Wall>,
 }
@@ -42,63 +42,43 @@ impl JobAlerts {
         }
     }
 
-    /// The problems that `job` has at `now`; `None` if it has none.
-    pub(crate) fn of(
-        view: &ApiView<'_>,
-        job: &Job,
-        now: Second,
-        is_paused: bool,
-        budget: &mut Budget,
-    ) -> Option<Self> {
+    /// The problems that `job` has now; `None` if it has none.
+    pub(crate) fn of(view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Self> {
         budget.read_job(view.scheduler, job);
         let recent = RecentRuns::of(job);
-        let health = JobHealth::of(view.scheduler, job, &recent, 1).active(is_paused).at(now);
-        let failing_since = health.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
-        let is_counted = failing_since.is_some() && recent.dropped_since.is_none();
-        if health.times().iter().all(Option::is_none) {
+        let health = health(view, job, &recent);
+        if health.times() == [None; 3] {
             return None;
         }
+        let failing_since = health.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
+        let is_counted = failing_since.is_some() && recent.dropped_since.is_none();
+        let failure = failing_since.and(recent.last).map(|(run, _)| run);
+        let long = health.long_from.and(recent.long_run(job, &|run| view.running_since(run)));
+        let run = failure.or(long.map(|(_, run)| run));
         Some(Self {
             job_name: Rc::clone(&job.name),
             failures: if is_counted { Some(recent.failures) } else { None },
             failing_since: failing_since.map(Wall::second),
             late_since: health.late_from,
             long_since: health.long_from,
-            execution_id: None,
+            execution_id: run.map(|run| execution_id(view.state, run)),
             silenced_until: job.silence_at(view.now.wall).map(|silence| silence.until),
         })
     }
-
-    /// Adds the run that shows the problem: the newest failure, or else the oldest open run.
-    pub(super) fn with_execution(self, view: &ApiView<'_>, job: &Job) -> Self {
-        let failure = self.failing_since.and_then(|_| newest_first(job).find(has_failed));
-        let open = self.long_since.and_then(|_| job.execution(job.open_runs().next()?));
-        let execution_id = failure.or(open.map(HistoryEntry::Run)).map(|shown| id_of(view, &shown));
-        Self { execution_id, ..self }
-    }
-
-    fn first(&self) -> Option<Second> {
-        [self.failing_since, self.late_since, self.long_since].into_iter().flatten().min()
-    }
 }
 
-/// The place of `job` in the order of the time from which it needs someone; `None` if it will not.
+/// The place of `job` in the order of the earliest time from which it may need someone; `None` if
+/// it will not.
 pub(crate) fn rank(
     view: &ApiView<'_>,
     job: &Job,
     is_paused: bool,
     budget: &mut Budget,
 ) -> Option<Rank> {
-    let first = JobAlerts::of(view, job, Second(i64::MAX), is_paused, budget)?.first()?;
+    budget.read_job(view.scheduler, job);
+    let recent = RecentRuns::of(job);
+    let mut health = JobHealth::of(view.scheduler, job, &recent, &earliest_start, 1);
+    health.failing_since = health.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
+    let first = health.active(is_paused).times().into_iter().flatten().min()?;
     Some(Rank { number: first.0, text: job.name.clone() })
-}
-
-/// Whether a run counts as a failure of its job.
-fn has_failed(shown: &HistoryEntry<'_>) -> bool {
-    let HistoryEntry::Run(execution) = shown else { return false };
-    execution.run.outcome().is_some_and(|ending| {
-        ending.end != FinalState::Succeeded
-            && ending.end.may_have_started()
-            && !ending.is_replaced()
-    })
 }

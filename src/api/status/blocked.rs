@@ -1,5 +1,6 @@
 //! Finds the jobs that cannot run because a node does not respond.
 
+use bellwether_base::ident::JobId;
 use bellwether_core::run::blocked::Blockage;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::JobCursor;
@@ -8,6 +9,9 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::types::BlockedJob;
 
+/// Most jobs in [`BlockedJobs::affected`].
+const AFFECTED_MAX: usize = 100;
+
 /// A scan of all jobs, in steps. It reads none while all nodes respond.
 pub(super) struct BlockedJobs {
     cursor: JobCursor,
@@ -15,11 +19,13 @@ pub(super) struct BlockedJobs {
     pub(super) found: Vec<BlockedJob<'static>>,
     /// The number of all blocked jobs.
     pub(super) count: usize,
+    /// The first of the jobs that are blocked, or have a run on a node that does not respond.
+    pub(super) affected: Vec<JobId>,
 }
 
 impl BlockedJobs {
     pub(super) fn new() -> Self {
-        Self { cursor: JobCursor::START, found: Vec::new(), count: 0 }
+        Self { cursor: JobCursor::START, found: Vec::new(), count: 0, affected: Vec::new() }
     }
 
     /// Reads the next jobs, and keeps at most `max`.
@@ -43,6 +49,10 @@ impl BlockedJobs {
             // Each run of the parent's newest fire may be read.
             budget.scan_entries(view.state.members().len());
             let blockage = view.blockage(job, &|node| failed.contains(&node));
+            let has_run = || job.open_runs().any(|run| failed.contains(&run.node));
+            if self.affected.len() < AFFECTED_MAX && (blockage.is_some() || has_run()) {
+                self.affected.push(job.id);
+            }
             let Some(Blockage { node, since, reason, advice, .. }) = blockage else { continue };
             self.count += 1;
             if self.found.len() < max {

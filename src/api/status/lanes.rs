@@ -84,9 +84,7 @@ fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> L
             is_same_slot
         });
     }
-    let now = view.now.wall.second();
-    let is_paused = view.state.paused().is_some();
-    let alerts = JobAlerts::of(view, job, now, is_paused, budget);
+    let alerts = JobAlerts::of(view, job, budget);
     Lane {
         job_name: job.name.to_string().into(),
         problem: alerts.is_some() || runs.iter().any(|run| run.severity() >= Severity::Missed),

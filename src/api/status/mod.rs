@@ -7,6 +7,7 @@ pub(super) mod lanes;
 pub(super) mod locks;
 pub(super) mod metadata;
 pub(super) mod period;
+mod problems;
 pub(super) mod summary;
 pub(super) mod suspensions;
 pub(super) mod timeline;

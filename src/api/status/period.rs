@@ -10,6 +10,7 @@ use bellwether_core::store::{FinalState, Job};
 use crate::index::order::Rank;
 use crate::router::params::{FROM, REACHES};
 use crate::runs::history::{id_of, newest_first};
+use crate::runs::outcomes::Selection;
 use crate::runs::render::HistoryEntry;
 use crate::types::{ExecutionState, RunSpan};
 use crate::{ApiError, ApiView, Call};
@@ -77,8 +78,13 @@ impl Period {
         view: &ApiView<'_>,
         job: &'a Job,
     ) -> impl Iterator<Item = Span<'a>> {
-        newest_first(job).map(|shown| Span::of(view, shown)).filter(move |span| {
+        let standing = Selection::standing(job);
+        let spans = newest_first(job).map(|shown| Span::of(view, shown)).filter(move |span| {
             span.start.second() <= self.until && span.end.is_none_or(|end| end >= self.from.wall())
+        });
+        spans.map(move |span| {
+            let is_superseded = span.severity() > Severity::Open && !standing.contains(&span.shown);
+            Span { is_superseded, ..span }
         })
     }
 }
@@ -92,11 +98,14 @@ pub(super) struct Span<'a> {
     /// `None` while a run is open.
     end: Option<Wall>,
     count: u64,
+    /// Whether it has not succeeded, and a retry or a rerun has taken its place.
+    is_superseded: bool,
 }
 
 /// How much a state matters to a reader, least first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
+    Superseded,
     Succeeded,
     Skipped,
     Open,
@@ -113,12 +122,20 @@ impl<'a> Span<'a> {
                 (skip.first.wall(), Some(skip.until.wall()), skip.count)
             }
         };
-        Self { shown, state: shown.state(view), start, end, count: count.into() }
+        Self {
+            shown,
+            state: shown.state(view),
+            start,
+            end,
+            count: count.into(),
+            is_superseded: false,
+        }
     }
 
     pub(super) fn severity(&self) -> Severity {
         let ExecutionState::Ended(end) = self.state else { return Severity::Open };
         match end {
+            _ if self.is_superseded => Severity::Superseded,
             FinalState::Succeeded => Severity::Succeeded,
             FinalState::Skipped => Severity::Skipped,
             FinalState::Killed => Severity::Killed,
@@ -132,14 +149,22 @@ impl<'a> Span<'a> {
         if later.severity() >= self.severity() {
             self.shown = later.shown;
             self.state = later.state;
+            self.is_superseded = later.is_superseded;
         }
         self.end = self.end.zip(later.end).map(|(one, other)| one.max(other));
         self.count += later.count;
     }
 
     pub(super) fn object(&self, view: &ApiView<'_>) -> RunSpan {
-        let Self { start, end, count, .. } = *self;
-        RunSpan { id: id_of(view, &self.shown).into(), state: self.state.into(), start, end, count }
+        let Self { start, end, count, is_superseded: superseded, .. } = *self;
+        RunSpan {
+            id: id_of(view, &self.shown).into(),
+            state: self.state.into(),
+            start,
+            end,
+            count,
+            superseded,
+        }
     }
 }
 

@@ -4,17 +4,19 @@
 //! next, see [`crate::index::job_lists`].
 
 use bellwether_base::ident::JobId;
-use bellwether_base::time::{Second, Wall};
+use bellwether_base::time::Second;
 use bellwether_core::json::object::ToJson;
 
 use super::attention::JobAlerts;
 use super::blocked::BlockedJobs;
+use super::problems::ProblemList;
 use super::timeline::AlertList;
 use crate::cluster::operations::pause_object;
 use crate::cluster::{count_members, leader_name};
 use crate::index::job_lists::ListQuery;
 use crate::index::order::Rank;
 use crate::jobs::render::undelivered;
+use crate::jobs::state::unaccounted_since;
 use crate::response::etag::Responder;
 use crate::response::incremental;
 use crate::response::incremental::once;
@@ -29,23 +31,25 @@ use crate::{ApiView, Call, Handled};
 
 /// Most objects in each list.
 const SHOWN_MAX: usize = 20;
-/// How long a run that did not start is shown, in milliseconds.
-const UNSTARTED_MS: i64 = 24 * 3_600_000;
 
 pub(crate) fn show(call: &Call<'_>) -> Handled {
     let page = Page::first(SHOWN_MAX);
     let responder = Responder::of(call);
-    let since = Wall(call.view.now.wall.0.saturating_sub(UNSTARTED_MS));
+    let since = unaccounted_since(call.view);
     let mut runs = NewestRuns::new(RunQuery::unstarted(since), page);
     let mut alerts = AlertList::new(page);
     let mut attention = None;
     let mut unstarted = None;
     let mut blocked = BlockedJobs::new();
+    let mut examined = ProblemList::default();
+    let mut problems = None;
     // The result of each list is kept, so the lists need not be in the cache at the same time.
     Ok(incremental::start(call.view, move |view, budget| {
         let attention = once(&mut attention, || Ok(Vec::from(alerts.step(view, budget)?.0)))?;
         let unstarted = once(&mut unstarted, || Ok(Vec::from(runs.step(view, budget)?.0)))?;
         blocked.step(view, budget, SHOWN_MAX)?;
+        let (problems, problem_jobs) =
+            once(&mut problems, || examined.step(view, &mut blocked.affected, budget))?;
         let by_next = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
         let next = by_next.first().filter(|&(at, _)| at < Rank::LAST).and_then(|(at, id)| {
             Some(NextJob { job_name: (&*view.job(id)?.name).into(), next: Second(at).wall() })
@@ -55,6 +59,8 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         let open: Vec<_> = open.collect();
         let summary = Summary {
             jobs: if view.scope.is_limited() { by_next.len() } else { view.state.jobs().len() },
+            problems: Some(problems.iter().take(SHOWN_MAX).cloned().collect()),
+            problem_jobs: blocked.count.max(*problem_jobs),
             attention: attention.iter().map(JobAlerts::object).collect(),
             blocked: blocked.found.clone(),
             blocked_jobs: blocked.count,

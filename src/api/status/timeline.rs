@@ -10,7 +10,7 @@ use bellwether_core::store::{FinalState, JobCursor};
 use super::attention::JobAlerts;
 use crate::index::due_counter::{DueCounter, TooMuchWork, add};
 use crate::index::due_times::{DueCounts, Steps};
-use crate::index::ended_runs::EndedRuns;
+use crate::index::ended_runs::{EndedRuns, RETRIED};
 use crate::index::job_lists::ListQuery;
 use crate::index::order::Snapshot;
 use crate::index::{Need, Pending};
@@ -113,6 +113,7 @@ fn timeline(steps: &Steps, ended: &EndedRuns, frequent: Option<bool>, due: &[u64
             lost: count(FinalState::Lost),
             skipped: count(FinalState::Skipped),
             missed: count(FinalState::Missed),
+            retried: counts[RETRIED],
             due,
         }
     };
@@ -148,8 +149,11 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
                     return Ok(too_much_work());
                 };
                 let count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
+                let paused = view.state.paused().is_some()
+                    && view.scheduler.next_run(view.state, job, view.now) != Some(Second(next));
                 let next = Second(next).wall();
-                objects.push(UpcomingJob { job_name: (&*job.name).into(), next, count }.to_json());
+                let job_name = (&*job.name).into();
+                objects.push(UpcomingJob { job_name, next, count, paused }.to_json());
             }
             jobs.next();
         }
@@ -199,8 +203,7 @@ impl AlertList {
             let Some((_, id)) = next_within(budget, jobs)? else { break };
             budget.spend(1);
             let Some(job) = view.job(id) else { continue };
-            let alerts = JobAlerts::of(view, job, now, is_paused, budget);
-            self.found.extend(alerts.map(|alerts| alerts.with_execution(view, job)));
+            self.found.extend(JobAlerts::of(view, job, budget));
         }
         Ok(self.page.window(self.found.drain(..)))
     }

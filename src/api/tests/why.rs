@@ -160,7 +160,7 @@ fn what_kept_a_job_from_being_due_is_explained_for_its_time() {
     world.talk(&[(&hourly(""), "201")]);
     check(&mut world, "11:00", "created_later", &["exists since 2026-06-01 12:00"]);
     pass(&mut world, 50);
-    world.talk(&[("POST /v1/jobs/a/disable\n\n{\"note\":\"migration\"}", "200")]);
+    world.talk(&[("POST /v1/jobs/a/disable\n\n{\"reason\":\"migration\"}", "200")]);
     pass(&mut world, 70);
     check(&mut world, "", "disabled", &["from 2026-06-01 12:50 on, by", ": \"migration\""]);
     world.talk(&[("POST /v1/jobs/a/enable", "200")]);

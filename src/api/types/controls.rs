@@ -40,6 +40,10 @@ json_struct! {
         pub limit: usize,
         /// How many due times are left out because they are lost, and may have succeeded.
         pub lost: u64,
+        /// How many are left out because a user has killed their run.
+        pub killed: u64,
+        /// How many are left out because the job has no node on which they lack a success.
+        pub without_node: u64,
         /// If the history has dropped failed runs: the time from which it is complete.
         #[serde(with = "rfc3339")]
         pub complete_since: Option<Wall>,

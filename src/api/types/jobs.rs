@@ -5,7 +5,7 @@ use bellwether_core::job::{RunTotals, Status};
 use bellwether_core::json::object::json_struct;
 use bellwether_core::json::rfc3339;
 
-use super::{JsonStr, Keyword};
+use super::{DueTimeOutcome, JobState, JsonStr, Keyword};
 
 json_struct! {
     /// The job object, as far as a client reads it by key. The server does not build this: it
@@ -44,6 +44,16 @@ json_struct! {
         /// How the last run ended. It is read in place of the status in `totals`, which has no
         /// values of other versions, such as `running`.
         pub status: Keyword<Status>,
+        /// The time zone, if `timezone` leaves it to the agent.
+        pub zone: JsonStr<'static>,
+        /// The states that apply to the job; `None` unless they were requested and the agent knows
+        /// them.
+        pub states: Option<Vec<JobState>>,
+        /// The newest due time that has ended.
+        pub last_outcome: Option<DueTimeOutcome>,
+        /// The next due time that no pause covers.
+        #[serde(with = "rfc3339")]
+        pub next_run: Option<Wall>,
     }
 
     /// The repeated response to a change of a job that is deleted by now.
@@ -89,9 +99,12 @@ json_struct! {
         pub advice: JsonStr<'a>,
         /// The ids of the executions.
         pub executions: Vec<JsonStr<'a>>,
-        /// When the job is due next.
+        /// The next due time that no pause covers.
         #[serde(with = "rfc3339")]
         pub next: Option<Wall>,
+        /// What has become of the due time, if the history has it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub outcome: Option<DueTimeOutcome>,
     }
 
     /// The result of a test notification.

@@ -12,6 +12,7 @@ mod controls;
 mod error;
 mod jobs;
 mod keyword;
+mod outcomes;
 mod runs;
 mod status;
 
@@ -27,6 +28,7 @@ pub use controls::{
 pub use error::{AllowedMethods, ErrorBody, NestedErrors};
 pub use jobs::{DeletedJob, Explanation, Job, NotifyResult, SchedulePreview};
 pub use keyword::Keyword;
+pub use outcomes::{DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName};
 pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};
 pub use status::{
     AttentionItem, BlockedJob, DueSpan, Lane, Lanes, MetadataKey, MetadataSummary, MetadataValue,

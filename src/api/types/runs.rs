@@ -60,7 +60,7 @@ json_struct! {
         pub output_truncated: bool,
         /// Why the run ended so, or what it waits for.
         pub reason: JsonStr<'a>,
-        /// The version of the job that the run has, while that version is kept.
+        /// The version of the job that the run has.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub job_version: Option<u64>,
         /// The errno(3) with which the start of the process failed.
@@ -77,6 +77,10 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub kill_at: Option<Wall>,
+        /// When the node of an open run last responded, if it no longer does.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub unknown_since: Option<Wall>,
         /// Whether the job was deleted while the run was open.
         #[serde(skip_serializing_if = "is_default")]
         pub job_deleted: bool,
@@ -124,6 +128,10 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub kill_at: Option<Wall>,
+        /// When the node last responded, if it no longer does.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub unknown_since: Option<Wall>,
     }
 }
 
@@ -248,6 +256,7 @@ impl<'a> From<Execution<'a>> for BriefExecution<'a> {
             reason: run.reason,
             skipped_count: run.skipped_count,
             kill_at: run.kill_at,
+            unknown_since: run.unknown_since,
         }
     }
 }

@@ -5,14 +5,19 @@ use bellwether_core::job::UndeliveredNotification;
 use bellwether_core::json::object::{is_default, json_struct};
 use bellwether_core::json::rfc3339;
 
-use super::{BriefExecutions, ExecutionState, JsonStr, Keyword, PauseState};
+use super::{BriefExecutions, ExecutionState, JobProblems, JsonStr, Keyword, PauseState};
 
 json_struct! {
     /// What needs attention, what runs, and what comes next.
     pub struct Summary<'a> {
         /// The number of jobs.
         pub jobs: usize,
-        /// The jobs that need attention, the newest problem first.
+        /// The jobs that need attention, the worst first and silenced ones last.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub problems: Option<Vec<JobProblems>>,
+        /// The number of these jobs, including those that are not listed. Above 100, it is estimated.
+        pub problem_jobs: usize,
+        /// The jobs that are failing, late or long, the newest problem first.
         pub attention: Vec<AttentionItem<'a>>,
         /// The jobs that cannot run because a node does not respond.
         pub blocked: Vec<BlockedJob<'a>>,
@@ -102,6 +107,9 @@ json_struct! {
         pub next: Wall,
         /// The number of due times until the end of the list.
         pub count: u64,
+        /// Whether a pause covers the next due time, which then does not run.
+        #[serde(skip_serializing_if = "is_default")]
+        pub paused: bool,
     }
 
     /// What ended and what is due in equal steps of time.
@@ -147,6 +155,9 @@ json_struct! {
         /// Runs that could not start in time.
         #[serde(skip_serializing_if = "is_default")]
         pub missed: u32,
+        /// How many of the failed, timed-out and lost runs were retried.
+        #[serde(skip_serializing_if = "is_default")]
+        pub retried: u32,
         /// Due times that are still to come.
         #[serde(skip_serializing_if = "is_default")]
         pub due: u64,
@@ -172,7 +183,7 @@ json_struct! {
     pub struct Lane {
         /// The name of the job.
         pub job_name: JsonStr<'static>,
-        /// Whether the job needs attention, or a run in the period failed or was missed.
+        /// Whether the job needs attention, or a due time in the period failed or was missed.
         #[serde(skip_serializing_if = "is_default")]
         pub problem: bool,
         /// Whether the job is disabled.
@@ -203,6 +214,9 @@ json_struct! {
         pub end: Option<Wall>,
         /// The number of runs and due times.
         pub count: u64,
+        /// Whether a retry or a rerun has taken the place of that execution.
+        #[serde(skip_serializing_if = "is_default")]
+        pub superseded: bool,
     }
 
     /// One due time in a [`Lane`], or several that are close to each other.

@@ -209,6 +209,11 @@ impl<'a> ApiClient<'a> {
     /// Refuses a cluster with a server that does not know `what`, which came with
     /// [`Feature::Controls`]. Such a server ignores the keys that it does not know.
     pub(super) fn require_upgrade(&self, what: &str) -> Result<(), Failure> {
+        self.require_feature(Feature::Controls, what)
+    }
+
+    /// The same for something that came with another `feature`.
+    pub(super) fn require_feature(&self, feature: Feature, what: &str) -> Result<(), Failure> {
         let schema = match self.schema.get() {
             Some(known) => *known,
             None => {
@@ -216,7 +221,7 @@ impl<'a> ApiClient<'a> {
                 *self.schema.get_or_init(|| members.first().map_or(0, |it| it.protocol_current))
             }
         };
-        if Feature::Controls.is_in(schema) {
+        if feature.is_in(schema) {
             return Ok(());
         }
         Err(Failure::refused(format!(

@@ -11,9 +11,10 @@ use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::job::format::file;
 
 use super::edit::as_file;
-use super::lists::{cause, job_row};
+use super::lists::{STATE_FIELDS, job_row, last_outcome};
 use super::selection::{self, Selected};
 use super::silence::{Ending, change_job, until};
+use super::states::{Detail, clause};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, job_path};
@@ -110,11 +111,22 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             copy(cx, cx.client.open(&job_path(&name))?)?;
             continue;
         }
-        let (job, definition) = cx.client.job_with_definition(&name)?;
-        let [.., next, last, result] = job_row(cx, &job);
+        let (mut job, definition) = cx.client.job_with_definition(&name)?;
+        match cx.client.get(&format!("{}?fields={STATE_FIELDS}", job_path(&name))) {
+            Ok(Job { states, last_outcome, next_run, .. }) => {
+                job = Job { states, last_outcome, next_run, ..job };
+            }
+            // An older agent does not have these keys.
+            Err(failure) if failure.is(ErrorCode::BadQuery) => {}
+            Err(failure) => return Err(failure),
+        }
+        let [.., next, last, _] = job_row(cx, &job, Detail::Known);
         let mut lines = as_file(cx, &definition) + &format!("# next run: {next}\n");
         if !last.is_empty() {
-            lines += &format!("# last run: {last}, {result}{}\n", cause(cx, &job));
+            lines += &format!("# last run: {last}, {}\n", cx.marked(&last_outcome(&job)));
+        }
+        for state in job.states.iter().flatten() {
+            lines += &format!("# state: {}\n", clause(cx, &name, state, Detail::Reason));
         }
         if let Some(silence) = &job.totals.silence {
             lines +=

@@ -3,13 +3,18 @@
 use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{Execution, Explanation, Job, Member, UpcomingJob};
-use bellwether_base::text::quoted;
-use bellwether_core::cron;
-use bellwether_core::job::Status;
-use bellwether_core::store::FinalState;
+use bellwether_api::types::{
+    Execution, ExecutionState, Explanation, Job, JobStateName, Member, SkippedCount, UpcomingJob,
+};
+use bellwether_base::english::counted;
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::cron::{self, Zones};
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::job::{Feature, Status};
 
 use super::follow::run_with_id;
+use super::states::{Detail, clause};
+use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::ClientResponse;
 use crate::cli::client::{in_path, job_path, read_json};
@@ -17,9 +22,10 @@ use crate::cli::commands;
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, Rows, copy, each, names, took};
 
-/// The keys of a job that the list needs.
+/// The keys of a job that the list needs, and those that version 0.2 and older don't have.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
-                          failures_in_a_row,timezone,command,run_as_user";
+                          timezone,zone,command,run_as_user";
+pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run";
 /// For how many failing jobs of a list the cause is shown, which takes a request each.
 const CAUSES_MAX: usize = 50;
 /// Jobs that are due more often come last in the list of what is next. Otherwise, nobody would see
@@ -29,6 +35,8 @@ const OFTEN: u64 = 24;
 const WORDS_MAX_CHARS: usize = 32;
 /// How many runs are listed by default.
 const RUNS: &str = "50";
+/// The states of the runs that count against their job.
+const FAILED: [&str; 4] = ["failed", "timed_out", "killed", "lost"];
 
 /// Shows the jobs.
 pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -38,15 +46,19 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         None => format!("q={}&", in_path(word)),
     };
     let filters: String = cx.line.args.iter().map(filter).collect();
-    let failing = if cx.line.has("failing") { "status=failed&disabled=false&" } else { "" };
+    let mut state = if cx.line.has("failing") { "status=failing&".into() } else { String::new() };
+    if let Some(word) = cx.line.option("state") {
+        cx.client.require_feature(Feature::Outcomes, "--state")?;
+        state += &format!("state={}&", in_path(word));
+    }
     let open = |fields: &str| {
-        cx.client.open(format!("/v1/jobs?{filters}{failing}{fields}").trim_end_matches('&'))
+        cx.client.open(format!("/v1/jobs?{filters}{state}{fields}").trim_end_matches('&'))
     };
     match Format::of(cx) {
         Format::Json => copy(cx, open("")?)?,
         Format::Name => names(cx, open("fields=name")?, |job: Job| job.name)?,
         Format::Columns | Format::Wide => {
-            let response = match open(&format!("fields={JOB_FIELDS},disabled_reason")) {
+            let response = match open(&format!("fields={JOB_FIELDS},{STATE_FIELDS}")) {
                 // An older agent refuses a key that it does not have.
                 Err(failure) if failure.is(ErrorCode::BadQuery) => {
                     open(&format!("fields={JOB_FIELDS}"))
@@ -86,7 +98,7 @@ fn check_words(cx: &Context<'_>) -> Result<(), Failure> {
 
 fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
     type Column = (&'static str, fn(&Job) -> String);
-    let zone: Column = ("TIMEZONE", |job| job.timezone.to_string());
+    let zone: Column = ("TIMEZONE", |job| zone_name(job).to_owned());
     let user: Column = ("USER", |job| job.run_as_user.to_string());
     let command: Column = ("COMMAND", |job| job.command.to_string());
     let more: &[_] = match Format::of(cx) {
@@ -97,7 +109,7 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     };
     let mut head = vec!["NAME", "SCHEDULE", "NEXT", "LAST", "RESULT"];
     head.extend(more.iter().map(|(name, _)| name));
-    let empty = if cx.line.args.is_empty() && !cx.line.has("failing") {
+    let empty = if cx.line.args.is_empty() && !cx.line.has("failing") && !cx.line.has("state") {
         "there are no jobs yet; see: bellwether help add"
     } else {
         "there is no such job"
@@ -106,20 +118,12 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     let mut all = 0;
     let mut failing = 0;
     each(response, &mut |job: Job| {
-        let is_failing = has_failed(&job) && !job.disabled;
         all += 1;
-        if is_failing {
+        if job.states.iter().flatten().any(|state| state.state.is(JobStateName::Failing)) {
             failing += 1;
         }
-        let mut row = job_row(cx, &job);
-        let [.., result] = &mut row;
-        if is_failing && failing <= CAUSES_MAX {
-            result.push_str(&cause(cx, &job));
-        }
-        let reason = job.disabled_reason.to_string();
-        if !reason.is_empty() {
-            result.extend([if result.is_empty() { "" } else { "; " }, "disabled: ", &reason]);
-        }
+        let detail = if failing <= CAUSES_MAX { Detail::Reason } else { Detail::Known };
+        let row = job_row(cx, &job, detail);
         rows.push(row.into_iter().chain(more.iter().map(|(_, value)| value(&job))))
     })?;
     rows.finish()?;
@@ -129,80 +133,100 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     Ok(())
 }
 
-fn has_failed(job: &Job) -> bool {
-    matches!(job.status.known(), Some(Status::Failed | Status::PartiallyFailed))
+/// The name of the zone in which the schedule of `job` is read, unless that names its own.
+pub(super) fn zone_name(job: &Job) -> &str {
+    if job.timezone.is_empty() { job.zone.raw() } else { job.timezone.raw() }
 }
 
-/// A colon and why the last run of `job` has failed; empty if it has not, or if that is not known.
-pub(in crate::cli) fn cause(cx: &Context<'_>, job: &Job) -> String {
-    if !has_failed(job) {
-        return String::new();
+/// The zone of `job`, if its clocks show another time than those of this host.
+pub(super) fn foreign_zone(cx: &Context<'_>, job: &Job) -> Option<String> {
+    let own = cron::parse(job.schedule.raw()).ok().and_then(|expression| expression.zone);
+    let name = own.as_deref().unwrap_or(zone_name(job));
+    if name.is_empty() || name == cx.zone().name() {
+        return None;
     }
-    last_failure(cx, job.name.raw()).map_or(String::new(), |run| format!(": {}", run.reason))
-}
-
-/// The newest failed run of a job, with the end of its output. `None` also if the request fails:
-/// a list is still useful without this detail.
-pub(super) fn last_failure(cx: &Context<'_>, job: &str) -> Option<Execution<'static>> {
-    let states = [FinalState::Failed, FinalState::TimedOut, FinalState::Killed, FinalState::Lost];
-    let states = states.map(|state| state.name()).join(",");
-    let query = format!("state={states}&output_size_limit=400&_end=1&fields=reason,output");
-    let runs: Vec<_> = cx.client.get(&format!("{}/executions?{query}", job_path(job))).ok()?;
-    runs.into_iter().next()
+    let year = cx.now.second()..cx.now.second().plus(366 * 86_400);
+    let agrees = FileZones::system().zone(name).is_some_and(|it| it.agrees_with(cx.zone(), year));
+    (!agrees).then(|| escape_control(name))
 }
 
 /// `target` with the options, and with the zone in which the agent is to read their times.
 pub(super) fn with_times(cx: &Context<'_>, target: &str) -> String {
     let has_time = ["since", "until", "for", "at"].into_iter().any(|option| cx.line.has(option));
     let mut target = cx.with_options(target);
-    if has_time {
+    if has_time && !cx.line.has("timezone") {
         target += &format!("&timezone={}", in_path(cx.zone().name()));
     }
     target
 }
 
-/// A schedule in words for people, if they are short; programs get it as it is.
-fn readable(cx: &Context<'_>, schedule: String) -> String {
+/// A schedule in words for people, if they are short, and with a foreign zone. Programs get it as
+/// it is.
+fn readable(cx: &Context<'_>, job: &Job) -> String {
+    let schedule = job.schedule.to_string();
     if !cx.is_terminal {
         return schedule;
     }
-    let expression = cron::parse(&schedule).ok();
-    let words = expression.as_ref().and_then(cron::in_few_words);
-    words.filter(|words| words.chars().count() <= WORDS_MAX_CHARS).unwrap_or(schedule)
+    let Ok(expression) = cron::parse(&schedule) else { return schedule };
+    let words = cron::in_few_words(&expression);
+    let text = words.filter(|words| words.chars().count() <= WORDS_MAX_CHARS).unwrap_or(schedule);
+    if expression.schedule.is_every() || expression.schedule.is_manual() {
+        return text;
+    }
+    match foreign_zone(cx, job) {
+        Some(zone) if !text.contains(&zone) => format!("{text} ({zone})"),
+        Some(_) | None => text,
+    }
 }
 
-/// The name of a job, its schedule, the next run, and when and how the last one ended.
-pub(super) fn job_row(cx: &Context<'_>, job: &Job) -> [String; 5] {
+/// The name of a job, its schedule, the next run, the end of the last one, and its states or else
+/// its last outcome.
+pub(super) fn job_row(cx: &Context<'_>, job: &Job, detail: Detail) -> [String; 5] {
     let parent = &job.parent_job;
-    let schedule = if parent.is_empty() {
-        readable(cx, job.schedule.to_string())
-    } else {
-        format!("after {parent}")
+    let schedule = if parent.is_empty() { readable(cx, job) } else { format!("after {parent}") };
+    let counts = job.totals.counts;
+    let (next, last) = match (&job.states, &job.last_outcome) {
+        (None, _) => (job.totals.next, counts.last_success.max(counts.last_error)),
+        (Some(_), None) => (job.next_run, counts.last_success.max(counts.last_error)),
+        (Some(_), Some(outcome)) => (job.next_run, outcome.finished_at),
     };
-    let next = match cx.time(job.totals.next) {
+    let next = match cx.time(next) {
         next if !next.is_empty() => next,
         _ if job.disabled => "disabled".into(),
+        _ if job.totals.next.is_some() => "paused".into(),
         _ if !parent.is_empty() => schedule.clone(),
         _ if job.schedule == "@manually" => "manual".into(),
         _ => "never".into(),
     };
-    let counts = job.totals.counts;
-    let last = cx.time(counts.last_success.max(counts.last_error));
-    let result = match (job.status.known(), job.totals.failures_in_a_row) {
-        (Some(Status::Success), _) => FinalState::Succeeded.name().into(),
-        (Some(Status::PartiallyFailed), _) => "failed on some nodes".into(),
-        (_, count @ 2..) => format!("{}, {count} in a row", job.status),
-        _ => job.status.to_string(),
-    };
-    [job.name.to_string(), schedule, next, last, cx.marked(&result)]
+    let states = job.states.as_deref().unwrap_or_default();
+    let mut clauses: Vec<_> =
+        states.iter().map(|it| clause(cx, job.name.raw(), it, detail)).collect();
+    if states.iter().all(|state| state.state.is(JobStateName::Suspended)) {
+        clauses.insert(0, last_outcome(job));
+        clauses.retain(|clause| !clause.is_empty());
+    }
+    [job.name.to_string(), schedule, next, cx.time(last), cx.marked(&clauses.join("; "))]
+}
+
+/// The outcome of the last due time, or else the status that the counts of the job have.
+pub(super) fn last_outcome(job: &Job) -> String {
+    match &job.last_outcome {
+        Some(last) if last.reason.is_empty() => last.outcome.to_string(),
+        Some(last) => format!("{}: {}", last.outcome, last.reason),
+        None if job.status.is(Status::Success) => "succeeded".into(),
+        None => job.status.to_string(),
+    }
 }
 
 /// Shows the runs of a job, or of all jobs.
 pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut target = with_times(cx, "/v1/executions?output_size_limit=0");
-    if !cx.line.has("state") {
-        target += "&state=all";
-    }
+    let states = match cx.line.option("state") {
+        _ if cx.line.has("failed") => FAILED.join(","),
+        Some(words) => words.split(',').map(states_of).collect::<Vec<_>>().join(","),
+        None => "all".into(),
+    };
+    target += &format!("&state={}", in_path(&states));
     if !cx.line.has("count") {
         target += &format!("&_end={RUNS}");
     }
@@ -218,14 +242,15 @@ pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             let is_wide = format == Format::Wide;
             let more = if is_wide { &["TRIGGER", "EXIT"][..] } else { &[] };
             let head = [&["ID", "JOB", "DUE", "STARTED", "TOOK", "NODE", "RESULT"], more].concat();
-            let mut rows =
-                Rows::new(cx, &head, "there is no such run").optional(&["NODE", "STARTED"]);
+            let empty = match cx.line.option("state") {
+                Some("failed") => {
+                    "there is no such run; --failed also lists timed-out and lost ones"
+                }
+                Some(_) | None => "there is no such run",
+            };
+            let mut rows = Rows::new(cx, &head, empty).optional(&["NODE", "STARTED"]);
             each(response, &mut |run: Execution<'_>| {
-                let result = if run.reason.is_empty() {
-                    run.state.to_string()
-                } else {
-                    format!("{}: {}", run.state, run.reason)
-                };
+                let result = result_of(cx, &run);
                 let row = [
                     run.id.to_string(),
                     run.job_name.to_string(),
@@ -248,6 +273,33 @@ pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// The state of a run with its reason.
+fn result_of(cx: &Context<'_>, run: &Execution<'_>) -> String {
+    let mut result = match run.unknown_since {
+        Some(since) => format!("unknown {}", cx.since(since)),
+        None => run.state.to_string(),
+    };
+    match &run.skipped_count {
+        Some(SkippedCount::Exact(count @ 2..)) => result += &format!(" {count} times"),
+        Some(SkippedCount::Many(count)) => result += &format!(" {count} times"),
+        Some(SkippedCount::Exact(_)) | None => {}
+    }
+    if run.attempt > 1 {
+        result += &format!(" at attempt {}", run.attempt);
+    }
+    if run.reason.is_empty() { result } else { format!("{result}: {}", run.reason) }
+}
+
+/// The states that a word of `--state` stands for.
+fn states_of(word: &str) -> String {
+    let open = ExecutionState::WORDS.iter().filter(|(state, _)| state.is_open());
+    if word == "open" {
+        open.map(|(_, word)| *word).collect::<Vec<_>>().join(",")
+    } else {
+        word.into()
+    }
+}
+
 /// Shows when the jobs are due next.
 pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let response = cx.client.open(&with_times(cx, "/v1/upcoming"))?;
@@ -261,7 +313,9 @@ pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let mut rows = Rows::new(cx, &["NEXT", "JOB", "TIMES"], "no job is due until then");
     let mut frequent = Vec::new();
+    let mut paused = 0_u64;
     each(response, &mut |job: UpcomingJob<'_>| {
+        paused += u64::from(job.paused);
         let row = [cx.time(job.next), job.job_name.to_string(), job.count.to_string()];
         if job.count > OFTEN {
             frequent.push(row);
@@ -274,6 +328,10 @@ pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         rows.push(row)?;
     }
     rows.finish()?;
+    if paused > 0 {
+        let jobs = counted(paused, "job");
+        log::warn!("the cluster is paused, so the next due time of {jobs} will not run");
+    }
     Ok(ExitCode::SUCCESS)
 }
 
@@ -321,7 +379,10 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Some(run) => (run.job_name.to_string(), subject.to_owned()),
         None => (subject.to_owned(), time),
     };
-    let query = if at.is_empty() { at } else { format!("?at={}", in_path(&at)) };
+    let mut query = format!("?timezone={}", in_path(cx.zone().name()));
+    if !at.is_empty() {
+        query += &format!("&at={}", in_path(&at));
+    }
     let open = |job: &str| cx.client.open(&format!("{}/why{query}", job_path(job)));
     // A deleted job is known only under its whole name.
     let response = match open(&name) {

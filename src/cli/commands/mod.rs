@@ -21,6 +21,7 @@ pub(super) mod rerun;
 mod selection;
 pub(super) mod setup;
 pub(super) mod silence;
+mod states;
 pub(super) mod status;
 pub(super) mod ui;
 pub(super) mod versions;

@@ -2,14 +2,16 @@
 
 use std::process::ExitCode;
 
+use bellwether_api::ErrorCode;
 use bellwether_api::types::{FailedDueTime, RerunPlan};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil;
+use bellwether_core::cron::moment::{self, Direction};
 
 use super::follow::{conclude_start, run_with_id, start};
-use super::lists::with_times;
+use super::lists::{foreign_zone, with_times};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, REFUSED};
 use crate::cli::client::{Request, in_path, job_path};
@@ -23,16 +25,12 @@ pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         (Some(_), true) => return Err(Failure::usage("--since and --at need a JOB, not a RUN")),
         (Some(run), false) => {
             let name = run.job_name.raw();
+            warn_of(cx, name);
             let due = shown(cx, run.scheduled_for);
             let target = format!("{}/executions/{}/rerun?", job_path(name), in_path(word));
             conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)?
         }
-        (None, true) if cx.line.has("at") => {
-            let target = with_times(cx, &format!("{}/rerun", job_path(word))) + "&";
-            let due = format!(" for {}", escape_control(cx.line.option("at").unwrap_or_default()));
-            conclude_start(cx, (word, &due), request(cx, word, &target)?)?
-        }
-        (None, true) => since(cx, word)?,
+        (None, true) => by_time(cx, word)?,
         (None, false) => {
             let name = cx.client.job(word)?.name;
             return Err(Failure::usage(format!(
@@ -43,20 +41,49 @@ pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::from(code))
 }
 
-/// Reruns each due time in the range that has failed or was missed. Returns the exit code.
-fn since(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
+/// Warns of what may surprise about a rerun of the job `name`.
+fn warn_of(cx: &Context<'_>, name: &str) {
+    // The rerun itself says why there is no such job.
+    let Ok(job) = cx.client.job(name) else { return };
+    let is_local = |text: &str| {
+        moment::parse(text, cx.now, cx.zone(), Direction::Past).is_ok_and(|it| it.is_local)
+    };
+    let mut times = ["at", "since", "until"].into_iter().filter_map(|it| cx.line.option(it));
+    if !cx.line.has("timezone")
+        && times.any(is_local)
+        && let Some(zone) = foreign_zone(cx, &job)
+    {
+        let host = cx.zone().name();
+        log::warn!(
+            "times are read in {host}, the zone of this host; for that of the job, add \
+             --timezone {zone}"
+        );
+    }
+    if job.concurrency != "allow" && job.totals.next.is_some() {
+        log::warn!(
+            "with concurrency = {}, a due time may be skipped while reruns are open; rerun it \
+             with --at",
+            job.concurrency
+        );
+    }
+}
+
+/// Reruns the due time of `--at`, or each one in the range that lacks a success. Returns the exit
+/// code.
+fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
+    warn_of(cx, name);
     let path = format!("{}/rerun", job_path(name));
-    let plan = cx.client.get(&with_times(cx, &path));
-    let RerunPlan { due_times, more, limit, lost, complete_since } =
-        plan.map_err(|failure| cx.client.or_unknown(name, failure))?;
-    if let Some(complete) = complete_since {
-        let complete = shown(cx, complete);
-        log::warn!("failed runs before {complete} are no longer kept, so they are not rerun");
-    }
-    if lost > 0 {
-        let lost = counted(lost, "lost due time");
-        log::warn!("{lost} may have succeeded; rerun repeats such a one only with --at or as RUN");
-    }
+    let plan = match cx.client.get(&with_times(cx, &path)) {
+        // An older agent does not list the due time of `at`.
+        Err(failure) if failure.is(ErrorCode::BadQuery) && cx.line.has("at") => {
+            let response = request(cx, name, &(with_times(cx, &path) + "&"))?;
+            let due = escape_control(cx.line.option("at").unwrap_or_default());
+            return conclude_start(cx, (name, &format!(" for {due}")), response);
+        }
+        plan => plan.map_err(|failure| cx.client.or_unknown(name, failure))?,
+    };
+    warn_of_omissions(cx, &plan);
+    let RerunPlan { due_times, more, limit, .. } = plan;
     if due_times.is_empty() && !more {
         let nothing = format!("{} has no failed or missed due time to rerun", escape_control(name));
         cx.report(&nothing, &format!("start nothing: {nothing}"))?;
@@ -85,6 +112,25 @@ fn since(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
         );
     }
     Ok(if code == 0 && more { REFUSED } else { code })
+}
+
+fn warn_of_omissions(cx: &Context<'_>, plan: &RerunPlan) {
+    if let Some(complete) = plan.complete_since {
+        let complete = shown(cx, complete);
+        log::warn!("failed runs before {complete} are no longer kept, so they are not rerun");
+    }
+    if plan.lost > 0 {
+        let lost = counted(plan.lost, "lost due time");
+        log::warn!("{lost} may have succeeded; rerun repeats such a one only with --at or as RUN");
+    }
+    if plan.killed > 0 {
+        let killed = counted(plan.killed, "due time");
+        log::warn!("left out {killed} that a user has killed; --at or RUN repeats such a one");
+    }
+    if plan.without_node > 0 {
+        let left = counted(plan.without_node, "due time");
+        log::warn!("left out {left} with a node that the job no longer has, or that is drained");
+    }
 }
 
 /// Requests one rerun. `target` ends where another parameter may follow.

@@ -6,18 +6,16 @@ use std::time::Duration;
 
 use bellwether_api::host::ProblemKind;
 use bellwether_api::types::{
-    AgentStatus, AttentionItem, Execution, ExecutionState, JsonStr, Member, MemberRole,
-    MemberStatus, NodeStatus, PauseState, Readiness, SkippedCount, Summary, Suspension,
-    UpcomingJob, VoterList,
+    AgentStatus, Execution, ExecutionState, JobProblems, JsonStr, Member, MemberRole, MemberStatus,
+    NodeStatus, PauseState, Readiness, Summary, Suspension, UpcomingJob, VoterList,
 };
 use bellwether_api::{ErrorCode, NODE_FAILED, REDUNDANCY_LOST, listed};
 use bellwether_base::english::{counted, plural};
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_core::job::UndeliveredNotification;
-use bellwether_core::store::FinalState;
 
-use super::lists::last_failure;
+use super::states::{Detail, clause};
 use super::voters;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
@@ -30,8 +28,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// How many jobs that need someone are shown, and how many runs.
 const JOBS_SHOWN: usize = 10;
 const RUNS_SHOWN: usize = 3;
-/// Most characters of the last line of an output.
-const LINE_MAX: usize = 60;
+/// How many of the oldest open runs are sorted into the lines.
+const RUNS_READ: usize = 200;
 
 /// What the codes of `/ready` mean that come without a message.
 const REASONS: [(&str, &str); 11] = [
@@ -115,57 +113,39 @@ fn problems(ready: &Readiness<'_>, codes: &[JsonStr<'_>]) -> Vec<String> {
 
 /// The jobs that need someone, and why.
 fn needs(cx: &Context<'_>) -> Result<String, Failure> {
-    let mut names = Vec::new();
-    // Clauses that begin with a state, the worst first.
-    let mut jobs = BTreeMap::<String, Vec<String>>::new();
-    let attention: Vec<AttentionItem<'_>> = cx.client.get("/v1/attention")?;
-    let Summary { blocked, blocked_jobs, undelivered, notify_warnings, .. } =
-        cx.client.get("/v1/summary")?;
-    for job in &blocked {
-        let about = format!("blocked: {}. {}", job.reason, job.advice);
-        jobs.insert(job.job_name.to_string(), vec![about]);
-        names.push(job.job_name.to_string());
+    let summary: Summary<'_> = cx.client.get("/v1/summary")?;
+    let jobs = match &summary.problems {
+        Some(jobs) => jobs.iter().take(JOBS_SHOWN).map(|job| problem_line(cx, job)).collect(),
+        None => named_by_older_agent(&summary),
+    };
+    let lines = attention_lines(cx, &jobs, summary.problem_jobs.max(jobs.len()));
+    Ok(notification_lines(cx, &summary.undelivered, &summary.notify_warnings) + &lines)
+}
+
+/// The name of a job, and its problems.
+fn problem_line(cx: &Context<'_>, job: &JobProblems) -> (String, String) {
+    let describe = |state| clause(cx, job.job_name.raw(), state, Detail::LastLine);
+    let mut clauses: Vec<String> = job.states.iter().map(describe).collect();
+    if job.silenced_until.is_some() {
+        clauses.push("silenced".into());
     }
-    let is_blocked = |name: &str| blocked.iter().any(|job| job.job_name == name);
-    for job in attention.iter().filter(|job| !is_blocked(job.job_name.raw())) {
-        let name = job.job_name.to_string();
-        let needs = jobs.entry(name.clone()).or_default();
-        if let Some(since) = job.failing_since {
-            let times = match job.failures_in_a_row {
-                Some(1) => String::new(),
-                Some(count) => format!(" {count} times"),
-                None => " at least once".into(),
-            };
-            let since = cx.since(since);
-            // Only the jobs that are shown are asked about.
-            let why = if names.len() < JOBS_SHOWN { last_words(cx, &name) } else { String::new() };
-            needs.push(format!("failed{times} {since}{why}"));
-        }
-        if let Some(since) = job.long_since {
-            let since = cx.since(since);
-            needs.push(format!("running longer than usual {since}"));
-        }
-        if let Some(since) = job.late_since
-            && needs.is_empty()
-        {
-            needs.push(format!("late {}", cx.since(since)));
-        }
-        if job.silenced_until.is_some() {
-            needs.push("silenced".into());
-        }
-        names.push(name);
+    (job.job_name.to_string(), clauses.join("; "))
+}
+
+/// An agent of version 0.2 or older has no states, but its lists name the jobs.
+fn named_by_older_agent(summary: &Summary<'_>) -> Vec<(String, String)> {
+    let mut jobs = BTreeMap::new();
+    for run in &summary.unstarted.0 {
+        jobs.insert(run.job_name.to_string(), format!("{}: {}", run.state, run.reason));
     }
-    for (name, about) in unaccounted(cx)?.into_iter().filter(|(name, _)| !is_blocked(name)) {
-        let needs = jobs.entry(name.clone()).or_insert_with(|| {
-            names.push(name);
-            Vec::new()
-        });
-        needs.retain(|known| !known.starts_with("late"));
-        needs.push(about);
+    for job in &summary.attention {
+        let what = if job.failing_since.is_some() { "failed" } else { "late or long" };
+        jobs.insert(job.job_name.to_string(), what.into());
     }
-    // The blocked jobs that are not listed may be among the others.
-    let lines = attention_lines(cx, &names, &jobs, names.len().max(blocked_jobs));
-    Ok(notification_lines(cx, &undelivered, &notify_warnings) + &lines)
+    for job in &summary.blocked {
+        jobs.insert(job.job_name.to_string(), format!("blocked: {}", job.reason));
+    }
+    jobs.into_iter().collect()
 }
 
 /// Warnings about recipients that get no notifications.
@@ -187,70 +167,25 @@ fn notification_lines(
     all.map(|text| cx.wrap(format!("Warning: {text}"))).collect()
 }
 
-/// The first of `names` with their clauses. `count` jobs need someone.
-fn attention_lines(
-    cx: &Context<'_>,
-    names: &[String],
-    jobs: &BTreeMap<String, Vec<String>>,
-    count: usize,
-) -> String {
-    if names.is_empty() {
+/// The first of `jobs` with their problems. `count` jobs need someone.
+fn attention_lines(cx: &Context<'_>, jobs: &[(String, String)], count: usize) -> String {
+    if jobs.is_empty() {
         return "No job needs attention.\n".into();
     }
-    let width = names.iter().take(JOBS_SHOWN).map(|name| name.chars().count()).max().unwrap_or(0);
+    let shown = || jobs.iter().take(JOBS_SHOWN);
+    let width = shown().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
     let mut lines = match count {
         1 => "1 job needs attention:\n".to_owned(),
         count => format!("{count} jobs need attention:\n"),
     };
-    for name in names.iter().take(JOBS_SHOWN) {
-        let about = jobs.get(name).map_or(String::new(), |needs| needs.join("; "));
-        let line = cx.wrap(format!("  {name:width$}  {}", cx.marked(&about)));
+    for (name, about) in shown() {
+        let line = cx.wrap(format!("  {name:width$}  {}", cx.marked(about)));
         lines += &cx.painted(line, width + 4);
     }
     if let Some(more) = count.checked_sub(JOBS_SHOWN).filter(|more| *more > 0) {
         lines += &format!("  and {more} more\n");
     }
     lines + "  See: bellwether why JOB, bellwether output JOB\n"
-}
-
-/// The runs of the last 24 hours that were missed or lost, by job, in one clause each.
-fn unaccounted(cx: &Context<'_>) -> Result<Vec<(String, String)>, Failure> {
-    let states = [FinalState::Missed, FinalState::Lost].map(|state| state.name()).join(",");
-    let query = "since=24h&output_size_limit=0\
-                 &fields=job_name,state,scheduled_for,reason,skipped_count";
-    let list: Vec<Execution<'_>> =
-        cx.client.get(&format!("/v1/executions?state={states}&{query}"))?;
-    let mut jobs = BTreeMap::<(String, String), (u64, Execution<'_>)>::new();
-    for run in list {
-        let count = match run.skipped_count {
-            Some(SkippedCount::Exact(count)) => count,
-            Some(SkippedCount::Many(_)) | None => 1,
-        };
-        let key = (run.job_name.to_string(), run.state.to_string());
-        jobs.entry(key).or_insert((0, run)).0 += count;
-    }
-    let clause = |((name, state), (count, newest)): ((String, String), (u64, Execution<'_>))| {
-        let due = cx.time(newest.scheduled_for);
-        let times = if count == 1 { String::new() } else { format!(" {count} times, last") };
-        let due = if cx.is_terminal { due } else { format!("at {due}") };
-        (name, format!("{state}{times} {due}: {}", newest.reason))
-    };
-    Ok(jobs.into_iter().map(clause).collect())
-}
-
-/// Why the last run of a job has failed, and the last line that it has printed.
-fn last_words(cx: &Context<'_>, job: &str) -> String {
-    let Some(run) = last_failure(cx, job) else { return String::new() };
-    let reason = run.reason.to_string();
-    let mut lines = run.output.raw().lines().map(str::trim);
-    let line = escape_control(lines.rfind(|line| !line.is_empty()).unwrap_or_default());
-    if reason.contains(&line) {
-        return format!(": {reason}");
-    }
-    match line.char_indices().nth(LINE_MAX) {
-        Some((end, _)) => format!(": {reason}: \"{}…\"", &line[..end]),
-        None => format!(": {reason}: \"{line}\""),
-    }
 }
 
 /// The jobs that are silenced or disabled: since when, by whom, until when and why.
@@ -292,30 +227,43 @@ fn details(
     by + &end + &note
 }
 
-/// The open runs, with the time that each usually takes.
+/// The open runs: those with a process, and the time that each usually takes; then the others.
 fn running(cx: &Context<'_>) -> Result<String, Failure> {
     // An agent of an older version would refuse `fields` with a key that it does not know.
-    let path = format!("/v1/busy?_end={RUNS_SHOWN}&output_size_limit=0");
-    let response = cx.client.open(&path)?;
+    let response = cx.client.open(&format!("/v1/busy?_end={RUNS_READ}&output_size_limit=0"))?;
     let count = response.total.unwrap_or(0);
-    let mut runs = Vec::new();
-    for run in read_json::<Vec<Execution<'_>>>(response)? {
-        let Execution { job_name, node_name, state, .. } = &run;
-        let state =
-            if state.is(ExecutionState::Running) { String::new() } else { format!(" ({state})") };
+    let runs: Vec<Execution<'_>> = read_json(response)?;
+    let mut running = Vec::new();
+    let mut waiting = Vec::new();
+    let mut unknown = Vec::new();
+    for run in &runs {
+        let Execution { job_name, node_name, state, .. } = run;
+        let head = format!("{job_name} on {node_name}");
         let since = cx.since(run.started_at);
-        runs.push(format!("{job_name} on {node_name} {since}{state}{}", usual(&run)));
+        match (run.unknown_since, state.known()) {
+            (Some(since), _) => unknown.push(format!("{head} {}", cx.since(since))),
+            (_, Some(ExecutionState::Claimed | ExecutionState::Queued)) => waiting.push(head),
+            (_, Some(ExecutionState::Running)) => {
+                running.push(format!("{head} {since}{}", usual(run)));
+            }
+            _ => running.push(format!("{head} {since} ({state}){}", usual(run))),
+        }
     }
-    let more = match count.saturating_sub(RUNS_SHOWN as u64) {
-        0 => String::new(),
-        more => format!(", and {more} more"),
-    };
-    let line = if runs.is_empty() {
-        "Running: nothing".to_owned()
-    } else {
-        format!("Running: {}{more}", runs.join(", "))
-    };
-    Ok(cx.cut(line) + "\n")
+    let mut lines = String::new();
+    for (label, runs) in [("Running", running), ("Waiting", waiting), ("Unknown", unknown)] {
+        let shown = runs[..runs.len().min(RUNS_SHOWN)].join(", ");
+        let line = match runs.len() {
+            0 if label == "Running" => "Running: nothing".to_owned(),
+            0 => continue,
+            1..=RUNS_SHOWN => format!("{label}: {shown}"),
+            all => format!("{label}: {shown}, and {} more", all - RUNS_SHOWN),
+        };
+        lines += &(cx.cut(line) + "\n");
+    }
+    if let more @ 1.. = count.saturating_sub(runs.len() as u64) {
+        lines += &format!("         and {more} further open runs\n");
+    }
+    Ok(lines)
 }
 
 /// How long the job of a run usually takes, if enough of its runs have succeeded.

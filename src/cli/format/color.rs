@@ -18,7 +18,7 @@ const NONE: &str = "";
 const MARKS: [(char, &str, &[&str]); 5] = [
     ('●', GREEN, &[Succeeded.name()]),
     ('✕', RED, &[Failed.name(), TimedOut.name(), Lost.name()]),
-    ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late", "blocked"]),
+    ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late", "blocked", "unknown"]),
     ('▶', BLUE, &[Starting.name(), Running.name(), Terminating.name()]),
     ('◔', NONE, &[]),
 ];

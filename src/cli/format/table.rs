@@ -315,9 +315,10 @@ impl Context<'_> {
     }
 
     /// When a run started: on a terminal how long after its due time, elsewhere the time itself.
-    /// Empty for a run that never started.
+    /// Empty for a run that has not started.
     pub(in crate::cli) fn start(&self, run: &Execution<'_>) -> String {
-        if run.state.known().is_some_and(ExecutionState::is_unstarted) {
+        let waits = |state| matches!(state, ExecutionState::Claimed | ExecutionState::Queued);
+        if run.state.known().is_some_and(|state| state.is_unstarted() || waits(state)) {
             String::new()
         } else if self.is_terminal {
             let delay_ms = run.started_at.ms_since(run.scheduled_for).unsigned_abs();

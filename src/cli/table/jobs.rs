@@ -64,10 +64,14 @@ The exit code is 1 if this node is not ready, if it has found an error in its co
 policy, token, key or certificate file, or if its audit log is not complete.",
         )
         .remote(status::status),
-    reads("jobs", "list the jobs with their next run and last result")
+    reads("jobs", "list the jobs with their next run and state")
         .args(&[Arg::new("WORD|KEY=VALUE", Kind::Text).optional().repeated()])
         .takes(&[
-            Opt::flag("failing").help("Only enabled jobs whose last run has failed."),
+            Opt::flag("failing").help("Only enabled jobs whose last run has failed on some node."),
+            Opt::value("state", "STATE").help(
+                "Only jobs that are blocked, unknown, failing, lost, missed, late, long, running, \
+                 queued, suspended or idle.",
+            ),
             OUTPUT,
             NO_HEADER,
         ])
@@ -85,8 +89,10 @@ those with this label in their metadata:
         .args(&[JOB.optional()])
         .takes(&[
             Opt::value("state", "STATE")
-                .sent()
-                .help("Only these states, such as failed,lost. Default: all"),
+                .help("Only these states, such as failed,lost, or open. Default: all"),
+            Opt::flag("failed")
+                .excludes("state")
+                .help("Only runs that failed, timed out, were killed or are lost."),
             Opt::value("since", "TIME").sent().help("Only runs after this time."),
             Opt::value("until", "TIME").sent().help("Only runs before this time."),
             Opt::value("node", "NODE").sent().help("Only runs on this node."),
@@ -205,9 +211,12 @@ the command, not the run.",
         .takes(&[
             Opt::value("since", "TIME")
                 .sent()
-                .help("Repeats each due time of JOB from TIME on that has failed or was missed."),
-            Opt::value("until", "TIME").sent().requires("since").help("Only up to this due time."),
+                .help("Repeats each due time of JOB from TIME on that lacks a success."),
+            Opt::value("until", "TIME").sent().requires("since").help("Only up to this time or day."),
             Opt::value("at", "TIME").sent().excludes("since").help("Repeats this due time of JOB."),
+            Opt::value("timezone", "ZONE")
+                .sent()
+                .help("The time zone of TIME. Default: that of this host"),
             FOLLOW.help("Shows the output, waits for the end, and exits as run -f does."),
             Opt::flag("force")
                 .help("Also while the cluster is paused, or a lost run may still be running."),
@@ -222,7 +231,7 @@ definition that the job has now:
 
 The reruns of a job run one after another, in the order of their requests. At most 100 may be open;
 if --since finds more due times, it starts the oldest ones and exits with 1. It leaves out due
-times that have succeeded since, were killed or skipped, or are lost and not idempotent.",
+times that have succeeded since, were skipped or killed by a user, or are lost and not idempotent.",
         )
         .remote(rerun::rerun),
     changes("kill", "end a run, or all runs of a job")

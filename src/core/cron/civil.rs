@@ -56,6 +56,22 @@ pub fn format_in(at: Second, zone: &Zone) -> String {
     format!("{local}{sign}{:02}:{:02}", minutes / 60, minutes % 60)
 }
 
+/// The date and the time in `zone` for people, such as `2026-10-25 02:30`. The offset follows if
+/// the clocks show that time twice, and the name of the zone if the `reader` has another time.
+pub fn format_local(at: Second, zone: &Zone, reader: Option<&Zone>) -> String {
+    let full = format_in(at, zone);
+    let (local, offset) = full.split_at_checked(19).unwrap_or((&full, ""));
+    let mut text = local.strip_suffix(":00").unwrap_or(local).replace('T', " ");
+    let mut near = [-7_200, -3_600, -1_800, 1_800, 3_600, 7_200].into_iter();
+    if near.any(|shift| format_in(at.plus(shift), zone).starts_with(local)) {
+        text += offset;
+    }
+    if reader.is_none_or(|reader| !format_in(at, reader).starts_with(local)) {
+        text = format!("{text} {}", zone.name());
+    }
+    text
+}
+
 /// Parses an RFC 3339 time, also with a space for `T` and with an offset such as `+0100` or `+01`,
 /// which may follow a space. Digits after the milliseconds are ignored. `None` for any other text,
 /// for a text without an offset, and for the leap second 60.

@@ -45,6 +45,9 @@ pub enum Feature {
     /// Locks, reruns, former versions and rollbacks, silences, and pauses and disabled jobs that
     /// end by themselves.
     Controls,
+    /// Ended runs keep their version, lost runs their start, the rerun of an older due time leaves
+    /// the status of its job, and the runs of a deleted job count for the next job of that name.
+    Outcomes,
 }
 
 impl Feature {
@@ -65,6 +68,7 @@ impl Feature {
             | Self::RunLimits
             | Self::Tracking => 7,
             Self::Controls => 8,
+            Self::Outcomes => 9,
         }
     }
 

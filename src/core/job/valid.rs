@@ -72,7 +72,7 @@ impl ValidJob {
                 (field.read)(&mut spec, field.key, value)?;
             }
         }
-        spec.disabled_until = until;
+        spec.set_disabled_until(until);
         let warnings = clear_disabling(&mut spec, Some(stored));
         Ok(Self {
             canonical: spec.to_bytes(),
@@ -89,7 +89,7 @@ impl ValidJob {
     pub fn rolled_back(mut spec: Spec, stored: Option<&Spec>, now: Wall) -> Self {
         if let Some(stored) = stored {
             spec.disabled = stored.disabled;
-            spec.disabled_until = stored.disabled_until;
+            spec.set_disabled_until(stored.disabled_until);
             spec.disabled_reason.clone_from(&stored.disabled_reason);
         } else if spec.disabled_until.is_some_and(|until| until <= now) {
             spec.disabled = false;
@@ -147,6 +147,16 @@ impl ValidJob {
     }
 }
 
+impl Spec {
+    /// Sets the end of the suspension. The spelling in which a client sent another one is dropped.
+    pub fn set_disabled_until(&mut self, until: Option<Wall>) {
+        if self.disabled_until != until {
+            self.sent.0.remove("disabled_until");
+        }
+        self.disabled_until = until;
+    }
+}
+
 /// Removes the reason for disabling and its end from an enabled job. Returns a warning for each of
 /// them that is new.
 fn clear_disabling(spec: &mut Spec, stored: Option<&Spec>) -> Vec<String> {
@@ -154,7 +164,8 @@ fn clear_disabling(spec: &mut Spec, stored: Option<&Spec>) -> Vec<String> {
         return Vec::new();
     }
     let reason = std::mem::take(&mut spec.disabled_reason);
-    let until = spec.disabled_until.take();
+    let until = spec.disabled_until;
+    spec.set_disabled_until(None);
     let has_reason = !reason.is_empty() && stored.is_none_or(|old| old.disabled_reason != reason);
     let has_end = until.is_some() && stored.is_none_or(|old| old.disabled_until != until);
     let mut warnings = Vec::new();

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 
-use super::runs::{EndsOfRecord, RunCounts};
-use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler};
+use super::runs::RunCounts;
+use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler, earliest_start};
 use crate::store::{JobCursor, State, StateChange};
 
 /// The jobs that need someone, or may need someone soon.
@@ -55,13 +55,7 @@ impl Attention {
     }
 
     /// Notes what an applied record has changed, and the runs that it has ended.
-    pub(super) fn update(
-        &mut self,
-        state: &State,
-        scheduler: &Scheduler,
-        change: &StateChange,
-        ends: &EndsOfRecord,
-    ) {
+    pub(super) fn update(&mut self, state: &State, scheduler: &Scheduler, change: &StateChange) {
         if self.cursor == JobCursor::START {
             return;
         }
@@ -70,7 +64,7 @@ impl Attention {
             StateChange::Ended(job, run) if state.fire(*job, run.group).is_some() => {}
             // The runs of a node may be lost.
             StateChange::Members => {
-                let jobs: BTreeSet<JobId> = ends.jobs().collect();
+                let jobs: BTreeSet<JobId> = state.ended().iter().map(|run| run.job).collect();
                 for job in jobs {
                     self.read(state, scheduler, job);
                 }
@@ -97,7 +91,7 @@ impl Attention {
             self.disabled.insert(id);
         }
         // Not only the active problems: a job that failed keeps its series when it is disabled.
-        let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), 1);
+        let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), &earliest_start, 1);
         if health.times() != [None; 3] {
             self.health.insert(id, health);
         }

@@ -7,6 +7,7 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second, Wall};
 
 use super::text::Metric;
+use crate::run::dispatch::Dispatch;
 use crate::schedule::{RecentRuns, Scheduler};
 use crate::store::State;
 
@@ -60,7 +61,13 @@ pub struct JobSeries {
 
 impl JobSeries {
     /// The values of the job `id` at `now`; `None` if it was deleted.
-    pub fn of(state: &State, scheduler: &Scheduler, id: JobId, now: Now) -> Option<Self> {
+    pub fn of(
+        state: &State,
+        scheduler: &Scheduler,
+        dispatch: &Dispatch,
+        id: JobId,
+        now: Now,
+    ) -> Option<Self> {
         let job = state.job(id)?;
         let recent = RecentRuns::of(job);
         let counts = job.counts();
@@ -69,10 +76,10 @@ impl JobSeries {
             if state.paused().is_some() { None } else { scheduler.late_from(job, &recent, 1) };
         let values = [
             late_from.map(at),
-            recent.long_from(job).map(at),
+            recent.long_run(job, &|run| dispatch.running_since(run)).map(|(from, _)| at(from)),
             recent.last_success.map(|Wall(ms)| ms as f64 / 1_000.0),
-            recent.last.map(|ending| ending.duration_ms as f64 / 1_000.0),
-            recent.last.and_then(|ending| ending.exit_code).map(f64::from),
+            recent.last.map(|(_, ending)| ending.duration_ms as f64 / 1_000.0),
+            recent.last.and_then(|(_, ending)| ending.exit_code).map(f64::from),
             Some(recent.failures.into()),
             scheduler.next_due(job, now).map(at),
             job.silence_at(now.wall).map(|silence| at(silence.until.second())),

@@ -1,13 +1,13 @@
 //! What only the leader reports: the jobs and runs of the whole cluster.
 
 use bellwether_base::ident::JobId;
-use bellwether_base::time::{Second, Wall};
+use bellwether_base::time::Second;
 
 use super::attention::Attention;
-use super::runs::{EndsOfRecord, RunCounts};
+use super::runs::RunCounts;
 use super::text::Metric;
 use crate::schedule::Scheduler;
-use crate::store::{Entry, FinalState, Skip, State, StateChange};
+use crate::store::{State, StateChange};
 
 const JOBS: Metric = Metric::gauge("bellwether_jobs", "Jobs by whether they are disabled.");
 const NEXT_DUE: Metric = Metric::gauge(
@@ -25,32 +25,13 @@ const HIDDEN: Metric = Metric::gauge(
 pub struct LeaderMetrics {
     runs: RunCounts,
     attention: Attention,
-    /// The runs that the next applied record ends.
-    ends: EndsOfRecord,
 }
 
 impl LeaderMetrics {
-    /// Must be called before `entry` is applied.
-    pub fn prepare(&mut self, state: &State, entry: &Entry) {
-        self.ends = EndsOfRecord::of(state, entry);
-    }
-
-    /// Must be called after that record was applied and the scheduler knows its `change`.
+    /// Must be called after a record was applied and the scheduler knows its `change`.
     pub fn applied(&mut self, state: &State, scheduler: &Scheduler, change: &StateChange) {
-        let ends = std::mem::take(&mut self.ends);
-        self.runs.add(&ends, state, change);
-        self.attention.update(state, scheduler, change, &ends);
-    }
-
-    /// The jobs whose runs the record ends that [`LeaderMetrics::prepare`] has seen, with the
-    /// outcome and the number of runs.
-    pub fn ends(&self) -> impl Iterator<Item = (JobId, FinalState, u64)> + '_ {
-        self.ends.outcomes()
-    }
-
-    /// Adds due times that were skipped because the job was changed or its parent job has ended.
-    pub fn skipped(&mut self, skip: &Skip, at: Wall) {
-        self.runs.add_skip(skip, at);
+        self.runs.add(state);
+        self.attention.update(state, scheduler, change);
     }
 
     /// Reads the next jobs after an election. Returns whether all are read. The other methods may

@@ -5,7 +5,7 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::Now;
 
 use super::leader::{write_job_counts, write_paused};
-use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler};
+use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler, earliest_start};
 use crate::store::{Job, JobCursor, State};
 
 /// A scan of all jobs, in steps.
@@ -51,7 +51,7 @@ impl ScopedJobs {
             if self.first.len() < self.max {
                 self.first.push(job.id);
             }
-            let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), 1);
+            let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), &earliest_start, 1);
             let times = health.active(state.paused().is_some()).at(now.wall.second()).times();
             if times != [None; 3] && self.unhealthy.len() < self.max {
                 self.unhealthy.push(job.id);

@@ -79,6 +79,8 @@ struct Tracked {
     deadline: Mono,
     /// Whether the node has got its order in the current session.
     is_ordered: bool,
+    /// Whether its node has reported a process.
+    has_started: bool,
 }
 
 /// What a leader knows about the open runs, and about the nodes that run them.
@@ -122,7 +124,10 @@ impl Dispatch {
             let not_before = not_before(state, job, run, now);
             let manual = is_manual(state, job, run);
             let is_ordered = false;
-            new.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
+            new.track(
+                run,
+                Tracked { contact, manual, not_before, deadline, is_ordered, has_started: false },
+            );
             new.checks.arm(now.mono + LOST_GRACE, run);
             if state.lost_run(run).is_some() {
                 new.lost.insert(run);
@@ -267,7 +272,8 @@ impl Dispatch {
             if now.mono < at {
                 self.checks.arm(at, run);
             } else {
-                self.decide(run, end, Reason::Unreachable, now);
+                let ending = self.given_up(run, Reason::Unreachable, now.wall);
+                self.finish(run, Ending { end, ..ending }, Vec::new());
             }
         }
     }
@@ -316,10 +322,11 @@ impl Dispatch {
             }
             return;
         };
-        let tracked = self.runs.get(&(run.node, run));
+        let tracked = self.runs.get_mut(&(run.node, run));
         let Some(tracked) = tracked.filter(|own| own.contact != RunContact::Concluding) else {
             return;
         };
+        tracked.has_started |= matches!(report, RunReport::Running(_) | RunReport::Ended(..));
         let not_before = tracked.not_before;
         let deadline = tracked.deadline;
         match report {

@@ -12,12 +12,17 @@ use crate::store::{Ending, Feature, FinalState, Finished, Fire, Reason, State};
 /// Changes `report` into the record of the run's end. Returns the definition that ran, if it has
 /// keys that concern the result or the output of a process.
 pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Option<Spec> {
-    let Finished { ending, tail, .. } = report;
+    let Finished { run, ending, tail } = report;
     *ending = readable_in(*ending, state.schema());
 
     // With another reason, there is no output of a process.
     let has_run = ending.reason.is_none_or(Reason::is_memory);
     let fire = fire?;
+    // A shutdown is no request to kill the run, but it may have left the work half done.
+    let may_repeat = fire.idempotent && run.attempt <= u32::from(fire.retries);
+    if ending.end == FinalState::Killed && ending.is_interrupted() && may_repeat {
+        ending.end = FinalState::Failed;
+    }
     if !has_run || !has_keys_about_result(fire) {
         return None;
     }

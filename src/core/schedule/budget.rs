@@ -51,4 +51,10 @@ impl Budget {
         self.scan_bytes(job.spec.len());
         self.scan_entries(job.history_len());
     }
+
+    /// Accounts for reading the outcomes of all due times of `job`, for its state.
+    pub fn read_state(&mut self, scheduler: &Scheduler, job: &Job) {
+        self.read_job(scheduler, job);
+        self.spend(2 + job.history_len() / 2);
+    }
 }

@@ -7,13 +7,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_base::ident::Index;
+use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::{Second, Wall};
 
-use super::{Scheduler, timeline, whole_seconds};
+use super::{Scheduler, rules, timeline, whole_seconds};
 
 use crate::job::SpecReader;
-use crate::store::{Ending, Execution, FinalState, Job, Overlap, Reason, RunState, Status};
+use crate::store::{
+    DueTime, Ending, Execution, FinalState, Fire, FireTrigger, Job, Overlap, Role, RunState, Status,
+};
 
 /// How many of the last successful runs say how long a run takes.
 const SUCCESSES: usize = 20;
@@ -29,18 +31,26 @@ const REPLACED_MIN: u32 = 2;
 /// Most runs of one job that are searched. Older ones count as dropped from the history.
 const SEARCHED_MAX: usize = 1_000;
 
-/// What the history says about the last runs of a job. A fire that has failed on one of its nodes
+/// A function that returns since when an open run has been running, if that is known.
+pub type RunStarts<'a> = &'a dyn Fn(&Execution) -> Option<Wall>;
+
+/// The [`RunStarts`] for those who need the earliest time from which a run can be long.
+pub fn earliest_start(execution: &Execution) -> Option<Wall> {
+    Some(execution.recorded_start())
+}
+
+/// What the due times of a job since its last success say. One that has failed on one of its nodes
 /// counts as failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RecentRuns {
-    /// When the last successful fire ended.
+    /// When the last successful due time ended.
     pub last_success: Option<Wall>,
-    /// How many fires have failed since then. The history may have dropped further ones.
+    /// How many due times have failed since then. The history may have dropped further ones.
     pub failures: u32,
-    /// When the first of them ended.
+    /// When the first of them failed.
     pub failing_since: Option<Wall>,
-    /// The newest ended run that may have had a process.
-    pub last: Option<Ending>,
+    /// The run that says most about the newest due time for which a process may have run.
+    pub last: Option<(RunId, Ending)>,
     /// The number of the last successful runs, at most [`SUCCESSES`], and the longest of them.
     successes: usize,
     longest: Duration,
@@ -52,106 +62,84 @@ pub struct RecentRuns {
     pub dropped_since: Option<Wall>,
 }
 
-/// The runs of one ended fire.
-#[derive(Default)]
-struct FireOutcome {
-    due: Option<Second>,
-    /// The targets on which a process may have started, and the successes among them.
-    started: usize,
-    succeeded: usize,
-    finished: Wall,
-}
-
 impl RecentRuns {
-    /// Reads the history of `job`, newest fires first, as far as needed.
+    /// Reads the due times of `job`, newest first, as far as needed.
     pub fn of(job: &Job) -> Self {
         let mut recent = Self::default();
-        let mut searched = 0_u64;
-        let mut due_times = Vec::new();
-        let open: BTreeSet<Index> = job.open_fires().map(|fire| fire.group).collect();
-        let ended = job.newest_executions().filter(|run| !open.contains(&run.group));
-        let mut runs = ended.take(SEARCHED_MAX).peekable();
-        while let Some(group) = runs.peek().map(|run| run.group) {
-            let mut fire = FireOutcome::default();
-            while let Some(run) = runs.next_if(|run| run.group == group) {
-                searched += 1;
-                recent.add(&run, &mut fire);
-            }
-            if recent.last_success.is_none() {
-                recent.close(&fire, &mut due_times);
-            } else if recent.successes == SUCCESSES {
+        for duration_ms in job.success_durations().take(SEARCHED_MAX).flatten().take(SUCCESSES) {
+            recent.successes += 1;
+            recent.longest = recent.longest.max(Duration::from_millis(duration_ms));
+        }
+        let last = job.last_result();
+        recent.last = last.as_ref().and_then(DueTime::worst_started);
+        let mut searched = 0;
+        let mut unsettled = Vec::new();
+        let mut is_rerun = false;
+        for due in job.due_times() {
+            let verdict = due.verdict();
+            // Only reruns of older due times are left of the history.
+            if searched >= SEARCHED_MAX || verdict.is_some() && last.is_none() {
                 break;
+            }
+            searched += due.runs.iter().filter(|(_, role)| *role != Role::Pending).count();
+            if verdict == Some(Status::Success) {
+                recent.last_success = due.finished();
+                is_rerun = due.reruns() > 0;
+                break;
+            }
+            if verdict.is_some() {
+                recent.failures += 1;
+                recent.failing_since = due.first_failure();
+            }
+            if !matches!(due.trigger(), FireTrigger::Manual | FireTrigger::Parent) {
+                unsettled.push(due);
             }
         }
         let counts = job.counts();
-        if recent.last_success.is_none() && counts.success_count + counts.error_count > searched {
-            let oldest = due_times.iter().min().map(|due: &Second| due.wall());
-            recent.last_success = counts.last_success.min(oldest.or(counts.last_success));
-            recent.dropped_since = recent.last_success.or(Some(job.created));
-            let has_failed = matches!(counts.status, Status::Failed | Status::PartiallyFailed);
-            if has_failed && recent.failures == 0 {
-                recent.failures = 1;
-                recent.failing_since = counts.last_error;
-            }
+        let is_cut = counts.success_count + counts.error_count > searched as u64;
+        if recent.last_success.is_none() && is_cut {
+            let ran = unsettled.iter().filter(|due| due.skip.is_none() && !due.is_open());
+            recent.add_dropped(job, ran.map(|due| due.at.wall()).min());
         }
-        due_times.extend(job.open_fires().filter_map(|fire| fire.due));
-        let skipped = job.skips().filter(|(_, _, skip)| skip.parent.is_none());
-        due_times.extend(skipped.map(|(_, _, skip)| match recent.last_success {
-            // The last success may have ended in the middle of the range.
-            Some(at) if skip.first <= at.second() => skip.until,
-            Some(_) | None => skip.first,
-        }));
-        let since = recent.last_success.map(Wall::second);
-        recent.unsettled = due_times.into_iter().filter(|due| Some(*due) > since).min();
+        recent.unsettled = recent.first_unsettled(&unsettled, is_rerun);
         recent
     }
 
-    fn add(&mut self, run: &Execution, fire: &mut FireOutcome) {
-        let RunState::Ended(ending) = run.run.state else { return };
-        fire.due = run.due;
-        let is_replaced = ending.reason == Some(Reason::Replaced);
-        if !ending.end.may_have_started() || is_replaced {
-            return;
-        }
-        self.last = self.last.or(Some(ending));
-        if !run.run.is_retry() {
-            fire.started += 1;
-        }
-        fire.finished = fire.finished.max(ending.finished);
-        if ending.end == FinalState::Succeeded {
-            fire.succeeded += 1;
-            if self.successes < SUCCESSES {
-                self.successes += 1;
-                self.longest = self.longest.max(Duration::from_millis(ending.duration_ms));
-            }
+    /// Takes from the counts what the history has dropped before its `oldest` due time.
+    fn add_dropped(&mut self, job: &Job, oldest: Option<Wall>) {
+        let counts = job.counts();
+        self.last_success = counts.last_success.min(oldest.or(counts.last_success));
+        self.dropped_since = self.last_success.or(Some(job.created));
+        if self.failures == 0 && job.status().is_failure() {
+            self.failures = 1;
+            self.failing_since = counts.last_error;
         }
     }
 
-    fn close(&mut self, fire: &FireOutcome, due_times: &mut Vec<Second>) {
-        if fire.started > 0 && fire.succeeded >= fire.started {
-            self.last_success = Some(fire.finished);
-            return;
-        }
-        due_times.extend(fire.due);
-        if fire.started > 0 {
-            self.failures += 1;
-            self.failing_since = Some(fire.finished);
-        }
-    }
-
-    /// The time from which an open run of `job` takes much longer than usual. `None` if no run has
-    /// started, or too few have succeeded.
-    pub fn long_from(&self, job: &Job) -> Option<Second> {
-        let starts = job.open_fires().flat_map(|fire| {
-            let started = fire.runs.iter().filter(|run| run.state == RunState::Open);
-            started.map(|run| run.not_before.unwrap_or(fire.claimed))
+    /// A success also settles the due times that passed while it ran. If it `is_rerun`, it may be
+    /// much later than its due time, and settles only those that it has displaced.
+    fn first_unsettled(&self, newer: &[DueTime<'_>], is_rerun: bool) -> Option<Second> {
+        let since = self.last_success.map(Wall::second);
+        let unsettled = newer.iter().filter_map(|due| {
+            let first = due.range().map_or(due.at, |skip| skip.first);
+            let is_kept = is_rerun && due.outcome() != Some(FinalState::Skipped);
+            [first, due.at].into_iter().find(|at| Some(*at) > since).or(is_kept.then_some(due.at))
         });
-        let first = starts.min()?;
+        unsettled.min()
+    }
+
+    /// The run of `job` that has been running longest, and the time from which it takes much longer
+    /// than usual. `None` if no run is known to be running, or too few have succeeded.
+    pub fn long_run(&self, job: &Job, starts: RunStarts<'_>) -> Option<(Second, RunId)> {
+        let starts = if rules::long_run_has_process() { starts } else { &earliest_start };
+        let open = job.open_fires().flat_map(Fire::executions);
+        let open = open.filter(|execution| execution.run.state == RunState::Open);
+        let (first, run) = open.filter_map(|it| Some((starts(&it)?, it.id()))).min()?;
         if let Some(warn_after) = SpecReader::new(&job.spec).warn_after().get() {
-            return Some((first + warn_after).second());
+            return Some(((first + warn_after).second(), run));
         }
         let is_known = self.successes >= SUCCESSES_MIN;
-        is_known.then(|| (first + (3 * self.longest).max(SPARE_MIN)).second())
+        is_known.then(|| ((first + (3 * self.longest).max(SPARE_MIN)).second(), run))
     }
 }
 

@@ -7,7 +7,7 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second};
 
 use super::{Scheduler, Timeline, timeline};
-use crate::store::Job;
+use crate::store::{Job, State};
 
 impl Scheduler {
     /// The next due time of `job` after now, for API responses; `None` if there is none.
@@ -15,10 +15,22 @@ impl Scheduler {
         self.due_times(job)?.next_after(job.decided_until.max(now.wall.second()))
     }
 
-    /// The due times of `job`; `None` if it is disabled or has no readable schedule.
+    /// The next due time of `job` that no pause covers.
+    pub fn next_run(&self, state: &State, job: &Job, now: Now) -> Option<Second> {
+        let next = self.next_due(job, now)?;
+        let Some(paused) = state.paused() else { return Some(next) };
+        self.due_times(job)?.next_after(next.max(paused.until?).plus(-1))
+    }
+
+    /// The due times of `job` while it is enabled; `None` if it stays disabled or has no readable
+    /// schedule.
     pub fn due_times<'a>(&'a self, job: &'a Job) -> Option<Timeline<'a>> {
         let plan = self.jobs.get(&job.id)?.plan_of(job)?;
-        (!job.facts.disabled).then(|| timeline(plan, job))
+        let mut times = timeline(plan, job);
+        if job.facts.disabled {
+            times.starts = times.starts.max(Some(job.disabled_until()?));
+        }
+        Some(times)
     }
 
     /// What finding one due time of `job` may cost, in units of [`super::Budget`].

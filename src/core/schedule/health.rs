@@ -3,7 +3,7 @@
 
 use bellwether_base::time::{Second, Wall};
 
-use super::{RecentRuns, Scheduler};
+use super::{RecentRuns, RunStarts, Scheduler};
 use crate::store::Job;
 
 /// The problems that a job has, or will have unless a record changes it.
@@ -21,11 +21,17 @@ pub struct JobHealth {
 impl JobHealth {
     /// The health of `job`, whose history is `recent`. It takes `after` failures or due times in a
     /// row to make the job failing or late.
-    pub fn of(scheduler: &Scheduler, job: &Job, recent: &RecentRuns, after: u32) -> Self {
+    pub fn of(
+        scheduler: &Scheduler,
+        job: &Job,
+        recent: &RecentRuns,
+        starts: RunStarts<'_>,
+        after: u32,
+    ) -> Self {
         Self {
             failing_since: if recent.failures >= after { recent.failing_since } else { None },
             late_from: scheduler.overdue_from(job, recent, after),
-            long_from: recent.long_from(job),
+            long_from: recent.long_run(job, starts).map(|(from, _)| from),
             is_disabled: job.facts.disabled,
         }
     }

@@ -33,7 +33,7 @@ use crate::store::{Job, JobCursor, JobTiming, Record, Skip, SkipReason, State, U
 
 use backlog::{Backlog, runs_in};
 pub use budget::Budget;
-pub use deadlines::{RecentRuns, replaced_in_a_row, usual_duration};
+pub use deadlines::{RecentRuns, RunStarts, earliest_start, replaced_in_a_row, usual_duration};
 pub use fire::NODES_WITHIN;
 use fire::{NodeWait, Reach};
 pub use health::JobHealth;

@@ -80,3 +80,8 @@ pub(super) fn forgotten_ends(applied: Index) -> Index {
 pub(super) fn skip_needs_record(claimed: &[Second]) -> bool {
     claimed.is_empty() || !is_injected(InjectedFault::SkipWithoutRecord)
 }
+
+/// Whether only a run that is known to have a process can take longer than usual.
+pub(super) fn long_run_has_process() -> bool {
+    !is_injected(InjectedFault::UnstartedRunIsLong)
+}

@@ -44,7 +44,7 @@ pub use notifications::{
     RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications, Subscriber,
     Subscription, WAITING_MAX, node_subject, subject_node,
 };
-pub use record::change::{ChainError, Restored, StateChange};
+pub use record::change::{ChainError, EndedRun, Restored, SkippedTimes, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, output_in};
 pub use record::report::RunReport;
 pub use record::{
@@ -53,6 +53,7 @@ pub use record::{
     SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
 pub use replay::Replay;
+pub use runs::due_times::{DueTime, Role, SkipEntry};
 pub use runs::fires::{Execution, Fire, Killed, Queue, Run, RunState};
 pub use runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX, LockUse};
 pub use runs::lost::LOST_MAX;
@@ -406,10 +407,14 @@ impl State {
         self.job_or_deleted(job)?.fire(group)
     }
 
-    /// The runs that the newest record has ended, with their jobs, even if these no longer keep
-    /// them.
-    pub fn ended(&self) -> &[(JobId, Execution)] {
+    /// All runs that the newest record has ended, whatever kind of record it is.
+    pub fn ended(&self) -> &[EndedRun] {
         &self.events.ended
+    }
+
+    /// All due times that the newest record has skipped without a run.
+    pub fn skipped(&self) -> &[SkippedTimes] {
+        &self.events.skipped
     }
 
     /// The runs that the newest record has taken from a queue, with their jobs. Those of one fire

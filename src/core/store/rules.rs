@@ -78,6 +78,16 @@ pub(super) fn waiters_are_woken() -> bool {
     !is_injected(InjectedFault::LockWaiterForgotten)
 }
 
+/// Whether the failed attempts of an ended fire are known to have been retried.
+pub(super) fn retries_are_remembered() -> bool {
+    !is_injected(InjectedFault::RetriedIsForgotten)
+}
+
+/// Whether a skipped due time no longer counts as skipped after its rerun.
+pub(super) fn rerun_settles_skip() -> bool {
+    !is_injected(InjectedFault::RerunLeavesMiss)
+}
+
 /// Whether a snapshot contains the open fires with their runs.
 pub(super) fn snapshot_has_open_fires() -> bool {
     !is_injected(InjectedFault::SnapshotWithoutOpenRuns)

@@ -9,6 +9,7 @@ mod idempotency;
 mod locks;
 mod lost;
 mod operations;
+mod outcomes;
 mod overlap;
 mod past;
 mod purity;

@@ -15,6 +15,7 @@ use bellwether_core::store::{Job, Operation, Record, RequestKey, SCHEMA, StateCh
 use bellwether_http::Response;
 
 use super::{Context, Leader, NO_LONGER_LEADS};
+use crate::BY_NODE;
 use crate::replication::Replica;
 use crate::requests::ClientRequest;
 use crate::unavailable::{clock_untrusted, disk_full, no_leader, not_upgraded, overloaded};
@@ -110,6 +111,11 @@ impl Leader {
         if let Record::Finished(finished) = &change.record {
             self.dispatch.end_decided(finished.run);
         }
+        if let Record::Operation(Operation::Remove(node)) = change.record {
+            for record in self.dispatch.before_removal(cx.replica.state(), node, cx.now.wall) {
+                cx.append(record, BY_NODE);
+            }
+        }
         let record = api::keyed(change.record, if is_last { change.key.clone() } else { None });
         let ChangeRequest { lock, actor, scope, key, then, .. } = change;
         self.changes.locked.insert(lock.clone());
@@ -145,7 +151,7 @@ impl Leader {
         }
         if matches!(record, Record::Config(_)) && !view.replica.consensus().may_change_voters() {
             let message = "another change of the voters is not committed yet; try again";
-            return Some(api::unavailable(api::ErrorCode::NoLeader, message));
+            return Some(api::unavailable(api::ErrorCode::Overloaded, message));
         }
         let unpauses = matches!(record, Record::Operation(Operation::Unpause));
         if unpauses && !may_unpause(view) {

@@ -80,8 +80,8 @@ fn pause_end(view: View<'_>) -> Option<Second> {
 /// The record that enables `job` from `until` on; `None` if its definition can't be read.
 fn enabling(job: &Job, until: Second) -> Option<Record> {
     let stored = Spec::from_bytes(&job.spec).ok()?;
-    let spec =
-        Spec { disabled: false, disabled_reason: String::new(), disabled_until: None, ..stored };
+    let mut spec = Spec { disabled: false, disabled_reason: String::new(), ..stored };
+    spec.set_disabled_until(None);
     Some(Record::JobPut(JobPut {
         name: job.name.to_string(),
         spec: spec.to_bytes(),

@@ -4,136 +4,86 @@
 //! The log limits how often each of these messages is written, and counts those that it leaves out.
 
 use bellwether_api as api;
-use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::Spec;
 use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::schedule::why_no_node;
-use bellwether_core::store::{
-    Ending, Entry, FinalState, Finished, Job, Operation, Reason, Record, RunState, SkipReason,
-    State, StateChange,
-};
+use bellwether_core::schedule::{NodeReach, why_no_node};
+use bellwether_core::store::{EndedRun, FinalState, SkipReason, SkippedTimes, State};
 
 use super::{Context, Leader};
 use crate::effect::{Effect, Level, LogRecord};
-use crate::runner::run_ends::{RunEndLog, cause_fields, headline};
-
-/// The notes about the runs that `entry` ends without success. Call this before the entry is
-/// applied. If it then changes nothing or adds a skip, the notes are wrong.
-pub(super) fn of_entry(state: &State, entry: &Entry, own: &RunEndLog) -> Vec<LogRecord> {
-    let lost = |node: NodeId, reason| -> Vec<LogRecord> {
-        let runs = state.open_runs().filter(|(run, _)| run.node == node);
-        let note = |(run, job)| {
-            let is_queued = state.is_queued(run);
-            if is_queued && reason == Reason::StoreReplaced {
-                return None;
-            }
-            let end = if is_queued { FinalState::Missed } else { FinalState::Lost };
-            let ending = Ending::decided(end, reason, entry.wall);
-            note(state, state.job_or_deleted(job)?, run, &ending, b"")
-        };
-        runs.filter_map(note).collect()
-    };
-    let record = match &entry.record {
-        Record::Keyed(keyed) => &keyed.record,
-        record => record,
-    };
-    match record {
-        Record::Finished(Finished { run, ending, .. }) if own.is_logged(*run, ending.end) => {
-            Vec::new()
-        }
-        Record::Finished(Finished { run, ending, tail }) => {
-            let job = state.open_run(*run).and_then(|job| state.job_or_deleted(job));
-            job.and_then(|job| note(state, job, *run, ending, tail)).into_iter().collect()
-        }
-        Record::Claim(claim) => {
-            let Some(job) = state.job(claim.job) else { return Vec::new() };
-            let runs = state.admission(job, (claim.trigger, &claim.targets), entry.wall);
-            let refused = |(&node, run)| {
-                let RunState::Ended(ending) = run else { return None };
-                note(state, job, RunId { group: entry.index, node, attempt: 1 }, &ending, b"")
-            };
-            claim.targets.iter().zip(runs).filter_map(refused).collect()
-        }
-        Record::Operation(Operation::Remove(node)) => lost(*node, Reason::NodeRemoved),
-        Record::Node(member) => match state.member(member.id) {
-            Some(before) if before.store != member.store => lost(member.id, Reason::StoreReplaced),
-            Some(_) | None => Vec::new(),
-        },
-        _ => Vec::new(),
-    }
-}
+use crate::runner::run_ends::{cause_fields, headline};
 
 impl Leader {
-    /// Logs the due times that the last applied record has skipped, and counts those that are not
-    /// in the record itself.
-    pub(super) fn log_skipped(&mut self, cx: &mut Context<'_>, change: &StateChange) {
+    /// Logs the runs that the last applied record has ended without success, and the due times that
+    /// it has skipped.
+    pub(super) fn log_failures(&self, cx: &mut Context<'_>) {
         let state = cx.replica.state();
-        let jobs: Vec<&Job> = match change {
-            StateChange::Skipped(id) | StateChange::JobPut(id) => {
-                state.job(*id).into_iter().collect()
+        for run in state.ended() {
+            let end = run.ending.end;
+            let is_wanted = !matches!(end, FinalState::Succeeded | FinalState::Killed);
+            if is_wanted && !cx.runner.end_log().is_logged(run.execution.id(), end) {
+                cx.effects.push(Effect::Log(run_line(state, run)));
             }
-            // Too many runs after a parent job may be waiting already.
-            StateChange::Ended(id, _) => {
-                state.job(*id).into_iter().flat_map(|job| state.children(&job.name)).collect()
-            }
-            _ => return,
-        };
-        let mut notes = Vec::new();
-        for job in jobs {
-            // Overlaps in a row share one skip.
-            let is_new = |index: Index| {
-                matches!(change, StateChange::Skipped(_)) || index == state.applied()
-            };
-            let newest = job.skips().last().filter(|(index, ..)| is_new(*index));
-            let Some((index, wall, skip)) = newest else { continue };
-            if !matches!(change, StateChange::Skipped(_)) {
-                self.metrics.skipped(skip, *wall);
-            }
-            let mut reason = api::why_skipped(skip.reason).to_owned();
-            if matches!(skip.reason, SkipReason::NoNode | SkipReason::Unreachable) {
-                let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
-                let tags = Spec::from_bytes(&job.spec).unwrap_or_default().tags;
-                reason = format!("{reason}: {}", why_no_node(state, &tags, &is_reachable));
-            }
-            let fields = vec![
-                ("job", job.name.to_string()),
-                ("run", format!("{index}-skip")),
-                ("count", format!("{}{}", skip.count, if skip.more { "+" } else { "" })),
-                ("due", format_utc(skip.until.wall())),
-                ("reason", reason.trim_end_matches(": ").to_owned()),
-            ];
-            let (level, message) = match skip.reason {
-                SkipReason::Overlap => (Level::Info, "run skipped"),
-                _ => (Level::Warn, "run missed"),
-            };
-            notes.push(LogRecord { level, message, fields });
         }
-        for note in notes {
-            cx.effects.push(Effect::Log(note));
+        let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
+        for skipped in state.skipped() {
+            if let Some(line) = skip_line(state, skipped, &is_reachable) {
+                cx.effects.push(Effect::Log(line));
+            }
         }
     }
 }
 
-/// The note about the end of `run`; `None` if it succeeded or was killed on request.
-fn note(state: &State, job: &Job, run: RunId, ending: &Ending, tail: &[u8]) -> Option<LogRecord> {
-    if matches!(ending.end, FinalState::Succeeded | FinalState::Killed) {
-        return None;
-    }
+fn run_line(state: &State, run: &EndedRun) -> LogRecord {
+    let EndedRun { job, name, execution, ending, tail } = run;
     let (level, message) = headline(ending.end);
     let mut fields = vec![
-        ("job", job.name.to_string()),
-        ("run", execution_id(state, run)),
-        ("node", node_name(state, run).into_owned()),
+        ("job", name.to_string()),
+        ("run", execution_id(state, execution.id())),
+        ("node", node_name(state, execution.id()).into_owned()),
     ];
-    fields.extend(cause_fields(&api::Cause::new(job, run.group, *ending), tail));
+    let cause = match state.job_or_deleted(*job) {
+        Some(job) => api::Cause::new(job, execution.group, *ending),
+        None => api::Cause::without_job(*ending),
+    };
+    fields.extend(cause_fields(&cause, tail));
+    LogRecord { level, message, fields }
+}
+
+fn skip_line(
+    state: &State,
+    SkippedTimes { skip, entry, .. }: &SkippedTimes,
+    is_reachable: NodeReach<'_>,
+) -> Option<LogRecord> {
+    let job = state.job(skip.job)?;
+    let mut reason = api::why_skipped(skip.reason).to_owned();
+    if matches!(skip.reason, SkipReason::NoNode | SkipReason::Unreachable) {
+        let tags = Spec::from_bytes(&job.spec).unwrap_or_default().tags;
+        reason = format!("{reason}: {}", why_no_node(state, &tags, is_reachable));
+    }
+    // The line describes the entry of the history that it names.
+    let (.., whole) = job.skips().next_back()?;
+    let fields = vec![
+        ("job", job.name.to_string()),
+        ("run", format!("{entry}-skip")),
+        ("count", format!("{}{}", whole.count, if whole.more { "+" } else { "" })),
+        ("due", format_utc(whole.until.wall())),
+        ("reason", reason.trim_end_matches(": ").to_owned()),
+    ];
+    let (level, message) = match skip.reason {
+        SkipReason::Overlap => (Level::Info, "run skipped"),
+        _ => (Level::Warn, "run missed"),
+    };
     Some(LogRecord { level, message, fields })
 }
 
 #[cfg(test)]
 mod tests {
-    use bellwether_base::ident::JobId;
-    use bellwether_core::store::{Claim, FireTrigger, Member, Overlap, Skip};
+    use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+    use bellwether_core::store::{
+        Claim, Ending, Finished, FireTrigger, Member, Operation, Overlap, Reason, Record, Skip,
+    };
 
     use super::*;
     use crate::runner::run_ends::LAST_LINE_MAX_CHARS;

@@ -25,11 +25,10 @@ use bellwether_core::run::dispatch::{Dispatch, DispatchTask};
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::run::session::{SessionMessage, Sessions};
 use bellwether_core::run::table::WorkerTask;
-use bellwether_core::store::{Entry, InterruptionCause, State, StateChange};
+use bellwether_core::store::{InterruptionCause, StateChange};
 
-use crate::effect::{DiskSpace, Level, LogRecord, PeerMessage};
+use crate::effect::{DiskSpace, Level, PeerMessage};
 use crate::requests::LeaderData;
-use crate::runner::run_ends::RunEndLog;
 use crate::view::View;
 use crate::{BY_NODE, BY_SCHEDULER};
 
@@ -228,25 +227,12 @@ impl Leader {
         Some(room.saturating_sub(view.replica.unapplied().due_runs()))
     }
 
-    /// Looks at `entry` before it is applied. Returns the lines for the log about the runs that it
-    /// ends. If the entry then changes nothing or adds a skip, the lines are wrong.
-    pub(crate) fn prepare(
-        &mut self,
-        state: &State,
-        entry: &Entry,
-        own: &RunEndLog,
-    ) -> Vec<LogRecord> {
-        let lines = failures::of_entry(state, entry, own);
-        self.metrics.prepare(state, entry);
-        lines
-    }
-
     /// Acts on the change that the last applied record has made.
     pub(crate) fn applied(&mut self, cx: &mut Context<'_>, change: StateChange) {
         let index = cx.replica.state().applied();
         self.watch_applied(cx, &change);
         self.metrics.applied(cx.replica.state(), cx.scheduler, &change);
-        self.log_skipped(cx, &change);
+        self.log_failures(cx);
         if let StateChange::Completed(_, run, name) = &change {
             let fields =
                 vec![("job", name.to_string()), ("run", execution_id(cx.replica.state(), *run))];

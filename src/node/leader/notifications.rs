@@ -92,7 +92,7 @@ impl Leader {
             }
         }
         if cx.replica.state().supports(Feature::Notifications) {
-            watch.applied(cx.replica.state(), change, self.metrics.ends());
+            watch.applied(cx.replica.state(), change);
         } else {
             // All jobs are examined when the last server is upgraded.
             *watch = Watch::new(cx.replica.state(), &cx.local.settings.notifications.rules);
@@ -211,7 +211,8 @@ impl Leader {
         let rules = &cx.local.settings.notifications.rules;
         let now = cx.now;
         if self.notifier.watch.has_events(now.wall.second()) {
-            let of_jobs = self.notifier.watch.decide(state, cx.scheduler, rules, now.wall);
+            let starts = |run: &_| self.dispatch.running_since(run);
+            let of_jobs = self.notifier.watch.decide(state, cx.scheduler, &starts, rules, now.wall);
             // The next records may have the same time as the last applied one.
             let unseen = cx.replica.unapplied().first_wall().map(|wall| Wall(wall.0 - 1));
             changes.until = of_jobs.until.min(unseen.unwrap_or(of_jobs.until));

@@ -8,6 +8,7 @@
 use bellwether_api::{self as api, Scope};
 use bellwether_base::ident::{JobId, RequestId, StreamId};
 use bellwether_core::metrics::{JobSeries, Metric, ScopedJobs, SystemMeasures};
+use bellwether_core::run::dispatch::Dispatch;
 use bellwether_core::run::dispatch::OpenRunCounts;
 use bellwether_core::schedule::Budget;
 use bellwether_http::{Body, Response};
@@ -194,7 +195,7 @@ impl Responder<'_> {
                     scrape.step = ScrapeStep::Jobs;
                 }
             }
-            ScrapeStep::Jobs => scrape.compute_jobs(self.view),
+            ScrapeStep::Jobs => scrape.compute_jobs(self.view, leader.view.dispatch),
             ScrapeStep::Series(metric, from) => {
                 let to = scrape.series.len().min(*from + JOBS_AT_ONCE);
                 JobSeries::write(&scrape.series, *metric, *from..to, buf);
@@ -215,14 +216,14 @@ impl Responder<'_> {
 
 impl Scrape {
     /// Computes the values of the next jobs.
-    fn compute_jobs(&mut self, view: View<'_>) {
+    fn compute_jobs(&mut self, view: View<'_>, dispatch: &Dispatch) {
         let mut budget = Budget::step();
         while !budget.is_spent()
             && let Some(id) = self.jobs.pop()
         {
             let Some(job) = view.state().job(id) else { continue };
             budget.read_job(view.scheduler, job);
-            self.series.extend(JobSeries::of(view.state(), view.scheduler, id, view.now));
+            self.series.extend(JobSeries::of(view.state(), view.scheduler, dispatch, id, view.now));
         }
         if self.jobs.is_empty() {
             self.step = ScrapeStep::Series(0, 0);

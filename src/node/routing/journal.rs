@@ -6,7 +6,7 @@ use bellwether_api::host::ProblemKind;
 use bellwether_base::ident::{Epoch, Index};
 use bellwether_core::store::{MemberState, Record, StateChange};
 
-use crate::effect::{Durable, Effect, Level, SnapshotEvent};
+use crate::effect::{Durable, Level, SnapshotEvent};
 use crate::leader::Leader;
 use crate::replication::{Diverged, ReplicaEvent};
 use crate::{BY_NODE, Node};
@@ -132,19 +132,10 @@ impl Node {
                 Err(Diverged) => return,
             };
             self.requests.compare(&entry);
-            let lines = match &mut self.leader {
-                Some(leader) => leader.prepare(self.replica.state(), &entry, self.runner.end_log()),
-                None => Vec::new(),
-            };
             let jobs = self.local.settings.restored_at_once;
             let Some(change) = self.replica.begin_applying(entry, jobs, &mut self.effects) else {
                 continue;
             };
-            if !matches!(change, StateChange::Void(_) | StateChange::Skipped(_)) {
-                for line in lines {
-                    self.effects.push(Effect::Log(line));
-                }
-            }
             has_other_members |= change == StateChange::Members;
             self.applied(change);
         }

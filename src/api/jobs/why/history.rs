@@ -1,127 +1,155 @@
 //! What the history of a job says about a due time.
 
-use super::reply::with_cause;
-use super::{Explained, WhyQuestion};
-use crate::runs::history::newest_first;
-use crate::runs::reason;
-use crate::runs::reason::Cause;
-use crate::runs::render::HistoryEntry;
-use crate::types::ExecutionState;
-use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::duration;
-use bellwether_core::job::{Catchup, Spec};
-use bellwether_core::run::blocked::advice;
-use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::store::{
-    Ending, Execution, FinalState, InterruptionCause, Job, Reason, RunState, Skip, SkipReason,
-};
 use std::ops::RangeBounds;
 use std::time::Duration;
 
-/// The due time of a run, or the last one of a skip.
-pub(super) fn due_time(shown: &HistoryEntry<'_>) -> Second {
-    match shown {
-        HistoryEntry::Run(execution) => execution.scheduled_for().second(),
-        HistoryEntry::Skip(_, _, skip) => skip.until,
-    }
-}
+use bellwether_base::english::counted;
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::duration;
+use bellwether_core::job::{Catchup, Spec, Status};
+use bellwether_core::run::blocked::advice;
+use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::store::{
+    DueTime, Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, Reason, Role,
+    RunState, Skip, SkipReason,
+};
 
-/// The due time of the newest run in `range` that has not succeeded, or else of the newest run.
-pub(super) fn newest(job: &Job, range: impl RangeBounds<Second>) -> Option<Second> {
-    let all: Vec<_> = newest_first(job).filter(|item| range.contains(&due_time(item))).collect();
-    let has_succeeded = |item: &&HistoryEntry<'_>| match item {
-        HistoryEntry::Run(execution) => match execution.run.state {
-            RunState::Ended(ending) => ending.end == FinalState::Succeeded,
-            RunState::Open | RunState::Queued(_) => false,
-        },
-        HistoryEntry::Skip(..) => false,
-    };
-    all.iter().find(|item| !has_succeeded(item)).or(all.first()).map(due_time)
-}
+use super::reply::with_cause;
+use super::{Explained, WhyQuestion, moment};
+use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
+use crate::runs::reason::{self, Cause};
+use crate::runs::render::HistoryEntry;
+use crate::runs::skipped::last_due_time;
+use crate::types::ExecutionState;
 
-/// How the last run of a parent job ended before the question, as a clause.
+/// How the last due time of a parent job ended before the question, as a clause.
 pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<String> {
-    let until = question.until;
-    let mut ended = parent.executions().filter_map(|execution| match execution.run.state {
-        RunState::Ended(ending) if ending.finished.second() < until => Some((ending, execution)),
-        RunState::Ended(_) | RunState::Open | RunState::Queued(_) => None,
-    });
-    let last = ended.by_ref().max_by_key(|(ending, execution)| (ending.finished, execution.id()));
-    let (ending, last) = last?;
+    let end =
+        |run: &Execution| run.run.outcome().filter(|it| it.finished.second() < question.until);
+    let due = parent.due_times().find(|due| newest_runs(due).any(|run| end(run).is_some()))?;
+    let ended = newest_runs(&due).filter_map(|run| Some((end(run)?, run)));
+    let (ending, last) = ended.max_by_key(|(ending, run)| (ending.finished, run.id()))?;
     let state = state_text(ending.end);
     let at = question.show(ending.finished.second());
+    let node = |run: &Execution| node_name(question.view.state, run.id());
     // A success on one node is none of the parent, which must succeed on all of its nodes.
-    let fire = parent.executions().filter(|one| one.group == last.group && !one.run.retried);
-    let mut others = fire.filter(|one| one.id() != last.id());
-    let unsuccessful = others.find_map(|one| {
-        let other = one.run.outcome().filter(|other| other.finished.second() < until);
-        let what = match other.map(|other| other.end) {
-            Some(FinalState::Succeeded) => return None,
-            Some(end) => state_text(end),
-            None => "had not ended",
-        };
-        Some(format!(", but {what} on {}", node_name(question.view.state, one.id())))
-    });
+    let unsuccessful = newest_runs(&due).find(|run| end(run).is_none() || !has_succeeded(run));
     Some(match unsuccessful {
-        Some(but) if ending.end == FinalState::Succeeded => {
-            format!("{state} on {} at {at}{but}", node_name(question.view.state, last.id()))
+        Some(other) if ending.end == FinalState::Succeeded => {
+            let what = end(other).map_or("had not ended", |it| state_text(it.end));
+            format!("{state} on {} at {at}, but {what} on {}", node(last), node(other))
         }
         _ => format!("{state} at {at}"),
     })
 }
 
-impl WhyQuestion<'_> {
-    /// The runs that were due, or were started manually, at the time of the question.
-    pub(super) fn ran(&self) -> Option<Explained> {
-        let is_meant = |execution: &Execution| {
-            let at = execution.scheduled_for().second();
-            self.from <= at && at < self.until
-        };
-        self.of_runs(self.job.executions().filter(is_meant).collect())
+impl<'a> WhyQuestion<'a> {
+    /// The newest due time in `range` that has not succeeded, or else the newest one.
+    pub(super) fn newest(&self, range: impl RangeBounds<Second>) -> Option<DueTime<'a>> {
+        let mut all = self.job.due_times().filter(|due| range.contains(&due.at)).peekable();
+        let first = all.peek().cloned();
+        let is_settled =
+            |due: &DueTime<'_>| !due.is_open() && due.outcome() == Some(FinalState::Succeeded);
+        let due = all.find(|due| !is_settled(due)).or(first)?;
+        Some(DueTime { at: last_due_time(self.view, self.job, &due), ..due })
     }
 
-    /// Explains one fire among these runs; `None` if there are none.
-    pub(super) fn of_runs(&self, all: Vec<Execution>) -> Option<Explained> {
-        // Of several runs, the newest one that was due says more than one by hand.
-        let group = all.iter().max_by_key(|run| (run.due.is_some(), run.group))?.group;
-        let runs: Vec<Execution> = all.into_iter().filter(|run| run.group == group).collect();
-        // A failure on one node says more than a run that did not start, and that more than the
-        // successes on the others.
-        let last =
-            runs.iter().max_by_key(|run| (run.run.is_open(), severity(run), run.run.attempt))?;
-        let mut explained = match last.run.state {
-            RunState::Open | RunState::Queued(_) => self.open(last),
-            RunState::Ended(ending) if ending.end.may_have_started() => {
-                self.ended(&runs, last, &ending)
-            }
-            RunState::Ended(ending) => {
-                let mut why = reason::of_run(self.job, group, &ending, Some(&[]));
-                if matches!(ending.reason, Some(Reason::Lock(_))) {
-                    why += &self.former_holder(ending.finished);
-                }
-                let slug = match ending.reason {
-                    Some(Reason::Overlap) => "overlap",
-                    Some(Reason::Unreachable | Reason::NodeRemoved) => "unreachable",
-                    Some(Reason::Killed) => "killed",
-                    Some(Reason::Lock(_)) => "lock",
-                    _ => "too_late",
-                };
-                let has_succeeded = |run: &&Execution| {
-                    run.run.outcome().is_some_and(|ending| ending.end == FinalState::Succeeded)
-                };
-                let node = node_name(self.view.state, last.id());
-                let text = match runs.iter().filter(has_succeeded).count() {
-                    0 => format!("It was claimed, but did not start: {why}."),
-                    1 => format!("It succeeded on one node, but did not start on {node}: {why}."),
-                    n => format!("It succeeded on {n} nodes, but did not start on {node}: {why}."),
-                };
-                Explained { decided: Some(ending.finished), ..Explained::new(slug, text) }
-            }
+    /// Explains a due time that the question did not name, so the text must.
+    pub(super) fn of_latest(&self, due: &DueTime<'_>) -> Explained {
+        let mut explained = self.of_due_time(due);
+        let what = if due.trigger() == FireTrigger::Manual { "requested" } else { "due" };
+        let at = self.show(due.at);
+        let newest = self.job.last_result().filter(|last| last.at > due.at);
+        let success = newest.filter(|last| last.verdict() == Some(Status::Success));
+        if let Some(finished) = success.and_then(|last| last.finished()) {
+            let last = self.show(finished.second());
+            let text = format!("It last succeeded at {last}. Before that, it was {what} at {at}. ");
+            explained.text.insert_str(0, &text);
+        } else if due.verdict().is_none() && !due.is_open() {
+            explained.text.insert_str(0, &format!("It was {what} at {at}. "));
+        }
+        explained
+    }
+
+    /// The due time of the question, or a manual run at that time, if it has runs.
+    pub(super) fn ran(&self) -> Option<Explained> {
+        let is_meant = |due: &DueTime<'_>| (self.from..self.until).contains(&due.at);
+        let all = self.job.due_times().filter(|due| is_meant(due) && !due.runs.is_empty());
+        // Of several, the newest one that was due says more than one by hand.
+        let due = all.min_by_key(|due| due.trigger() == FireTrigger::Manual)?;
+        Some(self.of_due_time(&due))
+    }
+
+    /// Explains one execution, and says so if it is not the last word on its due time.
+    pub(super) fn of_execution(&self, shown: &HistoryEntry<'_>) -> Explained {
+        let run = match *shown {
+            HistoryEntry::Run(run) => run,
+            HistoryEntry::Skip(_, wall, skip) => return self.of_skip(skip.until, wall, skip),
         };
-        self.add_origin(&mut explained, last);
-        explained.executions =
-            runs.iter().map(|run| execution_id(self.view.state, run.id())).collect();
-        Some(explained)
+        let mut explained = self.of_run(&run, &[]);
+        explained.executions = vec![execution_id(self.view.state, run.id())];
+        let role = |due: &DueTime<'_>| due.runs.iter().find(|(it, _)| it.id() == run.id()).copied();
+        let found = self.job.due_times().find_map(|due| Some((role(&due)?.1, due)));
+        let Some((role, due)) = found else { return explained };
+        if role == Role::Superseded {
+            let outcome = if due.is_open() { None } else { due.outcome() };
+            let outcome = outcome.map_or("is still open", state_text);
+            let text = format!("Another run decides its due time, which {outcome}. ");
+            explained.text.insert_str(0, &text);
+        }
+        explained.outcome = outcomes::object(self.view, self.job, &due);
+        explained
+    }
+
+    fn of_due_time(&self, due: &DueTime<'_>) -> Explained {
+        let mut explained = match decisive(due) {
+            Some(HistoryEntry::Run(run)) => {
+                self.of_run(&run, &newest_runs(due).copied().collect::<Vec<_>>())
+            }
+            Some(HistoryEntry::Skip(_, wall, skip)) => self.of_skip(due.at, wall, skip),
+            None => self.forgotten(),
+        };
+        let ids = due.runs.iter().map(|(run, _)| execution_id(self.view.state, run.id()));
+        explained.executions = ids.collect();
+        explained.outcome = outcomes::object(self.view, self.job, due);
+        explained
+    }
+
+    /// Explains `run`. `all` are the newest runs on all nodes of its due time.
+    fn of_run(&self, run: &Execution, all: &[Execution]) -> Explained {
+        let mut explained = match run.run.state {
+            RunState::Open | RunState::Queued(_) => self.open(run),
+            RunState::Ended(ending) if ending.end.may_have_started() => {
+                self.ended(all, run, &ending)
+            }
+            RunState::Ended(ending) => self.not_started(all, run, &ending),
+        };
+        self.add_origin(&mut explained, run);
+        explained
+    }
+
+    fn not_started(&self, all: &[Execution], run: &Execution, ending: &Ending) -> Explained {
+        let mut why = reason::of_run(self.job, run.group, ending, Some(&[]));
+        if matches!(ending.reason, Some(Reason::Lock(_))) {
+            why += &self.former_holder(ending.finished);
+        }
+        let slug = match ending.reason {
+            Some(Reason::Overlap) => "overlap",
+            Some(Reason::Unreachable | Reason::NodeRemoved | Reason::Forgotten) => "unreachable",
+            Some(Reason::Killed) => "killed",
+            Some(Reason::Lock(_)) => "lock",
+            _ => "too_late",
+        };
+        let node = node_name(self.view.state, run.id());
+        let text = match all.iter().filter(|run| has_succeeded(run)).count() {
+            _ if run.run.is_retry() => {
+                format!("It failed, and attempt {} did not start: {why}.", run.run.attempt)
+            }
+            0 => format!("It was claimed, but did not start: {why}."),
+            1 => format!("It succeeded on one node, but did not start on {node}: {why}."),
+            n => format!("It succeeded on {n} nodes, but did not start on {node}: {why}."),
+        };
+        Explained { decided: Some(ending.finished), ..Explained::new(slug, text) }
     }
 
     fn open(&self, run: &Execution) -> Explained {
@@ -142,10 +170,10 @@ impl WhyQuestion<'_> {
         if runs {
             return Explained::new("running", format!("It runs since {since} on {node}."));
         }
-        let leads = self.view.leads;
-        let why = leads.map(|leads| reason::of_waiting(self.view, leads.dispatch, run));
-        let why = why.filter(|why| !why.is_empty());
-        let why = why.unwrap_or_else(|| format!("{node} is about to start it"));
+        let mut why = reason::of_open(self.view, run);
+        if why.is_empty() {
+            why = format!("{node} is about to start it");
+        }
         let state = if run.run.is_queued() { "is queued" } else { "was claimed and waits" };
         Explained::new("waiting", format!("It {state}: {why}."))
     }
@@ -158,10 +186,7 @@ impl WhyQuestion<'_> {
             1 => String::new(),
             attempt => format!(" at attempt {attempt}"),
         };
-        let is_alike = |run: &&Execution| {
-            run.run.attempt == last.run.attempt
-                && matches!(run.run.state, RunState::Ended(other) if other.end == ending.end)
-        };
+        let is_alike = |run: &&Execution| run.run.outcome().is_some_and(|it| it.end == ending.end);
         let nodes = runs.iter().filter(is_alike).count();
         let others = match nodes {
             0 | 1 => String::new(),
@@ -169,7 +194,19 @@ impl WhyQuestion<'_> {
             _ => format!(" and {} other nodes", nodes - 1),
         };
         let state = state_text(ending.end);
-        let text = format!("It ran at {started} on {node}{others} and {state}{tries} after {took}");
+        let mut text = if ending.end == FinalState::Lost {
+            let lost = self.show(ending.finished.second());
+            let is_known = ending.started < ending.finished;
+            let began = if is_known { format!("started at {started}") } else { "ran".into() };
+            format!("It {began} on {node}{others} and {state}{tries} at {lost}")
+        } else {
+            format!("It ran at {started} on {node}{others} and {state}{tries} after {took}")
+        };
+        let succeeded = runs.iter().filter(|run| has_succeeded(run)).count();
+        if ending.end != FinalState::Succeeded && succeeded > 0 {
+            let all = counted(runs.len(), "node");
+            text = format!("It succeeded on {succeeded} of {all}. {text}");
+        }
         let cause = Cause::new(self.job, last.group, *ending);
         if cause.needs_output() && last.may_have_output() {
             Explained { pending: Some((cause, last.run.record)), ..Explained::new("ran", text) }
@@ -183,12 +220,13 @@ impl WhyQuestion<'_> {
         let due = self.due()?;
         let covers = |skip: &Skip| skip.parent.is_none() && skip.first <= due && due <= skip.until;
         let mut skips = self.job.skips().filter(|(.., skip)| covers(skip));
-        let (_, wall, skip) = skips.next()?;
-        let mut explained = self.of_skip(due, *wall, skip);
+        let entry = skips.next()?;
         if self.job.was_rerun(due) {
+            let mut explained = self.of_skip(due, entry.1, &entry.2);
             explained.text += " It was rerun later, but that run is no longer kept.";
+            return Some(explained);
         }
-        Some(explained)
+        Some(self.of_due_time(&DueTime { at: due, count: 1, skip: Some(entry), runs: Vec::new() }))
     }
 
     /// Explains the due time `due` of a skip that was recorded at `wall`.
@@ -254,7 +292,14 @@ impl WhyQuestion<'_> {
     fn catchup_advice(&self, due: Second, decided: Wall) -> String {
         let Ok(spec) = Spec::from_bytes(&self.job.spec) else { return String::new() };
         let late = Duration::from_secs((decided.second() - due).unsigned_abs());
+        let schedule = moment::schedule(self.view, &self.job.timing);
+        let next = schedule.and_then(|(it, zone)| it.next_after(due, &self.traits(&zone)));
+        let is_newest = next.is_none_or(|next| next > decided.second());
         match spec.catchup {
+            Catchup::Skip | Catchup::Latest if !is_newest => format!(
+                "With catchup = all and a catchup_window of {}, it would have run later.",
+                duration::format(late)
+            ),
             Catchup::Skip => "With catchup = latest, it would have run later.".into(),
             Catchup::Latest | Catchup::All => {
                 format!("It was {} late, which exceeds its catchup_window.", duration::format(late))
@@ -271,14 +316,5 @@ fn state_text(end: FinalState) -> &'static str {
         FinalState::TimedOut => "timed out",
         FinalState::Lost => "was lost",
         FinalState::Skipped | FinalState::Missed => "did not start",
-    }
-}
-
-fn severity(run: &Execution) -> u8 {
-    match run.run.outcome() {
-        None => 0,
-        Some(ending) if run.run.retried || ending.end == FinalState::Succeeded => 0,
-        Some(ending) if ending.end.may_have_started() => 2,
-        Some(_) => 1,
     }
 }

@@ -6,7 +6,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::json::object::ToJson;
 
 use crate::runs::reason::Cause;
-use crate::types::{Explanation, JsonStr};
+use crate::types::{DueTimeOutcome, Explanation, JsonStr};
 
 /// The reason why a job did or did not run.
 #[derive(Debug)]
@@ -21,6 +21,8 @@ pub(super) struct Explained {
     pub(super) advice: String,
     /// The ids of the executions.
     pub(super) executions: Vec<String>,
+    /// What has become of the due time.
+    pub(super) outcome: Option<DueTimeOutcome>,
     /// The cause with which `text` must still be completed, and the record with its output.
     pub(super) pending: Option<(Cause, Index)>,
 }
@@ -33,6 +35,7 @@ impl Explained {
             decided: None,
             advice: String::new(),
             executions: Vec::new(),
+            outcome: None,
             pending: None,
         }
     }
@@ -70,6 +73,7 @@ impl WhyReply {
             advice: self.explained.advice.into(),
             executions: JsonStr::all(self.explained.executions),
             next: self.next,
+            outcome: self.explained.outcome,
         }
     }
 }

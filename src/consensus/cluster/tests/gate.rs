@@ -70,6 +70,9 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::RecoveryCatchesUp
         | InjectedFault::RetrySkipsLock
         | InjectedFault::LockWaiterForgotten
+        | InjectedFault::RetriedIsForgotten
+        | InjectedFault::UnstartedRunIsLong
+        | InjectedFault::RerunLeavesMiss
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }

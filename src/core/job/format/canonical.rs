@@ -203,13 +203,9 @@ pub fn masked(stored: &[u8]) -> Cow<'_, [u8]> {
     }
 }
 
-/// Why the job with the canonical form `stored` is disabled: its `disabled_reason`, or else its
-/// `note`, in which older clients give the reason.
+/// Why the job with the canonical form `stored` is disabled.
 pub fn disabled_reason(stored: &[u8]) -> String {
-    let mut spec = SpecReader::new(stored);
-    let note = spec.note();
-    let reason = spec.disabled_reason();
-    if reason.is_default() { note.get() } else { reason.get() }
+    SpecReader::new(stored).disabled_reason().get()
 }
 
 /// The first second that is not before the `disabled_until` of the canonical form `stored`.

@@ -8,10 +8,10 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
-use bellwether_base::time::Now;
+use bellwether_base::time::{Now, Wall};
 
 use super::{Dispatch, RunContact, Tracked};
-use crate::store::State;
+use crate::store::{Execution, State};
 
 /// While this many runs wait for each node on average, no further due time is claimed. A node
 /// cannot start more while the next claims are written to disk.
@@ -86,11 +86,9 @@ impl Dispatch {
             let count = match tracked.contact {
                 _ if state.open_run(key.1).is_none() => continue,
                 _ if state.is_to_end(key.1) => &mut counts.terminating,
-                RunContact::Nothing | RunContact::Unsent | RunContact::Ordered => {
-                    &mut counts.claimed
-                }
                 RunContact::Starting => &mut counts.starting,
-                RunContact::Running(_) | RunContact::Concluding => &mut counts.running,
+                _ if tracked.has_started => &mut counts.running,
+                _ => &mut counts.claimed,
             };
             *count += 1;
         }
@@ -113,6 +111,18 @@ impl Dispatch {
     /// What the leader knows about `run`.
     pub fn contact(&self, run: RunId) -> RunContact {
         self.runs.get(&(run.node, run)).map_or(RunContact::Nothing, |tracked| tracked.contact)
+    }
+
+    /// Whether the node of `run` has reported a process to this leader.
+    pub fn has_started(&self, run: RunId) -> bool {
+        self.runs.get(&(run.node, run)).is_some_and(|tracked| tracked.has_started)
+    }
+
+    /// Since when the run has been running. `None` if it has no process, or its node can't tell.
+    pub fn running_since(&self, execution: &Execution) -> Option<Wall> {
+        let RunContact::Running(since) = self.contact(execution.id()) else { return None };
+        // The clock of the node may be behind.
+        self.is_reachable(execution.run.node).then(|| since.max(execution.recorded_start()))
     }
 
     /// Begins to keep what the leader knows about `run`.

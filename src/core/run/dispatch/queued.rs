@@ -31,12 +31,6 @@ impl QueueDeadlines {
         }
     }
 
-    /// Removes the deadlines of the runs that the deletion of their job has ended.
-    fn forget_deleted(&mut self, state: &State) {
-        self.of_runs.retain(|&run, _| state.open_run(run).is_some());
-        self.in_order.retain(|(_, run)| self.of_runs.contains_key(run));
-    }
-
     fn pop_due(&mut self, now: Mono) -> Option<RunId> {
         let &(_, run) = self.in_order.first().filter(|(at, _)| *at <= now)?;
         self.set(run, None);
@@ -62,12 +56,9 @@ impl Dispatch {
 
     /// Follows the runs that the last applied record has moved into a queue or out of one.
     pub(super) fn update_waits(&mut self, state: &State, now: Now) {
-        let ended = state.ended().iter().map(|(job, execution)| (*job, execution.id()));
+        let ended = state.ended().iter().map(|run| (run.job, run.execution.id()));
         for (job, run) in state.enqueued().iter().chain(state.dequeued()).copied().chain(ended) {
             self.limit_wait(state, job, run, now);
-        }
-        if self.queued.of_runs.len() > 2 * state.open_runs().len() {
-            self.queued.forget_deleted(state);
         }
     }
 

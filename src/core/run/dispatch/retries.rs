@@ -151,7 +151,10 @@ impl Dispatch {
         let manual = is_manual(state, job, run);
         let deadline = now.mono + left;
         let is_ordered = false;
-        self.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
+        self.track(
+            run,
+            Tracked { contact, manual, not_before, deadline, is_ordered, has_started: false },
+        );
         self.order_when_possible(state, run, now);
     }
 }

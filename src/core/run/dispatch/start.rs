@@ -92,7 +92,10 @@ impl Dispatch {
             let deadline = now.mono + left;
             let contact = RunContact::Unsent;
             let is_ordered = false;
-            self.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
+            self.track(
+                run,
+                Tracked { contact, manual, not_before, deadline, is_ordered, has_started: false },
+            );
             if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
                 self.checks.arm(not_before, run);
             } else if self.sessions.contains(&run.node) {

@@ -1,13 +1,13 @@
 //! Ends the runs that a user has killed or whose job was deleted. Also asks about lost runs, whose
 //! node was unreachable for too long.
 
-use bellwether_base::ident::{JobId, RunId};
-use bellwether_base::time::{Mono, Now};
+use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::time::{Mono, Now, Wall};
 
 use super::{Dispatch, RunContact};
 use crate::run::session::SessionBody;
 use crate::run::{launch, rules};
-use crate::store::{FinalState, Job, Reason, State};
+use crate::store::{Ending, FinalState, Finished, Job, Reason, Record, State};
 
 impl Dispatch {
     /// Handles the deletion of a job. Its retries that have not started are skipped, and its runs
@@ -38,6 +38,35 @@ impl Dispatch {
             ) => self.send(run, SessionBody::Kill),
             Some(RunContact::Concluding) | None => {}
         }
+    }
+
+    /// The end of the open `run` if it is given up at `now`, because its node can't be reached. It
+    /// is missed if no order was ever sent, and otherwise lost.
+    pub fn given_up(&self, run: RunId, why: Reason, now: Wall) -> Ending {
+        let lost = Ending::decided(FinalState::Lost, why, now);
+        match self.contact(run) {
+            RunContact::Unsent => Ending { end: FinalState::Missed, ..lost },
+            RunContact::Running(since) => Ending { started: since.min(now), ..lost },
+            RunContact::Nothing
+            | RunContact::Ordered
+            | RunContact::Starting
+            | RunContact::Concluding => lost,
+        }
+    }
+
+    /// The records that must precede the removal of `node`. They end the runs of which this leader
+    /// knows more than the state does.
+    pub fn before_removal(&mut self, state: &State, node: NodeId, now: Wall) -> Vec<Record> {
+        let mut records = Vec::new();
+        for run in self.runs_of(node) {
+            let is_known = matches!(self.contact(run), RunContact::Unsent | RunContact::Running(_));
+            if is_known && state.open_run(run).is_some() {
+                let ending = self.given_up(run, Reason::NodeRemoved, now);
+                self.end_decided(run);
+                records.push(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+            }
+        }
+        records
     }
 
     /// Whether `run`, which was given up as lost, is alive, as its node has reported in an open

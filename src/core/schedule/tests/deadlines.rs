@@ -3,7 +3,7 @@
 use bellwether_base::ident::RunId;
 
 use super::*;
-use crate::schedule::{RecentRuns, usual_duration};
+use crate::schedule::{RecentRuns, earliest_start, usual_duration};
 use crate::store::{Ending, FinalState, Finished, Reason};
 
 /// An event in the history of a job: a run, or a skipped due time.
@@ -106,7 +106,7 @@ fn a_job_is_late_when_the_first_due_time_since_its_last_success_has_led_to_none(
         let found = (
             recent.failures,
             leader.scheduler.late_from(job, &recent, 1).map(relative),
-            recent.long_from(job).map(relative),
+            recent.long_run(job, &earliest_start).map(|(from, _)| relative(from)),
         );
         assert_eq!(found, (failures, Some(late), long), "{:?}", job.executions().count());
     }

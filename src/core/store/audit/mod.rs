@@ -60,10 +60,10 @@ impl AuditTrail {
         if is_run { self.runs.pop_front() } else { self.changes.pop_front() }
     }
 
-    /// Who requested the change at `index`; `None` if its entry is forgotten.
-    pub(super) fn author_at(&self, index: Index) -> Option<&str> {
+    /// An entry of the change at `index`; `None` if it is forgotten.
+    pub(super) fn change_at(&self, index: Index) -> Option<&AuditEntry> {
         let at = self.changes.binary_search_by_key(&index, |entry| entry.index).ok()?;
-        self.changes.get(at).map(|entry| &*entry.actor)
+        self.changes.get(at).map(|entry| &**entry)
     }
 
     pub(super) fn len(&self) -> usize {

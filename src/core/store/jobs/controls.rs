@@ -103,10 +103,15 @@ impl Job {
         })
     }
 
-    /// Whether a rerun is known to be claimed for each due time of `skip`.
-    pub fn was_all_rerun(&self, skip: &Skip) -> bool {
+    /// For how many due times of `skip` no rerun is known to be claimed. Those after a parent job
+    /// have no times of their own, so one rerun stands for all.
+    pub(in crate::store) fn not_rerun(&self, skip: &Skip) -> u32 {
+        if skip.parent.is_some() && self.was_rerun(skip.until) {
+            return 0;
+        }
         let rerun = self.controls().into_iter().flat_map(|it| it.rerun.range(skip.first..));
-        !skip.more && rerun.take_while(|&&due| due <= skip.until).count() >= skip.count as usize
+        let rerun = rerun.take_while(|&&due| due <= skip.until).count() as u32;
+        skip.count.saturating_sub(rerun).max(skip.more.into())
     }
 
     /// Remembers that `due` is rerun, if it was skipped.

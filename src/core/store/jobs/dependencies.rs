@@ -212,21 +212,12 @@ impl State {
             return StateChange::Void(Some(id));
         }
         self.chains.decide(id, end);
-        self.save_before(id);
-        let Some(job) = self.jobs.get_mut(&id) else { return StateChange::Void(Some(id)) };
-        let past = job.past_mut();
-        if skip.reason == SkipReason::Lost {
-            past.count_lost(1);
-        } else {
-            past.count_missed(1);
-        }
-        past.push_skip(index, wall, skip);
+        self.add_skip(skip, 1, false, (index, wall));
         StateChange::Skipped(id)
     }
 
     /// Counts `count` fires of a child as missed, and adds a skip to its history.
     fn miss(&mut self, id: JobId, count: u32, reason: SkipReason, index: Index, wall: Wall) {
-        self.save_before(id);
         let now = wall.second();
         let clock_era = self.clock_era;
         let after = now;
@@ -235,10 +226,7 @@ impl State {
         let parent = Some(index);
         let skip =
             Skip { job: id, clock_era, after, until, first, count, more: false, reason, parent };
-        let Some(job) = self.jobs.get_mut(&id) else { return };
-        let past = job.past_mut();
-        past.count_missed(count.into());
-        past.push_skip(index, wall, skip);
+        self.add_skip(skip, count.into(), false, (index, wall));
     }
 
     /// Adds every job of a loaded snapshot to the children of its parent. Returns false if a parent

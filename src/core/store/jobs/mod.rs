@@ -29,6 +29,7 @@ use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
 use controls::Controls;
 use facts::{Facts, JobTiming};
+use versions::VersionSpan;
 
 /// Maximum number of revisions of one job. Beyond it, the oldest is forgotten.
 pub const REVISIONS_MAX: usize = 20;
@@ -92,6 +93,10 @@ pub(super) struct JobPast {
     /// The claim of the fire that determined the job's status, even if that fire is no longer kept;
     /// 0 before the first such fire.
     pub(super) judged: Index,
+    /// The due time that has determined the status; 0 if that is not known.
+    pub(super) judged_due: Second,
+    /// The versions that runs in the history have, and whose definitions are not kept.
+    pub(super) run_versions: Box<[VersionSpan]>,
     pub(super) history: History,
     /// The newest skips, each with the index and wall time of its record.
     pub(super) skips: VecDeque<(Index, Wall, Skip)>,
@@ -103,7 +108,7 @@ pub(super) struct JobPast {
 }
 
 impl Job {
-    /// The number of runs by result, and the job's status.
+    /// The number of runs by result. Its status is the stored one: see [`Job::status`].
     pub fn counts(&self) -> Counts {
         self.past.as_ref().map_or(Counts::default(), |past| past.counts)
     }
@@ -214,17 +219,23 @@ impl Job {
 }
 
 impl JobPast {
-    pub(super) fn count(&mut self, ending: &Ending) {
+    /// Counts the outcome of a target. A last end that is later than `now` has come from a wrong
+    /// clock, and is replaced.
+    pub(super) fn count(&mut self, ending: &Ending, now: Option<Wall>) {
         let counts = &mut self.counts;
+        let latest = |last: Option<Wall>| {
+            let is_wrong = now.is_some() && last > now;
+            if is_wrong { Some(ending.finished) } else { last.max(Some(ending.finished)) }
+        };
         match ending.end {
             FinalState::Killed if ending.is_replaced() => {}
             FinalState::Succeeded => {
                 counts.success_count = counts.success_count.saturating_add(1);
-                counts.last_success = counts.last_success.max(Some(ending.finished));
+                counts.last_success = latest(counts.last_success);
             }
             FinalState::Failed | FinalState::Killed | FinalState::TimedOut | FinalState::Lost => {
                 counts.error_count = counts.error_count.saturating_add(1);
-                counts.last_error = counts.last_error.max(Some(ending.finished));
+                counts.last_error = latest(counts.last_error);
             }
             FinalState::Skipped | FinalState::Missed => self.count_missed(1),
         }
@@ -282,14 +293,23 @@ impl JobPast {
     }
 
     /// Sets the job's status from a fire whose last run has ended. A fire without started runs does
-    /// not change the status, nor does a fire that is older than the last one that did.
-    pub(super) fn judge(&mut self, fire: &Fire) {
-        match fire.verdict() {
-            Some(verdict) if fire.group > self.judged => {
-                self.counts.status = verdict;
-                self.judged = fire.group;
+    /// not change the status, nor does a fire that is older than the last one that did. With
+    /// `by_due_time`, a rerun is as old as the due time that it repeats.
+    pub(super) fn judge(&mut self, fire: &Fire, by_due_time: bool) {
+        let Some(verdict) = fire.verdict() else { return };
+        let due = fire.due.unwrap_or(fire.claimed.second());
+        if by_due_time && fire.is_rerun() {
+            if due < self.judged_due {
+                return;
             }
-            Some(_) | None => {}
+        } else if fire.group > self.judged {
+            self.judged = fire.group;
+        } else {
+            return;
+        }
+        self.counts.status = verdict;
+        if by_due_time {
+            self.judged_due = due;
         }
     }
 }
@@ -439,8 +459,9 @@ impl State {
             && is_needed
         {
             past.history.clear_ended();
-            let JobPast { history, lost, revisions, controls, .. } = *past;
-            let kept = JobPast { history, lost, revisions, controls, ..JobPast::default() };
+            let JobPast { history, lost, revisions, controls, run_versions, .. } = *past;
+            let kept =
+                JobPast { history, lost, revisions, controls, run_versions, ..JobPast::default() };
             job.past = Some(Box::new(kept));
         }
         StateChange::Cleared(id)
@@ -470,7 +491,9 @@ impl State {
         }
         if let Some(past) = &mut job.past {
             let skipped = Ending::decided(FinalState::Skipped, Reason::JobDeleted, wall);
-            past.history.end_waiting(skipped);
+            for execution in past.history.end_waiting(skipped) {
+                self.events.note_end((id, &job.name), execution, Vec::new());
+            }
         }
         self.keep_deleted(&mut job, wall);
         if let Some(past) = &mut job.past {

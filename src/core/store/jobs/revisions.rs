@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::facts::JobTiming;
 use super::{Job, Revision};
-use crate::job::Feature;
+use crate::job::{Feature, SpecReader};
 use crate::store::State;
 
 use bellwether_base::ident::JobId;
@@ -24,9 +24,13 @@ const DELETED_KEEP: u16 = 10;
 /// Maximum length of the note in a revision, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
 
-/// Why a job is disabled, shortened; empty if it is enabled.
-pub(in crate::store) fn note_of(disabled: bool, spec: &[u8]) -> String {
-    let reason = if disabled { disabled_reason(spec) } else { String::new() };
+/// Why a disabled job is so, shortened. Servers without [`Feature::Outcomes`] take its note if it
+/// has no reason, and all servers must keep the same.
+pub(in crate::store) fn note_of(spec: &[u8], takes_note: bool) -> String {
+    let mut reason = disabled_reason(spec);
+    if reason.is_empty() && takes_note {
+        reason = SpecReader::new(spec).note().get();
+    }
     shortened(&reason, NOTE_MAX_BYTES).to_owned()
 }
 
@@ -52,7 +56,8 @@ impl State {
     ) -> Revision {
         let index = self.applying();
         let actor = self.events.actor();
-        let note = note_of(disabled, spec);
+        let takes_note = !self.supports(Feature::Outcomes);
+        let note = if disabled { note_of(spec, takes_note) } else { String::new() };
         Revision { index, until, actor, deleted, disabled, timing, note }
     }
 

@@ -35,6 +35,10 @@ pub struct Version {
     pub spec: Rc<[u8]>,
 }
 
+/// The number of a version, and the record that has replaced it. The fires that were claimed between
+/// the two have this version.
+pub(in crate::store) type VersionSpan = (u64, Index);
+
 /// A version that another one has replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(in crate::store) struct FormerVersion {
@@ -75,38 +79,38 @@ impl Versions {
         self.of_jobs.get(&id).unwrap_or(NONE)
     }
 
-    /// Adds the newest former version of its job. Returns whether all others are still kept.
-    fn push(&mut self, former: FormerVersion) -> bool {
+    /// Adds the newest former version of its job. Returns those that it has displaced.
+    fn push(&mut self, former: FormerVersion) -> Vec<Rc<FormerVersion>> {
         let id = former.job;
-        let count = self.by_age.len();
         self.bytes += former.bytes();
         self.by_age.insert((former.replaced, id));
         self.of_jobs.entry(id).or_default().push_back(Rc::new(former));
+        let mut displaced = Vec::new();
         if self.of(id).len() > VERSIONS_MAX {
-            self.forget_oldest(id);
+            displaced.extend(self.forget_oldest(id));
         }
         while self.bytes > VERSIONS_MAX_BYTES
             && let Some(&(_, id)) = self.by_age.first()
         {
-            self.forget_oldest(id);
+            displaced.extend(self.forget_oldest(id));
         }
-        self.by_age.len() > count
+        displaced
     }
 
-    fn forget_oldest(&mut self, id: JobId) {
-        let Some(versions) = self.of_jobs.get_mut(&id) else { return };
+    fn forget_oldest(&mut self, id: JobId) -> Option<Rc<FormerVersion>> {
+        let versions = self.of_jobs.get_mut(&id)?;
         let Some(oldest) = versions.pop_front() else { unreachable!("no list is empty") };
         self.bytes -= oldest.bytes();
         self.by_age.remove(&(oldest.replaced, id));
         if versions.is_empty() {
             self.of_jobs.remove(&id);
         }
+        Some(oldest)
     }
 
-    pub(in crate::store) fn forget(&mut self, id: JobId) {
-        while self.of_jobs.contains_key(&id) {
-            self.forget_oldest(id);
-        }
+    /// Forgets the former versions of a job, and returns them.
+    pub(in crate::store) fn forget(&mut self, id: JobId) -> Vec<Rc<FormerVersion>> {
+        std::iter::from_fn(|| self.forget_oldest(id)).collect()
     }
 
     /// Adds the next version of a snapshot. Returns false if it is out of order or exceeds a limit.
@@ -114,7 +118,7 @@ impl Versions {
         let last = self.of_jobs.last_key_value().and_then(|(_, versions)| versions.back());
         let FormerVersion { job, ref version, replaced, .. } = former;
         let follows = last.is_none_or(|last| (last.job, last.replaced.0) <= (job, version.number));
-        follows && version.number < replaced.0 && self.push(former)
+        follows && version.number < replaced.0 && self.push(former).is_empty()
     }
 }
 
@@ -125,15 +129,47 @@ impl State {
         former.chain([self.current_version(job)]).collect()
     }
 
-    /// The version of `job` that a fire runs which was claimed at `group`; `None` if that version
-    /// is forgotten.
+    /// The version of `job` that a fire has which was claimed at `group`. `None` only if a server
+    /// without [`Feature::Outcomes`] was in the cluster when that version was forgotten.
     pub fn version_at(&self, job: &Job, group: Index) -> Option<u64> {
         if job.version <= group.0 {
             return Some(job.version);
         }
         let versions = self.versions.of(job.id);
-        let former = versions.get(versions.partition_point(|former| former.replaced <= group))?;
-        Some(former.version.number).filter(|&number| number <= group.0)
+        let kept = versions.get(versions.partition_point(|former| former.replaced <= group));
+        let spans = job.past.as_ref().map_or(&[][..], |past| &past.run_versions);
+        let forgotten = spans.get(spans.partition_point(|(_, replaced)| *replaced <= group));
+        let numbers = [kept.map(|it| it.version.number), forgotten.map(|(number, _)| *number)];
+        numbers.into_iter().flatten().find(|number| *number <= group.0)
+    }
+
+    /// When `version` was stored in this cluster. A restored job keeps the time of its last change,
+    /// so only the audit trail has the time of the restore.
+    pub fn stored_at(&self, version: &Version) -> Wall {
+        self.audit.change_at(Index(version.number)).map_or(version.stored, |entry| entry.wall)
+    }
+
+    /// Leaves the number of a version whose definition is forgotten with the runs that have it.
+    fn keep_number(&mut self, id: JobId, span: VersionSpan) {
+        if !self.supports(Feature::Outcomes) {
+            return;
+        }
+        self.save_before(id);
+        let Some(past) = self.job_mut(id).and_then(|job| job.past.as_deref_mut()) else { return };
+        let mut spans = std::mem::take(&mut past.run_versions).into_vec();
+        spans.insert(spans.partition_point(|other| *other < span), span);
+        spans.retain(|&(number, replaced)| {
+            let claims = Index(number)..replaced;
+            past.history.has_claim_in(&claims)
+                || past.lost.iter().any(|lost| claims.contains(&lost.summary.group()))
+        });
+        past.run_versions = spans.into();
+    }
+
+    fn keep_numbers(&mut self, forgotten: Vec<Rc<FormerVersion>>) {
+        for former in forgotten {
+            self.keep_number(former.job, (former.version.number, former.replaced));
+        }
     }
 
     fn current_version(&self, job: &Job) -> Version {
@@ -156,7 +192,7 @@ impl State {
     fn author_of(&self, job: &Job) -> Rc<str> {
         match self.versions.of(job.id).back().filter(|last| last.replaced.0 == job.version) {
             Some(last) => Rc::clone(&last.replaced_by),
-            None => self.audit.author_at(Index(job.version)).unwrap_or_default().into(),
+            None => self.audit.change_at(Index(job.version)).map_or("", |it| &it.actor).into(),
         }
     }
 
@@ -171,18 +207,23 @@ impl State {
                 Some(last) => last.version.spec != job.spec,
                 None => self.versions.bytes < VERSIONS_MAX_BYTES / 2,
             };
+        let replaced = self.applying();
         if is_needed && self.supports(Feature::Controls) {
             let version = self.current_version(job);
-            let replaced = self.applying();
             let replaced_by = self.events.actor();
-            self.versions.push(FormerVersion { job: id, version, replaced, replaced_by });
+            let former = FormerVersion { job: id, version, replaced, replaced_by };
+            let displaced = self.versions.push(former);
+            self.keep_numbers(displaced);
+        } else {
+            self.keep_number(id, (job.version, replaced));
         }
     }
 
     /// Forgets the former versions of these jobs, and those of them that are deleted.
     pub(in crate::store) fn clear_versions(&mut self, jobs: &[JobId]) -> StateChange {
         for &id in jobs {
-            self.versions.forget(id);
+            let forgotten = self.versions.forget(id);
+            self.keep_numbers(forgotten);
             if let Some(deletion) = self.deleted.get(&id).and_then(|job| job.deletion()) {
                 self.deletions.remove(&(deletion.index, id));
                 self.forget_deleted(id);

@@ -3,9 +3,11 @@
 use std::rc::Rc;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::Wall;
 
+use super::{Ending, Skip};
 use crate::store::audit::entry::{AuditEvent, Audited};
-use crate::store::runs::fires::Execution;
+use crate::store::runs::fires::{Execution, RunState};
 
 /// What a record changed, so that the caller can react to it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -83,11 +85,39 @@ impl StateChange {
     }
 }
 
+/// A run that a record has ended.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct EndedRun {
+    /// Its job, which the state may no longer have.
+    pub job: JobId,
+    /// The name of that job.
+    pub name: Rc<str>,
+    /// The run.
+    pub execution: Execution,
+    /// How it has ended.
+    pub ending: Ending,
+    /// The last bytes of its output.
+    pub tail: Vec<u8>,
+}
+
+/// Due times that a record has skipped without a run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SkippedTimes {
+    /// These due times. Their entry in the history may have earlier ones, too.
+    pub skip: Skip,
+    /// The index of that entry.
+    pub entry: Index,
+    /// The time of the record.
+    pub at: Wall,
+    /// How many runs they count as: one for each due time, or for each node of a refused claim.
+    pub runs: u64,
+}
+
 /// What the newest record has caused in addition to its own change. A snapshot does not have it.
 #[derive(Debug, Default)]
 pub(in crate::store) struct RecordEvents {
-    /// The runs that have ended, with their jobs.
-    pub(in crate::store) ended: Vec<(JobId, Execution)>,
+    pub(in crate::store) ended: Vec<EndedRun>,
+    pub(in crate::store) skipped: Vec<SkippedTimes>,
     /// Who requested the record.
     pub(in crate::store) actor: String,
     /// What the audit trail says about the record if that has an effect.
@@ -100,6 +130,18 @@ pub(in crate::store) struct RecordEvents {
 }
 
 impl RecordEvents {
+    /// Notes a run of the job with this id and name, if it has ended.
+    pub(in crate::store) fn note_end(
+        &mut self,
+        (job, name): (JobId, &Rc<str>),
+        execution: Execution,
+        tail: Vec<u8>,
+    ) {
+        if let RunState::Ended(ending) = execution.run.state {
+            self.ended.push(EndedRun { job, name: Rc::clone(name), execution, ending, tail });
+        }
+    }
+
     pub(in crate::store) fn actor(&self) -> Rc<str> {
         self.actor.as_str().into()
     }

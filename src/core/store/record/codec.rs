@@ -41,8 +41,8 @@ use crate::store::runs::lost::Lost;
 /// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
 /// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
-/// Schema 8 is [`Feature::Controls`].
-pub const SCHEMA: u16 = 8;
+/// Schema 8 is [`Feature::Controls`], and schema 9 [`Feature::Outcomes`].
+pub const SCHEMA: u16 = 9;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 

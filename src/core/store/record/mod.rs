@@ -1,7 +1,6 @@
 //! The records of the replicated journal. Each kind of record is one kind of change to the state.
 //!
-//! The leader writes the records. Each carries everything that is needed to apply it. Their byte
-//! format is defined in `bytes`.
+//! The leader writes the records. Each carries everything that is needed to apply it.
 //!
 //! `codec` has their byte format, and `change` says what an applied record has done.
 
@@ -9,6 +8,7 @@ pub(super) mod change;
 pub(super) mod codec;
 pub(super) mod report;
 
+use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_base::ident::{
     Boot, ClusterId, Digest, Epoch, Index, JobId, NodeId, RunId, StoreId,
 };
@@ -367,7 +367,7 @@ pub struct Ending {
     pub exit_code: Option<i32>,
     /// The signal that ended the process.
     pub signal: Option<i32>,
-    /// When the run started. If it never started, when its end was decided.
+    /// When the run started, or may have. If it never did, when its end was decided.
     pub started: Wall,
     /// When the run ended, or when its end was decided.
     pub finished: Wall,
@@ -523,6 +523,17 @@ impl Ending {
     /// Whether a later run has replaced this one, so that it is neither a success nor an error.
     pub fn is_replaced(&self) -> bool {
         self.end == FinalState::Killed && self.reason == Some(Reason::Replaced)
+    }
+
+    /// Whether a process may have started, and the run counts against its job.
+    pub fn is_error(&self) -> bool {
+        self.end.may_have_started() && self.end != FinalState::Succeeded && !self.is_replaced()
+    }
+
+    /// Whether the launcher has ended the run because it was stopped, as at a shutdown.
+    pub fn is_interrupted(&self) -> bool {
+        let Some(Reason::StartFailed(stage, errno)) = self.reason else { return false };
+        AbnormalEnd::from_numbers(stage, errno) == Some(AbnormalEnd::LauncherStopped)
     }
 
     /// The exit code that decides whether the run has succeeded. `None` if there is none, or if the

@@ -15,7 +15,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
 use super::fires::{Fire, Killed, Queue, RunState};
-use crate::job::Lock;
+use crate::job::{Feature, Lock};
 use crate::store::jobs::Job;
 use crate::store::jobs::facts::{Facts, Overlap};
 use crate::store::record::{Claim, Ending, FinalState, Finished, FireTrigger, LockMiss, Reason};
@@ -157,7 +157,12 @@ impl State {
         let taken = TakenPlaces::of(job);
         let is_full = self.is_lock_full(job);
         let follows_rerun = trigger == FireTrigger::Rerun && job.open_reruns().next().is_some();
+        let held: BTreeSet<Place> =
+            self.namesake_runs(job).map(|run| job.facts.place(run.node)).collect();
         let admit = |&node: &NodeId| match taken.admit(node, trigger, wall) {
+            _ if held.contains(&job.facts.place(node)) => {
+                RunState::Ended(Ending::decided(FinalState::Skipped, Reason::Overlap, wall))
+            }
             RunState::Open if follows_rerun => RunState::Queued(Queue::Job),
             RunState::Open if is_full => {
                 let reason = Reason::Lock(LockMiss::QueueFull);
@@ -166,6 +171,15 @@ impl State {
             state => state,
         };
         targets.iter().map(admit).collect()
+    }
+
+    /// The open runs of deleted jobs with the name of `job`, if its runs must not overlap. No run
+    /// can queue behind them, so one that would overlap is skipped.
+    pub fn namesake_runs(&self, job: &Job) -> impl Iterator<Item = RunId> {
+        let counts = job.facts.overlap != Overlap::Allow && self.supports(Feature::Outcomes);
+        let deleted = if counts { Some(self.deleted.values()) } else { None };
+        let namesakes = deleted.into_iter().flatten().filter(|other| other.name == job.name);
+        namesakes.flat_map(|other| other.open_runs())
     }
 
     /// What `run` waits for; `None` if it is not queued.

@@ -330,16 +330,23 @@ impl Fire {
     /// have started.
     pub(in crate::store) fn verdict(&self) -> Option<Status> {
         let last = self.runs.iter().filter(|run| !run.retried);
-        let ends = last.filter_map(Run::outcome).filter(|ending| !ending.is_replaced());
-        let ends = ends.map(|ending| ending.end);
-        let started: Vec<FinalState> = ends.filter(|end| end.may_have_started()).collect();
-        let succeeded = started.iter().filter(|&&end| end == FinalState::Succeeded).count();
-        match (succeeded, started.len()) {
-            (_, 0) => None,
-            (0, _) => Some(Status::Failed),
-            (good, all) if good == all => Some(Status::Success),
-            _ => Some(Status::PartiallyFailed),
-        }
+        verdict_of(last.filter_map(Run::outcome))
+    }
+}
+
+/// The status that follows from the result on each node; `None` if no run can have started.
+pub(super) fn verdict_of(results: impl Iterator<Item = Ending>) -> Option<Status> {
+    let mut has_success = false;
+    let mut has_error = false;
+    for ending in results {
+        has_success |= ending.end == FinalState::Succeeded;
+        has_error |= ending.is_error();
+    }
+    match (has_success, has_error) {
+        (false, false) => None,
+        (false, true) => Some(Status::Failed),
+        (true, false) => Some(Status::Success),
+        (true, true) => Some(Status::PartiallyFailed),
     }
 }
 
@@ -370,6 +377,19 @@ impl Execution {
     /// The due time, or the time of the claim if there is no due time.
     pub fn scheduled_for(&self) -> Wall {
         self.due.map_or(self.claimed, |due| due.wall())
+    }
+
+    /// The second of [`Execution::scheduled_for`], which a rerun has in common with its original.
+    pub fn due_second(&self) -> Second {
+        self.scheduled_for().second()
+    }
+
+    /// When the run started. For an open run, the earliest time at which it may have.
+    pub fn recorded_start(&self) -> Wall {
+        match self.run.state {
+            RunState::Ended(ending) => ending.started,
+            RunState::Open | RunState::Queued(_) => self.run.not_before.unwrap_or(self.claimed),
+        }
     }
 
     /// Whether the run wrote output. The record at [`Run::record`] then contains the end of it.

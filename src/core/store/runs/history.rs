@@ -3,13 +3,15 @@
 //! Ended fires are only needed for display, so just the [`Summary`] of each run is kept, in order
 //! of claim. The oldest are dropped by number alone, not by age, so all nodes keep the same ones.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use bellwether_base::ident::{Index, RunId};
 
 use super::fires::{Execution, Fire, RunState};
 use super::summary::Summary;
-use crate::store::record::Ending;
+use crate::store::record::{Ending, FinalState};
+use crate::store::rules;
 
 /// Maximum number of runs in all ended fires of one job, however many fires it asks to keep. The
 /// newest fire is kept even if it alone has more.
@@ -64,6 +66,14 @@ impl History {
         self.open.get(self.position(group)?)
     }
 
+    /// Whether the history has a fire whose claim is in `claims`.
+    pub(in crate::store) fn has_claim_in(&self, claims: &Range<Index>) -> bool {
+        let open = self.open.get(self.open.partition_point(|fire| fire.group < claims.start));
+        let ended = self.ended.get(self.ended.partition_point(|run| run.group() < claims.start));
+        open.is_some_and(|fire| fire.group < claims.end)
+            || ended.is_some_and(|run| run.group() < claims.end)
+    }
+
     /// The newest claim in the history.
     pub(in crate::store) fn newest(&self) -> Option<Index> {
         self.open.back().map(|fire| fire.group).max(self.newest_ended())
@@ -106,13 +116,15 @@ impl History {
     }
 
     /// Cancels all retries and queued runs, and closes the fires that have no other open runs.
-    /// `ending` is the end of the queued runs.
-    pub(in crate::store) fn end_waiting(&mut self, ending: Ending) {
+    /// Returns the queued runs, which have ended with `ending`.
+    pub(in crate::store) fn end_waiting(&mut self, ending: Ending) -> Vec<Execution> {
+        let mut ended = Vec::new();
         for fire in &mut self.open {
             fire.retries = 0;
-            for run in &mut fire.runs {
-                if run.is_queued() {
-                    run.state = RunState::Ended(ending);
+            for at in 0..fire.runs.len() {
+                if fire.runs[at].is_queued() {
+                    fire.runs[at].state = RunState::Ended(ending);
+                    ended.push(fire.execution(&fire.runs[at]));
                 }
             }
         }
@@ -123,6 +135,7 @@ impl History {
                 self.keep_ended(&fire);
             }
         }
+        ended
     }
 
     /// Drops the ended fires.
@@ -230,12 +243,63 @@ impl History {
         }
         self.ended_fires += 1;
         // Usually the end, because most fires end in the order in which they were claimed.
-        let mut at = self.ended.partition_point(|summary| summary.group() < fire.group);
+        let first = self.ended.partition_point(|summary| summary.group() < fire.group);
+        let mut at = first;
         for execution in fire.executions() {
             let RunState::Ended(ending) = execution.run.state else { continue };
             make_room(&mut self.ended);
             self.ended.insert(at, Summary::new(&execution, &ending));
             at += 1;
+        }
+        self.mark_retried(first..at);
+    }
+
+    /// Completes the summaries of a snapshot, after the last one.
+    pub(in crate::store) fn restored(&mut self) {
+        let mut first = 0;
+        for at in 1..=self.ended.len() {
+            if self.ended.get(at).map(Summary::group) != Some(self.ended[first].group()) {
+                self.mark_retried(first..at);
+                first = at;
+            }
+        }
+    }
+
+    /// Finds out which runs of one ended fire were retried. A snapshot does not say, and all
+    /// servers must agree, so this follows from the attempts alone. A retry continues the attempt
+    /// before it on its own node, or else has moved away from a node that has no next attempt.
+    fn mark_retried(&mut self, fire: Range<usize>) {
+        if fire.len() == 1 {
+            return;
+        }
+        // The positions of the runs that no attempt on their node follows, and the number of
+        // retries that have moved, both by the number of the earlier attempt.
+        let mut stopped = Vec::new();
+        let mut moved = BTreeMap::<u32, usize>::new();
+        let mut is_continued = false;
+        for at in fire.clone() {
+            let run = self.ended[at].id();
+            if run.attempt > 1 && !is_continued {
+                *moved.entry(run.attempt - 1).or_default() += 1;
+            }
+            let next = RunId { attempt: run.attempt + 1, ..run };
+            is_continued = at + 1 < fire.end && self.ended[at + 1].id() == next;
+            self.ended[at].set_retried(is_continued && rules::retries_are_remembered());
+            if !is_continued {
+                stopped.push(at);
+            }
+        }
+        // A lost run is retried only if its job is idempotent, so it is the last candidate.
+        for ends in [&[FinalState::Failed, FinalState::TimedOut][..], &[FinalState::Lost]] {
+            for &at in &stopped {
+                if let Some(count @ 1..) = moved.get_mut(&self.ended[at].id().attempt)
+                    && let RunState::Ended(ending) = self.ended[at].execution().run.state
+                    && ends.contains(&ending.end)
+                {
+                    *count -= 1;
+                    self.ended[at].set_retried(rules::retries_are_remembered());
+                }
+            }
         }
     }
 

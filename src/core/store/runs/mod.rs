@@ -1,10 +1,11 @@
 //! Applies the records that start, retry and end runs, and those that skip due times.
 //!
-//! The `history` of a job holds its open `fires`, and a `summary` of each ended run. `admission`
-//! decides when a run may start, with the table of `locks`, and `lost` keeps the runs whose node
-//! could not be reached.
+//! The `history` of a job holds its open `fires`, and a `summary` of each ended run. `due_times`
+//! reads the outcomes from it. `admission` decides when a run may start, with the table of `locks`,
+//! and `lost` keeps the runs whose node could not be reached.
 
 mod admission;
+pub(super) mod due_times;
 pub(super) mod fires;
 pub(super) mod history;
 pub(super) mod locks;
@@ -15,7 +16,7 @@ use std::rc::Rc;
 
 use super::jobs::facts::Facts;
 use super::record::{Claim, Ending, FinalState, Finished, Reason, Retry, Skip, SkipReason};
-use super::{State, StateChange};
+use super::{SkippedTimes, State, StateChange};
 use crate::job::{Feature, Lock};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
@@ -55,6 +56,9 @@ impl State {
         for run in fire.open_runs() {
             let other = self.open.insert(run, claim.job);
             assert!(other.is_none(), "invariant: a run is claimed once");
+        }
+        for execution in fire.executions() {
+            self.events.note_end((job.id, &job.name), execution, Vec::new());
         }
         let keep = usize::from(job.facts.keep);
         let past = job.past_mut();
@@ -109,10 +113,35 @@ impl State {
         };
         let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("it was just found") };
         job.decided_until = claim.due.unwrap_or(job.decided_until);
-        let past = job.past_mut();
-        past.count_missed(claim.targets.len() as u64);
-        past.extend_skip(past.history.newest(), (group, wall), skip);
+        self.add_skip(skip, claim.targets.len() as u64, true, (group, wall));
         true
+    }
+
+    /// Adds due times that get no run to the history of their job, and counts them as `runs` runs.
+    /// With `may_share`, they may join the last entry.
+    pub(super) fn add_skip(
+        &mut self,
+        skip: Skip,
+        runs: u64,
+        may_share: bool,
+        (index, at): (Index, Wall),
+    ) {
+        self.save_before(skip.job);
+        let Some(job) = self.jobs.get_mut(&skip.job) else { return };
+        let past = job.past_mut();
+        // These runs may have happened, so they count as errors instead of missed runs.
+        if skip.reason == SkipReason::Lost {
+            past.count_lost(runs);
+        } else {
+            past.count_missed(runs);
+        }
+        if may_share {
+            past.extend_skip(past.history.newest(), (index, at), skip.clone());
+        } else {
+            past.push_skip(index, at, skip.clone());
+        }
+        let entry = past.skips.back().map_or(index, |(entry, ..)| *entry);
+        self.events.skipped.push(SkippedTimes { skip, entry, at, runs });
     }
 
     /// Whether skips in a row share one entry.
@@ -124,30 +153,35 @@ impl State {
         let Some(&id) = self.open.get(&finished.run) else {
             return self.finish_lost(&finished, index);
         };
+        let Finished { run, mut ending, tail } = finished;
         self.save_before(id);
-        self.open.remove(&finished.run);
-        self.locks.release(finished.run);
-        let ephemeral = self.job(id).filter(|job| job.facts.ends.is_ephemeral());
-        let ephemeral = ephemeral.map(|job| Rc::clone(&job.name));
-        let (fire, at) = self.fire_of(id, finished.run);
+        self.open.remove(&run);
+        self.locks.release(run);
+        let Some(job) = self.job_or_deleted(id) else { unreachable!("an open run has a job") };
+        let name = Rc::clone(&job.name);
+        let is_ephemeral = self.job(id).is_some_and(|job| job.facts.ends.is_ephemeral());
+        let keeps_start = self.supports(Feature::Outcomes);
+        let (fire, at) = self.fire_of(id, run);
         assert!(fire.runs[at].is_open(), "invariant: a run ends once");
-        fire.runs[at] = fire.runs[at].ended(finished.ending, index);
+        if keeps_start && ending.end == FinalState::Lost && ending.started == ending.finished {
+            ending.started = fire.execution(&fire.runs[at]).recorded_start().min(ending.finished);
+        }
+        fire.runs[at] = fire.runs[at].ended(ending, index);
         let owes_retry = fire.owes_retry(&fire.runs[at]);
         let ended = fire.execution(&fire.runs[at]);
-        self.events.ended.push((id, ended));
-        if finished.ending.is_given_up() {
-            self.remember_lost(id, finished.run);
+        self.events.note_end((id, &name), ended, tail);
+        if ending.is_given_up() {
+            self.remember_lost(id, run);
         }
         if owes_retry {
-            self.owed.insert(finished.run, id);
+            self.owed.insert(run, id);
         } else {
-            self.end_target(id, finished.run, index, wall);
+            self.end_target(id, run, index, wall);
         }
-        match ephemeral {
-            Some(name) if !self.jobs.contains_key(&id) => {
-                StateChange::Completed(id, finished.run, name)
-            }
-            Some(_) | None => StateChange::Ended(id, finished.run),
+        if is_ephemeral && !self.jobs.contains_key(&id) {
+            StateChange::Completed(id, run, name)
+        } else {
+            StateChange::Ended(id, run)
         }
     }
 
@@ -158,6 +192,7 @@ impl State {
         let outcome = fire.runs[at].outcome();
         let trigger = fire.trigger;
         let shares_skips = self.shares_skips();
+        let has_outcomes = self.supports(Feature::Outcomes);
         let clock_era = self.clock_era;
         let deleted = !self.jobs.contains_key(&id);
         let jobs = if deleted { &mut self.deleted } else { &mut self.jobs };
@@ -165,11 +200,11 @@ impl State {
         let keep = usize::from(job.facts.keep);
         let past = job.past_mut();
         if let Some(outcome) = outcome {
-            past.count(&outcome);
+            past.count(&outcome, has_outcomes.then_some(wall));
         }
         let mut has_succeeded = false;
         if let Some(fire) = past.history.close(run.group) {
-            past.judge(&fire);
+            past.judge(&fire, has_outcomes);
             has_succeeded = fire.has_succeeded();
             let reason = if shares_skips { fire.missed() } else { None };
             let until = fire.due.unwrap_or(fire.claimed.second());
@@ -259,25 +294,8 @@ impl State {
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the skip applies") };
         assert!(skip.until > job.decided_until, "invariant: a due time is decided once");
         job.decided_until = skip.until;
-        let past = job.past_mut();
-        let count = u64::from(skip.count);
-        match skip.reason {
-            SkipReason::WindowPassed
-            | SkipReason::NoNode
-            | SkipReason::Backlog
-            | SkipReason::Withdrawn
-            | SkipReason::Unreachable
-            | SkipReason::Overlap
-            | SkipReason::DeadlinePassed
-            | SkipReason::Lock(_) => past.count_missed(count),
-            // These runs may have happened, so they count as errors instead of missed runs.
-            SkipReason::Lost => past.count_lost(count),
-        }
-        if shares_skips {
-            past.extend_skip(past.history.newest(), (index, wall), skip);
-        } else {
-            past.push_skip(index, wall, skip);
-        }
+        let runs = u64::from(skip.count);
+        self.add_skip(skip, runs, shares_skips, (index, wall));
         StateChange::Skipped(id)
     }
 }

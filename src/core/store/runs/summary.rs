@@ -1,6 +1,6 @@
 //! The summary of an ended run in 64 bytes. A normal history has a million of them.
 //!
-//! A summary has the same bytes in memory and in a snapshot. Times and sizes have fewer bits than
+//! A summary has the same layout in memory and in a snapshot. Times and sizes have fewer bits than
 //! elsewhere; a value out of range is replaced by the nearest one that fits. Wall times are exact
 //! for more than 4,000 years before and after 1970, durations up to 34 years, and output sizes up
 //! to 256 TiB. Resident memory is stored in KiB, as wait4(2) measures it.
@@ -15,7 +15,7 @@
 //! | 4, 3 | node, attempt |
 //! | 4 | index of the record that ended the run, minus the group; 0 when there is no record |
 //! | 4 | exit code, signal or errno |
-//! | 1 | final state, trigger, whether there is a due time |
+//! | 1 | final state, trigger, whether there is a due time; only in memory: whether it was retried |
 //! | 1, 1 | reason and type of the number above; stage of a failed start, or cause of a lock miss |
 
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
@@ -38,6 +38,8 @@ const STATE_AT: usize = 61;
 /// The type of the number: an exit code or a signal.
 const EXIT_CODE: u8 = 1;
 const SIGNAL: u8 = 2;
+/// The bit at [`STATE_AT`] that a snapshot does not have, because it follows from the other runs.
+const RETRIED: u8 = 128;
 
 /// An ended run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,7 +75,8 @@ impl Summary {
         out.put(4, if u32::try_from(behind).is_ok() { behind } else { 0 });
         out.put_signed(4, number.into());
         let has_due = u8::from(due.is_some());
-        out.put(1, (ending.end.kind() | trigger.kind() << 3 | has_due << 6).into());
+        let retried = if run.retried { RETRIED } else { 0 };
+        out.put(1, (ending.end.kind() | trigger.kind() << 3 | has_due << 6 | retried).into());
         out.put(1, (reason | kind << 4).into());
         out.put(1, stage.into());
         Self(bytes)
@@ -97,6 +100,14 @@ impl Summary {
     pub(in crate::store) fn success_ms(&self) -> Option<u64> {
         let has_succeeded = self.0[STATE_AT] & 7 == FinalState::Succeeded.kind();
         has_succeeded.then(|| Reader { bytes: &self.0, at: DURATION_AT }.take(5))
+    }
+
+    /// Sets whether another attempt has followed the run.
+    pub(super) fn set_retried(&mut self, is_retried: bool) {
+        self.0[STATE_AT] &= !RETRIED;
+        if is_retried {
+            self.0[STATE_AT] |= RETRIED;
+        }
     }
 
     /// The run, for display.
@@ -144,19 +155,22 @@ impl Summary {
         };
         let node = NodeId::new(node as u32).ok_or(DecodeError::Invalid("node id"))?;
         let record = Index(if behind == 0 { 0 } else { group.0.saturating_add(behind) });
+        let retried = codes & RETRIED != 0;
         Ok(Execution {
             group,
             due: if codes & 64 != 0 { Some(at.second()) } else { None },
             claimed: at,
             trigger: FireTrigger::from_bytes(&[codes >> 3 & 7])?,
-            run: Run { record, ..Run::new(node, attempt as u32, RunState::Ended(ending)) },
+            run: Run { record, retried, ..Run::new(node, attempt as u32, RunState::Ended(ending)) },
         })
     }
 }
 
 impl Codec for Summary {
     fn encode(&self, out: &mut Encoder) {
-        out.raw(&self.0);
+        let mut stored = *self;
+        stored.set_retried(false);
+        out.raw(&stored.0);
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
@@ -164,6 +178,7 @@ impl Codec for Summary {
         let execution = summary.unpack()?;
         match execution.run.state {
             // Each summary has only one valid encoding.
+            _ if execution.run.retried => Err(DecodeError::Invalid("summary")),
             RunState::Ended(ending) if Self::new(&execution, &ending) == summary => Ok(summary),
             RunState::Ended(_) | RunState::Open | RunState::Queued(_) => {
                 Err(DecodeError::Invalid("summary"))

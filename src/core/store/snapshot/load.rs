@@ -11,7 +11,8 @@ use bellwether_base::time::{Second, Wall};
 
 use super::{
     AUDIT, AUDIT_COUNTS, CONTROLS, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS,
-    OPEN_FIRE, PAUSE, RESPONSE, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
+    OPEN_FIRE, PAUSE, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY,
+    VERSION,
 };
 use crate::store::State;
 use crate::store::audit::AuditCounts;
@@ -20,6 +21,7 @@ use crate::store::idempotency::{RESPONSES_MAX, StoredResponse};
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
 use crate::store::jobs::controls::Controls;
 use crate::store::jobs::revisions::DELETED_MAX;
+use crate::store::jobs::versions::VersionSpan;
 use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, Revision, SKIPS_MAX};
 use crate::store::members::FORMER_NAMES_MAX;
 use crate::store::notifications::NotificationEntry;
@@ -67,7 +69,7 @@ pub struct SnapshotLoader {
     jobs: Vec<(JobId, Box<Job>)>,
 }
 
-/// The order of the entries. The entries from `Job` to `Controls` repeat for each job.
+/// The order of the entries. The entries from `Job` to `Results` repeat for each job.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 enum LoadPosition {
     #[default]
@@ -81,6 +83,7 @@ enum LoadPosition {
     Skips,
     Revisions,
     Controls,
+    Results,
     StoredResponses,
     Staged,
     Audit,
@@ -117,6 +120,7 @@ impl SnapshotLoader {
                 SKIPS => self.add_skips(input.get()?)?,
                 REVISIONS => self.add_revisions(input.get()?)?,
                 CONTROLS => self.add_controls(input.get()?)?,
+                RESULTS => self.add_results(input.get()?, input.get()?)?,
                 RESPONSE => {
                     self.begin_last(LoadPosition::StoredResponses)?;
                     self.add_response(input.get()?, input.get()?)?;
@@ -197,7 +201,7 @@ impl SnapshotLoader {
         if !deleted {
             job.timing = self.state.timings.take(job.timing);
         }
-        if self.position > LoadPosition::Controls || before.is_some_and(|before| before >= job.id) {
+        if self.position > LoadPosition::Results || before.is_some_and(|before| before >= job.id) {
             return Err(SnapshotError::Order("jobs out of order"));
         }
         if job.id.0 > self.state.applied.0 {
@@ -297,6 +301,21 @@ impl SnapshotLoader {
         match self.past(LoadPosition::Controls)?.controls.replace(controls) {
             None => Ok(()),
             Some(_) => Err(SnapshotError::Order("the parts of a job out of order")),
+        }
+    }
+
+    fn add_results(&mut self, due: Second, spans: Vec<VersionSpan>) -> Result<(), SnapshotError> {
+        let is_first = self.position < LoadPosition::Results;
+        let is_empty = due == Second::default() && spans.is_empty();
+        let is_sorted = spans.is_sorted_by(|(_, replaced), (next, _)| replaced.0 <= *next)
+            && spans.iter().all(|(number, replaced)| *number < replaced.0);
+        let past = self.past(LoadPosition::Results)?;
+        past.judged_due = due;
+        past.run_versions = spans.into();
+        if is_first && is_sorted && !is_empty {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("the versions of runs out of order"))
         }
     }
 
@@ -403,11 +422,12 @@ impl SnapshotLoader {
     }
 
     fn close_job(&mut self) -> Result<(), SnapshotError> {
-        let Some((job, deleted)) = self.current.take() else { return Ok(()) };
-        if let Some(past) = &job.past
-            && past.history.exceeds(usize::from(job.facts.keep))
-        {
-            return Err(SnapshotError::Order("more fires than their job keeps"));
+        let Some((mut job, deleted)) = self.current.take() else { return Ok(()) };
+        if let Some(past) = &mut job.past {
+            if past.history.exceeds(usize::from(job.facts.keep)) {
+                return Err(SnapshotError::Order("more fires than their job keeps"));
+            }
+            past.history.restored();
         }
         let State { open, owed, lost, locks, .. } = &mut self.state;
         let is_other = job.open_runs().any(|run| open.insert(run, job.id).is_some())

@@ -2,9 +2,9 @@
 //!
 //! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
 //! pause; the former names of nodes; the interruptions; the notifications; each job in order of id,
-//! followed by its open fires, the summaries of its ended fires, its skips, its former schedules
-//! and its controls; the stored responses; the staged jobs of a restore; the audit trail; the
-//! former versions of jobs. A chunk ends with the entry that
+//! followed by its open fires, the summaries of its ended fires, its skips, its former schedules,
+//! its controls, and what its results need beside the summaries; the stored responses; the staged
+//! jobs of a restore; the audit trail; the former versions of jobs. A chunk ends with the entry that
 //! reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however many
 //! calls it takes to create them. If a job changes before the cursor reaches it, the old version is
 //! encoded at once, so the snapshot shows the state as it was at the start.
@@ -28,6 +28,7 @@ use super::runs::fires::Fire;
 use super::{State, rules};
 use bellwether_base::codec::Encoder;
 use bellwether_base::ident::{Index, JobId};
+use bellwether_base::time::Second;
 use walk::{JobWalk, WalkStep};
 
 /// The size that completes a chunk, in bytes.
@@ -51,6 +52,7 @@ pub(super) const AUDIT_COUNTS: u8 = 13;
 pub(super) const PAUSE: u8 = 14;
 pub(super) const CONTROLS: u8 = 15;
 pub(super) const VERSION: u8 = 16;
+pub(super) const RESULTS: u8 = 17;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -371,6 +373,9 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     }
     if let Some(controls) = &past.controls {
         emit(out.u8(CONTROLS).put(controls).take());
+    }
+    if past.judged_due != Second::default() || !past.run_versions.is_empty() {
+        emit(out.u8(RESULTS).put(&past.judged_due).put(&past.run_versions.to_vec()).take());
     }
 }
 

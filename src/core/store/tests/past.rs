@@ -48,14 +48,14 @@ fn a_change_of_schedule_or_state_adds_a_revision() {
 #[test]
 fn the_note_of_a_disabled_job_is_kept() {
     let spec = |text: &str| format!(r#"{{"name":"a","disabled":true,"note":"{text}"}}"#);
-    for (disabled, text, wanted) in [
+    for (takes_note, text, wanted) in [
         (true, "migration", "migration".to_owned()),
         (false, "migration", String::new()),
         (true, &"é".repeat(200), "é".repeat(128)),
     ] {
-        assert_eq!(revisions::note_of(disabled, spec(text).as_bytes()), wanted);
+        assert_eq!(revisions::note_of(spec(text).as_bytes(), takes_note), wanted);
     }
-    assert_eq!(revisions::note_of(true, b"{\"note\":7"), "");
+    assert_eq!(revisions::note_of(b"{\"note\":7", true), "");
 }
 
 #[test]

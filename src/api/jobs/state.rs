@@ -1,0 +1,221 @@
+//! Decides the present state of a job, with its cause and its node.
+//!
+//! The list of jobs, its filter, the summary and through them the commands and the dashboard all
+//! show what [`states`] returns.
+
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::job::format::canonical::disabled_reason;
+use bellwether_core::schedule::{JobHealth, RecentRuns, replaced_in_a_row};
+use bellwether_core::store::{Execution, FinalState, Fire, Job};
+
+use crate::ApiView;
+use crate::runs::history::id_of;
+use crate::runs::outcomes::{self, decisive, node_of, reason_of, unaccounted};
+use crate::runs::render::{HistoryEntry, unknown_since};
+use crate::runs::skipped::last_due_time;
+use crate::types::{JobState, JobStateKeys, JobStateName};
+
+/// How long a run that was missed or lost needs attention, in milliseconds.
+const UNACCOUNTED_MS: i64 = 24 * 3_600_000;
+
+/// The keys of the job object with its state.
+pub(crate) fn keys(view: &ApiView<'_>, job: &Job) -> JobStateKeys {
+    let states = states(view, job);
+    let last = job.due_times().find(|due| !due.is_open());
+    JobStateKeys {
+        state: Some(states.first().map_or(JobStateName::Idle.into(), |it| it.state.clone())),
+        states: Some(states),
+        last_outcome: last.and_then(|due| outcomes::object(view, job, &due)),
+        next_run: view.scheduler.next_run(view.state, job, view.now).map(Second::wall),
+    }
+}
+
+/// Whether the state `name` applies to `job`.
+pub(crate) fn applies(view: &ApiView<'_>, job: &Job, name: JobStateName) -> bool {
+    let states = states(view, job);
+    states.iter().any(|it| it.state.is(name)) || name == JobStateName::Idle && states.is_empty()
+}
+
+/// All states that apply to `job`, worst first.
+pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
+    let recent = RecentRuns::of(job);
+    let health = health(view, job, &recent);
+    let mut states = of_open_runs(view, job);
+    states.extend(blocked(view, job));
+    if let Some(since) = health.failing_since {
+        states.push(failing(view, job, &recent, since));
+    }
+    states.extend(missing(view, job, FinalState::Lost, JobStateName::Lost));
+    states.extend(missing(view, job, FinalState::Missed, JobStateName::Missed));
+    if let Some(since) = health.long_from
+        && let Some((_, run)) = recent.long_run(job, &|run| view.running_since(run))
+        && let Some(execution) = job.execution(run)
+    {
+        let shown = about(view, job, JobStateName::Long, &HistoryEntry::Run(execution));
+        let reason = "it takes much longer than usual".into();
+        states.push(JobState { since: Some(since.wall()), reason, ..shown });
+    }
+    states.extend(suspended(view, job));
+    states.sort_by_key(|it| it.state.known());
+    if let Some(since) = health.late_from {
+        states.push(late(view, job, since, &states));
+        states.sort_by_key(|it| it.state.known());
+    }
+    states
+}
+
+/// The problems among the `states` of a job, without those that only follow from another one.
+pub(crate) fn problems(mut states: Vec<JobState>) -> Vec<JobState> {
+    states.retain(|it| it.state.known().is_some_and(JobStateName::is_problem));
+    if states.first().is_some_and(|worst| worst.state.is(JobStateName::Blocked)) {
+        states.truncate(1);
+    } else if states.len() > 1 {
+        states.retain(|it| !it.state.is(JobStateName::Late));
+    }
+    states
+}
+
+/// Whether `job` is failing, late or long now.
+pub(crate) fn health(view: &ApiView<'_>, job: &Job, recent: &RecentRuns) -> JobHealth {
+    let health = JobHealth::of(view.scheduler, job, recent, &|run| view.running_since(run), 1);
+    health.active(view.state.paused().is_some()).at(view.now.wall.second())
+}
+
+/// The time from which runs that were missed or lost still need attention.
+pub(crate) fn unaccounted_since(view: &ApiView<'_>) -> Wall {
+    Wall(view.now.wall.0.saturating_sub(UNACCOUNTED_MS))
+}
+
+/// The state `name`, of which one execution is the example.
+fn about(view: &ApiView<'_>, job: &Job, name: JobStateName, shown: &HistoryEntry<'_>) -> JobState {
+    JobState {
+        state: name.into(),
+        reason: reason_of(view, job, shown).into(),
+        node_name: node_of(view, shown).into(),
+        execution_id: id_of(view, shown).into(),
+        scheduled_for: Some(shown.due_time().wall()),
+        ..JobState::default()
+    }
+}
+
+/// One state for each kind of open run, with the oldest such run.
+fn of_open_runs(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
+    let mut states: Vec<JobState> = Vec::new();
+    for execution in job.open_fires().flat_map(Fire::executions).filter(|it| it.run.is_open()) {
+        let (name, since) = kind_of(view, &execution);
+        match states.iter_mut().find(|known| known.state.is(name)) {
+            Some(known) => known.count = known.count.map(|count| count + 1),
+            None => {
+                let shown = about(view, job, name, &HistoryEntry::Run(execution));
+                states.push(JobState { since, count: Some(1), ..shown });
+            }
+        }
+    }
+    states
+}
+
+fn kind_of(view: &ApiView<'_>, execution: &Execution) -> (JobStateName, Option<Wall>) {
+    let waits = (JobStateName::Queued, Some(execution.claimed));
+    if execution.run.is_queued() {
+        return waits;
+    }
+    let Some(leads) = view.leads else { return (JobStateName::Unknown, None) };
+    if let Some(since) = unknown_since(view, execution) {
+        (JobStateName::Unknown, Some(since))
+    } else if leads.dispatch.has_started(execution.id()) {
+        (JobStateName::Running, Some(HistoryEntry::Run(*execution).started_at(view)))
+    } else {
+        waits
+    }
+}
+
+fn blocked(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
+    let blockage = view.blockage(job, &|node| view.has_failed(node))?;
+    Some(JobState {
+        state: JobStateName::Blocked.into(),
+        since: Some(blockage.since),
+        reason: blockage.reason.into(),
+        advice: blockage.advice.into(),
+        node_name: blockage.node.into(),
+        ..JobState::default()
+    })
+}
+
+fn failing(view: &ApiView<'_>, job: &Job, recent: &RecentRuns, since: Wall) -> JobState {
+    let name = JobStateName::Failing;
+    let mut state = match recent.last.and_then(|(run, _)| job.execution(run)) {
+        Some(execution) => about(view, job, name, &HistoryEntry::Run(execution)),
+        None => {
+            let reason = "the failed run is no longer kept".into();
+            JobState { state: name.into(), reason, ..JobState::default() }
+        }
+    };
+    state.since = Some(recent.dropped_since.unwrap_or(since));
+    if recent.dropped_since.is_none() {
+        state.count = Some(recent.failures.into());
+    }
+    if let Some(last) = job.last_result() {
+        state.nodes = last.results().count();
+        state.failed_nodes = last.results().filter(|(_, ending)| ending.is_error()).count();
+    }
+    state
+}
+
+/// The due times that have lately ended as `end` on some node, with the newest of them.
+fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -> Option<JobState> {
+    let since = unaccounted_since(view);
+    let mut state = None;
+    let mut count = 0;
+    for due in job.due_times() {
+        let is_meant = |(other, shown): &(FinalState, HistoryEntry<'_>)| {
+            *other == end && shown.finished_at() >= Some(since)
+        };
+        let Some((_, shown)) = unaccounted(&due).into_iter().find(is_meant) else { continue };
+        count += u64::from(due.count);
+        if state.is_none() {
+            let at = last_due_time(view, job, &due);
+            let shown = JobState { since: shown.finished_at(), ..about(view, job, name, &shown) };
+            state = Some(JobState { scheduled_for: Some(at.wall()), ..shown });
+        }
+    }
+    Some(JobState { count: Some(count), ..state? })
+}
+
+/// The worst of the `others` that has a cause is why the job is late.
+fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> JobState {
+    let name = JobStateName::Late;
+    let newest = job.due_times().find(|due| !due.is_open());
+    let unsuccessful = newest.filter(|due| due.outcome() != Some(FinalState::Succeeded));
+    let mut state = JobState { state: name.into(), ..JobState::default() };
+    if replaced_in_a_row(job).is_some() {
+        state.reason = "each run is replaced by the next one before it ends".into();
+    } else if let Some(cause) = others.iter().find(|it| !it.reason.is_empty()) {
+        state.reason = cause.reason.clone();
+        state.node_name = cause.node_name.clone();
+    } else if job.has_open_fire() {
+        state.reason = "its run has not ended".into();
+    } else if let Some(shown) = unsuccessful.as_ref().and_then(decisive) {
+        state = about(view, job, name, &shown);
+    } else {
+        state.reason = "it has not run as often as its key expect says".into();
+    }
+    JobState { since: Some(since.wall()), ..state }
+}
+
+fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
+    let (since, until, what, note) = if job.facts.disabled {
+        let disabling = job.revisions().iter().rfind(|revision| !revision.disabled);
+        let since = disabling.map(|revision| revision.until);
+        (since, job.disabled_until(), "it is disabled", disabled_reason(&job.spec))
+    } else {
+        let paused = view.state.paused()?;
+        (Some(paused.since.wall()), paused.until, "the cluster is paused", paused.note.clone())
+    };
+    Some(JobState {
+        state: JobStateName::Suspended.into(),
+        since,
+        until: until.map(Second::wall),
+        reason: if note.is_empty() { what.into() } else { format!("{what}: {note}").into() },
+        ..JobState::default()
+    })
+}

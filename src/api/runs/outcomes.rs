@@ -1,0 +1,165 @@
+//! Shows the [`DueTime`]s of a job, and tells which of its executions still stand.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+use bellwether_base::ident::{Index, RunId};
+use bellwether_core::json::object::ToJson;
+use bellwether_core::run::launch::node_name;
+use bellwether_core::store::{DueTime, Execution, FinalState, Job, Role};
+use bellwether_http::Response;
+
+use super::existing_job;
+use super::history::id_of;
+use super::reason::{self, Cause};
+use super::render::HistoryEntry;
+use super::skipped::last_due_time;
+use crate::response::paging::Page;
+use crate::types::DueTimeOutcome;
+use crate::{ApiAction, ApiView, Call, Handled};
+
+/// How many outcomes a response has by default, and at most.
+const SHOWN_DEFAULT: usize = 100;
+const SHOWN_MAX: usize = 1_000;
+
+/// Lists the outcomes of the due times of a job, newest first.
+pub(crate) fn list(call: &Call<'_>) -> Handled {
+    let job = existing_job(call, call.segment(0))?;
+    let page = Page::limited(call, SHOWN_DEFAULT, SHOWN_MAX)?;
+    let (found, total) = page.window(job.due_times());
+    let shown: Vec<_> = found.iter().filter_map(|due| object(call.view, job, due)).collect();
+    let mut response = Response::json(200, shown.to_json());
+    if let Some(total) = total {
+        response = response.header("X-Total-Count", total.to_string());
+    }
+    Ok(ApiAction::Now(response))
+}
+
+/// The execution that shows what has become of `due`: an open one, or else the worst result.
+pub(crate) fn decisive<'a>(due: &DueTime<'a>) -> Option<HistoryEntry<'a>> {
+    let pending = runs_in(due, Role::Pending);
+    let pending = pending.max_by_key(|run| (run.run.is_open(), !has_succeeded(run)));
+    let run = pending.or(due.worst().map(|(run, _)| run));
+    let skip = due.skip.map(|(index, wall, skip)| HistoryEntry::Skip(*index, *wall, skip));
+    run.copied().map(HistoryEntry::Run).or(skip)
+}
+
+/// The newest run on each node of `due`: those of its open fire, or else its results.
+pub(crate) fn newest_runs<'d>(due: &'d DueTime<'_>) -> impl Iterator<Item = &'d Execution> {
+    runs_in(due, if due.is_open() { Role::Pending } else { Role::Result })
+}
+
+fn runs_in<'d>(due: &'d DueTime<'_>, wanted: Role) -> impl Iterator<Item = &'d Execution> {
+    due.runs.iter().filter(move |(_, role)| *role == wanted).map(|(run, _)| run)
+}
+
+pub(crate) fn has_succeeded(execution: &Execution) -> bool {
+    execution.run.outcome().is_some_and(|ending| ending.end == FinalState::Succeeded)
+}
+
+/// The JSON object of `due`.
+pub(crate) fn object(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option<DueTimeOutcome> {
+    let shown = decisive(due)?;
+    let outcome = if due.is_open() { None } else { due.outcome() };
+    Some(DueTimeOutcome {
+        scheduled_for: last_due_time(view, job, due).wall(),
+        trigger: due.trigger().name().into(),
+        outcome: outcome.map_or("open", |end| end.name()).into(),
+        count: due.count,
+        skipped_from: due.range().map(|skip| skip.first.wall()),
+        finished_at: outcome.and(due.finished()),
+        execution_id: id_of(view, &shown).into(),
+        node_name: node_of(view, &shown).into(),
+        attempt: shown.attempt(),
+        nodes: newest_runs(due).count(),
+        succeeded_nodes: newest_runs(due).filter(|run| has_succeeded(run)).count(),
+        reruns: due.reruns(),
+        reason: reason_of(view, job, &shown).into(),
+    })
+}
+
+/// The name of the node of an execution; empty for skipped due times.
+pub(crate) fn node_of(view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> String {
+    match shown {
+        HistoryEntry::Run(execution) => node_name(view.state, execution.id()).into_owned(),
+        HistoryEntry::Skip(..) => String::new(),
+    }
+}
+
+/// Why an execution has ended so, or what it waits for, as far as that needs no output.
+pub(crate) fn reason_of(view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>) -> String {
+    match shown {
+        HistoryEntry::Skip(_, _, skip) => reason::of_skip(skip.reason).to_owned(),
+        HistoryEntry::Run(execution) => match Cause::of(job, execution) {
+            Some(cause) => cause.describe(Some(&[])),
+            None => reason::of_open(view, execution),
+        },
+    }
+}
+
+/// The executions of `due` that were missed or lost, unless something has taken their place or is
+/// about to.
+pub(crate) fn unaccounted<'a>(due: &DueTime<'a>) -> Vec<(FinalState, HistoryEntry<'a>)> {
+    let mut found = Vec::new();
+    if due.is_open() && due.reruns() > 0 {
+        return found;
+    }
+    for execution in newest_runs(due) {
+        if let Some(ending) = execution.run.outcome() {
+            found.push((ending.end, HistoryEntry::Run(*execution)));
+        }
+    }
+    if found.is_empty()
+        && let Some((index, wall, skip)) = due.skip
+    {
+        found.push((skip.reason.outcome(), HistoryEntry::Skip(*index, *wall, skip)));
+    }
+    found.retain(|(end, _)| matches!(end, FinalState::Missed | FinalState::Lost));
+    found
+}
+
+/// A set of executions of one job, which is read from its due times when it is first needed.
+pub(crate) struct Selection<'a> {
+    job: &'a Job,
+    select: fn(&DueTime<'a>) -> Vec<HistoryEntry<'a>>,
+    found: OnceCell<BTreeSet<(Index, Option<RunId>)>>,
+}
+
+impl<'a> Selection<'a> {
+    /// The executions in whose place no retry and no rerun has run.
+    pub(crate) fn standing(job: &'a Job) -> Self {
+        Self { job, select: standing, found: OnceCell::new() }
+    }
+
+    /// Those of [`unaccounted`].
+    pub(crate) fn unaccounted(job: &'a Job) -> Self {
+        let select = |due: &DueTime<'a>| unaccounted(due).into_iter().map(|(_, it)| it).collect();
+        Self { job, select, found: OnceCell::new() }
+    }
+
+    pub(crate) fn contains(&self, shown: &HistoryEntry<'_>) -> bool {
+        let read = || {
+            let selected = self.job.due_times().flat_map(|due| (self.select)(&due));
+            selected.map(|shown| key(&shown)).collect()
+        };
+        self.found.get_or_init(read).contains(&key(shown))
+    }
+}
+
+fn standing<'a>(due: &DueTime<'a>) -> Vec<HistoryEntry<'a>> {
+    let runs = due.runs.iter().filter(|(_, role)| *role != Role::Superseded);
+    let mut found: Vec<_> = runs.map(|(run, _)| HistoryEntry::Run(*run)).collect();
+    if due.worst().is_none()
+        && let Some((index, wall, skip)) = due.skip
+    {
+        found.push(HistoryEntry::Skip(*index, *wall, skip));
+    }
+    found
+}
+
+fn key(shown: &HistoryEntry<'_>) -> (Index, Option<RunId>) {
+    match shown {
+        HistoryEntry::Run(execution) => (execution.group, Some(execution.id())),
+        HistoryEntry::Skip(index, ..) => (*index, None),
+    }
+}

@@ -1,0 +1,147 @@
+//! The conclusions about a job: the outcome of each due time, and its present state.
+
+use bellwether_base::time::Wall;
+use bellwether_core::json::object::{is_default, json_struct};
+use bellwether_core::json::rfc3339;
+
+use super::keyword::keywords;
+use super::{JsonStr, Keyword};
+
+keywords! {
+    /// What can apply to a job at present, worst first.
+    pub enum JobStateName {
+        /// It cannot run, because a node does not respond.
+        Blocked = "blocked",
+        /// A run is open, and nobody can tell whether it still runs.
+        Unknown = "unknown",
+        /// Its newest due time that ran has failed on some node.
+        Failing = "failing",
+        /// A run was lost in the last 24 hours, and not repeated.
+        Lost = "lost",
+        /// A due time was missed in the last 24 hours, and not rerun.
+        Missed = "missed",
+        /// A success is overdue.
+        Late = "late",
+        /// A run takes much longer than usual.
+        Long = "long",
+        /// A run has a process.
+        Running = "running",
+        /// A run is open, but has no process yet.
+        Queued = "queued",
+        /// The job is disabled, or the cluster is paused.
+        Suspended = "suspended",
+        /// None of the others applies.
+        Idle = "idle",
+    }
+}
+
+impl JobStateName {
+    /// Whether the job needs attention.
+    pub fn is_problem(self) -> bool {
+        self <= Self::Long
+    }
+}
+
+json_struct! {
+    /// What has become of one due time, over all its nodes, attempts and reruns; or of a range of
+    /// skipped due times.
+    pub struct DueTimeOutcome {
+        /// The due time, or the last one of the range. For a manual run, when it was requested.
+        #[serde(with = "rfc3339")]
+        pub scheduled_for: Wall,
+        /// What has caused it: schedule, catchup, manual or parent; rerun if only reruns are kept.
+        pub trigger: JsonStr<'static>,
+        /// open, or the final state of the worst last attempt on any node.
+        pub outcome: JsonStr<'static>,
+        /// The number of due times. That of a range leaves out those that were rerun.
+        pub count: u32,
+        /// The first due time of the range.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub skipped_from: Option<Wall>,
+        /// When the outcome was reached; null while it is open.
+        #[serde(with = "rfc3339")]
+        pub finished_at: Option<Wall>,
+        /// The execution that shows the outcome.
+        pub execution_id: JsonStr<'static>,
+        /// The node of that execution; empty if it has none.
+        pub node_name: JsonStr<'static>,
+        /// The attempt of that execution.
+        pub attempt: u32,
+        /// On how many nodes it is to succeed; 0 if it was skipped.
+        pub nodes: usize,
+        /// On how many of them it has.
+        pub succeeded_nodes: usize,
+        /// How often it was rerun.
+        pub reruns: usize,
+        /// Why that execution has not succeeded.
+        pub reason: JsonStr<'static>,
+    }
+
+    /// One state that applies to a job.
+    pub struct JobState {
+        /// blocked, unknown, failing, lost, missed, late, long, running, queued or suspended.
+        pub state: Keyword<JobStateName>,
+        /// Since when it applies, if that is known.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub since: Option<Wall>,
+        /// When a suspension ends by itself.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub until: Option<Wall>,
+        /// How many due times or open runs it applies to, if that is known.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub count: Option<u64>,
+        /// The cause, as a clause.
+        pub reason: JsonStr<'static>,
+        /// What an operator can do.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub advice: JsonStr<'static>,
+        /// The node that it is about.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub node_name: JsonStr<'static>,
+        /// On how many nodes the last due time of a failing job has failed.
+        #[serde(skip_serializing_if = "is_default")]
+        pub failed_nodes: usize,
+        /// On how many nodes it was to run.
+        #[serde(skip_serializing_if = "is_default")]
+        pub nodes: usize,
+        /// The execution that shows it.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub execution_id: JsonStr<'static>,
+        /// The due time of that execution.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub scheduled_for: Option<Wall>,
+    }
+
+    /// The keys of a job object with these conclusions. A client gets them only if it names them.
+    pub struct JobStateKeys {
+        /// The first of states, or idle, if fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub state: Option<Keyword<JobStateName>>,
+        /// All states that apply to the job, worst first, if fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub states: Option<Vec<JobState>>,
+        /// The newest due time that has ended, if there is one and fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub last_outcome: Option<DueTimeOutcome>,
+        /// The next due time that no pause covers, if there is one and fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub next_run: Option<Wall>,
+    }
+
+    /// A job that needs attention.
+    pub struct JobProblems {
+        /// The name of the job.
+        pub job_name: JsonStr<'static>,
+        /// Its problems, worst first, without those that only follow from another one.
+        pub states: Vec<JobState>,
+        /// When the silence of the job ends, if it has one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub silenced_until: Option<Wall>,
+    }
+}

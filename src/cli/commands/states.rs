@@ -1,0 +1,93 @@
+//! Puts the states of a job into words, for `status`, `jobs` and `job show`. The agent has decided
+//! them.
+
+use bellwether_api::types::{Execution, JobState, JobStateName};
+use bellwether_base::text::escape_control;
+use bellwether_base::time::Wall;
+
+use crate::cli::client::{in_path, job_path};
+use crate::cli::context::Context;
+
+/// Most characters of the last line of an output.
+const LINE_MAX: usize = 60;
+
+/// How much a clause says about a failure. The output takes a request for each job.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// What the state has.
+    Known,
+    /// The reason as far as the output of the run tells it.
+    Reason,
+    /// Also the last line of that output.
+    LastLine,
+}
+
+/// A clause that begins with the state of the job `name`, and ends with its cause.
+pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
+    let JobState { reason, node_name, .. } = state;
+    let since = state.since.map_or(String::new(), |since| format!(" {}", cx.since(since)));
+    let on = if node_name.is_empty() { String::new() } else { format!(" on {node_name}") };
+    let times = match state.count {
+        Some(count @ 2..) => format!(" {count} times"),
+        Some(_) | None => String::new(),
+    };
+    let head = match state.state.known() {
+        Some(JobStateName::Blocked) => return format!("blocked: {reason}. {}", state.advice),
+        Some(JobStateName::Failing) => {
+            let times = if state.count.is_some() { times } else { " at least once".into() };
+            return format!(
+                "failed{times}{since}{}: {}",
+                place(state),
+                cause(cx, name, state, detail)
+            );
+        }
+        Some(JobStateName::Lost | JobStateName::Missed) => {
+            let last = if times.is_empty() { "" } else { ", last" };
+            format!("{}{times}{last} {}{on}", state.state, at(cx, state.scheduled_for))
+        }
+        Some(JobStateName::Long) => return format!("running longer than usual{since}{on}"),
+        Some(JobStateName::Late) => format!("late{since}"),
+        Some(JobStateName::Suspended) => match state.until {
+            Some(until) => format!("suspended, ends {}", at(cx, Some(until))),
+            None => "suspended".into(),
+        },
+        _ => match state.count {
+            Some(count @ 2..) => format!("{} ({count} runs){since}", state.state),
+            Some(_) | None => format!("{}{since}{on}", state.state),
+        },
+    };
+    if reason.is_empty() { head } else { format!("{head}: {reason}") }
+}
+
+fn at(cx: &Context<'_>, time: Option<Wall>) -> String {
+    if cx.is_terminal { cx.time(time) } else { format!("at {}", cx.time(time)) }
+}
+
+/// Where a job has failed, if it has several nodes.
+fn place(JobState { node_name, failed_nodes, nodes, .. }: &JobState) -> String {
+    match (nodes, failed_nodes) {
+        (..=1, _) => String::new(),
+        (_, ..=1) => format!(" on {node_name} (1 of {nodes} nodes)"),
+        _ => format!(" on {node_name} and others ({failed_nodes} of {nodes} nodes)"),
+    }
+}
+
+/// Why the run of `state` has failed. A list is still useful if the request for its output fails.
+fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
+    if detail == Detail::Known || state.execution_id.is_empty() {
+        return state.reason.to_string();
+    }
+    let id = in_path(state.execution_id.raw());
+    let path = format!("{}/executions/{id}?output_size_limit=400", job_path(name));
+    let Ok(run) = cx.client.get::<Execution<'_>>(&path) else { return state.reason.to_string() };
+    let reason = run.reason.to_string();
+    let mut lines = run.output.raw().lines().map(str::trim);
+    let line = escape_control(lines.rfind(|line| !line.is_empty()).unwrap_or_default());
+    if detail == Detail::Reason || reason.contains(&line) {
+        return reason;
+    }
+    match line.char_indices().nth(LINE_MAX) {
+        Some((end, _)) => format!("{reason}: \"{}…\"", &line[..end]),
+        None => format!("{reason}: \"{line}\""),
+    }
+}

@@ -1,0 +1,344 @@
+//! What has become of each due time of a job, over all its nodes, attempts and reruns.
+//!
+//! This is the only place that draws a conclusion from the history. The API, the metrics and the
+//! notifications read a [`DueTime`]. A manual run and a run after a parent job count as due when
+//! they were claimed.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::iter::Peekable;
+
+use bellwether_base::ident::{Index, RunId};
+use bellwether_base::time::{Second, Wall};
+
+use super::fires::{Execution, verdict_of};
+use crate::job::Status;
+use crate::store::jobs::Job;
+use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
+use crate::store::rules;
+
+/// An entry of the skips of a job: the index and the time of its record, and the range.
+pub type SkipEntry = (Index, Wall, Skip);
+
+/// One due time, or a range of skipped ones.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DueTime<'a> {
+    /// The due time, or the last one of the range.
+    pub at: Second,
+    /// The number of due times. That of a range leaves out those that were rerun.
+    pub count: u32,
+    /// The entry that has skipped it.
+    pub skip: Option<&'a SkipEntry>,
+    /// All its runs that the history keeps, in order of claim, node and attempt.
+    pub runs: Vec<(Execution, Role)>,
+}
+
+/// What a run means for the outcome of its due time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Role {
+    /// It is the result for one of the nodes.
+    Result,
+    /// A retry or a rerun has taken its place, or it is a rerun that never started.
+    Superseded,
+    /// Its fire is still open.
+    Pending,
+}
+
+impl<'a> DueTime<'a> {
+    /// Whether one of its runs has not ended, or needs a retry.
+    pub fn is_open(&self) -> bool {
+        self.runs.iter().any(|(_, role)| *role == Role::Pending)
+    }
+
+    /// The result for each node. While a rerun is open, these are the results before it.
+    pub fn results(&self) -> impl Iterator<Item = (&Execution, Ending)> + Clone {
+        let results = self.runs.iter().filter(|(_, role)| *role == Role::Result);
+        results.filter_map(|(execution, _)| Some((execution, execution.run.outcome()?)))
+    }
+
+    /// The result that says most: a failure, else a run that did not start, else a success.
+    pub fn worst(&self) -> Option<(&Execution, Ending)> {
+        self.results().max_by_key(|(execution, ending)| (severity(ending), execution.run.attempt))
+    }
+
+    /// The same among the runs that may have had a process.
+    pub fn worst_started(&self) -> Option<(RunId, Ending)> {
+        let started = self.results().filter(|(_, ending)| ending.end.may_have_started());
+        let (execution, ending) = started.max_by_key(|(_, it)| (it.is_error(), severity(it)))?;
+        Some((execution.id(), ending))
+    }
+
+    /// The range that it stands for, if it is the part of a skip that was not rerun.
+    pub fn range(&self) -> Option<&'a Skip> {
+        let (.., skip) = self.skip?;
+        self.runs.is_empty().then_some(skip)
+    }
+
+    /// How it has ended; `None` until its first fire has.
+    pub fn outcome(&self) -> Option<FinalState> {
+        match self.worst() {
+            Some((_, ending)) => Some(ending.end),
+            None => self.skip.map(|(.., skip)| skip.reason.outcome()),
+        }
+    }
+
+    /// The status that it gives its job; `None` if no process can have started.
+    pub fn verdict(&self) -> Option<Status> {
+        verdict_of(self.results().map(|(_, ending)| ending))
+    }
+
+    /// When its outcome was reached.
+    pub fn finished(&self) -> Option<Wall> {
+        let of_runs = self.results().map(|(_, ending)| ending.finished).max();
+        of_runs.or(self.skip.map(|(_, wall, _)| *wall))
+    }
+
+    /// When it first failed on a node, after all attempts there.
+    pub fn first_failure(&self) -> Option<Wall> {
+        let last_attempts = self.runs.iter().filter(|(execution, _)| !execution.run.retried);
+        let ends = last_attempts.filter_map(|(execution, _)| execution.run.outcome());
+        ends.filter(Ending::is_error).map(|ending| ending.finished).min()
+    }
+
+    /// What has caused it. That is a rerun if the history has dropped the original.
+    pub fn trigger(&self) -> FireTrigger {
+        match (self.skip, self.runs.first()) {
+            (Some((.., skip)), _) if skip.parent.is_some() => FireTrigger::Parent,
+            (None, Some((first, _))) => first.trigger,
+            (Some(_), _) | (None, None) => FireTrigger::Schedule,
+        }
+    }
+
+    /// The number of its reruns.
+    pub fn reruns(&self) -> usize {
+        let fires = self.runs.chunk_by(|(one, _), (next, _)| one.group == next.group);
+        fires.filter(|fire| fire[0].0.trigger == FireTrigger::Rerun).count()
+    }
+
+    fn new(at: Second, skip: Option<&'a SkipEntry>) -> Self {
+        Self { at, count: 1, skip, runs: Vec::new() }
+    }
+
+    fn add_rerun(&mut self, mut rerun: FireRuns) {
+        let mut results = rerun.iter().filter(|(_, role)| *role == Role::Result);
+        let has_started = results.any(|(execution, _)| {
+            execution.run.outcome().is_some_and(|it| it.end.may_have_started())
+        });
+        if has_started {
+            self.supersede(&rerun);
+        } else if self.outcome().is_some() {
+            for (_, role) in rerun.iter_mut().filter(|(_, role)| *role == Role::Result) {
+                *role = Role::Superseded;
+            }
+        }
+        self.runs.append(&mut rerun);
+    }
+
+    /// Each result of `rerun` replaces the one on its node, or else one that is no success.
+    fn supersede(&mut self, rerun: &FireRuns) {
+        let results = rerun.iter().filter(|(_, role)| *role == Role::Result);
+        let mut nodes: Vec<_> = results.map(|(execution, _)| execution.run.node).collect();
+        for (execution, role) in &mut self.runs {
+            if *role == Role::Result
+                && let Ok(at) = nodes.binary_search(&execution.run.node)
+            {
+                nodes.remove(at);
+                *role = Role::Superseded;
+            }
+        }
+        let mut left: Vec<_> =
+            self.runs.iter_mut().filter(|(_, role)| *role == Role::Result).collect();
+        let rank = |execution: &Execution| execution.run.outcome().map_or(0, |it| severity(&it));
+        left.retain(|(execution, _)| rank(execution) > 0);
+        left.sort_by_key(|(execution, _)| std::cmp::Reverse(rank(execution)));
+        for (_, role) in left.into_iter().take(nodes.len()) {
+            *role = Role::Superseded;
+        }
+    }
+}
+
+fn severity(ending: &Ending) -> u8 {
+    match ending.end {
+        FinalState::Succeeded => 0,
+        FinalState::Killed if ending.is_replaced() => 1,
+        FinalState::Skipped => 1,
+        FinalState::Missed => 2,
+        FinalState::Killed | FinalState::Lost => 3,
+        FinalState::Failed | FinalState::TimedOut => 4,
+    }
+}
+
+/// The runs of one fire, in order of node and attempt; at least one.
+type FireRuns = Vec<(Execution, Role)>;
+
+impl Job {
+    /// The due times in the history, newest first. A rerun belongs to the due time that it repeats,
+    /// however late it is.
+    pub fn due_times(&self) -> impl Iterator<Item = DueTime<'_>> {
+        DueTimes {
+            job: self,
+            runs: self.newest_executions().peekable(),
+            skips: self.skips().rev().peekable(),
+            reruns: BTreeMap::new(),
+            originals: None,
+            ready: VecDeque::new(),
+        }
+    }
+
+    /// The newest due time for which a process may have run. `None` if the history has dropped it.
+    pub fn last_result(&self) -> Option<DueTime<'_>> {
+        let last = self.due_times().find(|due| due.verdict().is_some())?;
+        let has_original = last.skip.is_none() && last.trigger() != FireTrigger::Rerun;
+        (has_original || last.at >= self.past.as_ref()?.judged_due).then_some(last)
+    }
+
+    /// The verdict of [`Job::last_result`], even if the history has dropped that.
+    pub fn status(&self) -> Status {
+        self.last_result().and_then(|last| last.verdict()).unwrap_or(self.counts().status)
+    }
+
+    /// Whether the job is enabled, and its last result is a failure on some node.
+    pub fn is_failing(&self) -> bool {
+        !self.facts.disabled && self.status().is_failure()
+    }
+}
+
+/// Reads a history backwards, so that the newest due times cost the same however long it is.
+struct DueTimes<'a, R: Iterator, S: Iterator> {
+    job: &'a Job,
+    runs: Peekable<R>,
+    skips: Peekable<S>,
+    /// The reruns whose original has not been reached, by due time, newest first.
+    reruns: BTreeMap<Second, Vec<FireRuns>>,
+    /// The other fires by their due time. They are read when the first rerun needs them.
+    originals: Option<BTreeMap<Second, Vec<(Index, FireTrigger)>>>,
+    /// The rest of a skip, some of whose due times were rerun.
+    ready: VecDeque<DueTime<'a>>,
+}
+
+impl<'a, R, S> Iterator for DueTimes<'a, R, S>
+where
+    R: Iterator<Item = Execution>,
+    S: Iterator<Item = &'a SkipEntry>,
+{
+    type Item = DueTime<'a>;
+
+    fn next(&mut self) -> Option<DueTime<'a>> {
+        while self.ready.is_empty() {
+            while let Some(run) = self.runs.next_if(|run| run.trigger == FireTrigger::Rerun) {
+                let fire = self.fire_of(run);
+                self.reruns.entry(run.due_second()).or_default().push(fire);
+            }
+            if let Some(entry) = self.next_skip() {
+                self.read_skip(entry);
+            } else if let Some(run) = self.runs.next() {
+                return Some(self.read_fire(run));
+            } else {
+                // The history has dropped the originals of these.
+                let at = *self.reruns.last_key_value()?.0;
+                return Some(self.with_reruns(DueTime::new(at, None)));
+            }
+        }
+        self.ready.pop_front()
+    }
+}
+
+impl<'a, R, S> DueTimes<'a, R, S>
+where
+    R: Iterator<Item = Execution>,
+    S: Iterator<Item = &'a SkipEntry>,
+{
+    /// The next skip, unless a fire is newer. A fire that waits in vain becomes a skip only when it
+    /// ends, so the index alone does not tell.
+    fn next_skip(&mut self) -> Option<&'a SkipEntry> {
+        let fire = self.runs.peek().map(|run| (run.group, run.due_second()));
+        let rerun = self.reruns.last_key_value().map(|(at, _)| *at);
+        self.skips.next_if(|(index, _, skip)| match fire {
+            Some((group, at)) => *index > group && skip.until >= at,
+            None => Some(skip.until) >= rerun,
+        })
+    }
+
+    /// All runs of the fire whose `last` run was just taken.
+    fn fire_of(&mut self, last: Execution) -> FireRuns {
+        let is_open = self.job.fire(last.group).is_some();
+        let with_role = |execution: Execution| {
+            if execution.run.retried {
+                (execution, Role::Superseded)
+            } else if is_open {
+                (execution, Role::Pending)
+            } else {
+                (execution, Role::Result)
+            }
+        };
+        let mut runs = vec![with_role(last)];
+        while let Some(run) = self.runs.next_if(|run| run.group == last.group) {
+            runs.push(with_role(run));
+        }
+        runs.reverse();
+        runs
+    }
+
+    /// Several fires may have the same second. A rerun then belongs to one that needed it, and to a
+    /// manual one last.
+    fn read_fire(&mut self, last: Execution) -> DueTime<'a> {
+        let at = last.due_second();
+        let mut due = DueTime { runs: self.fire_of(last), ..DueTime::new(at, None) };
+        let Some(mut reruns) = self.reruns.remove(&at) else { return due };
+        let older = self.originals_at(at).iter().filter(|(group, _)| *group < last.group);
+        let older: Vec<FireTrigger> = older.map(|(_, trigger)| *trigger).collect();
+        let yields = last.trigger == FireTrigger::Manual
+            && older.iter().any(|trigger| *trigger != FireTrigger::Manual);
+        while !yields
+            && (older.is_empty() || due.outcome() != Some(FinalState::Succeeded))
+            && let Some(rerun) = reruns.pop()
+        {
+            due.add_rerun(rerun);
+        }
+        if !reruns.is_empty() {
+            self.reruns.insert(at, reruns);
+        }
+        due
+    }
+
+    /// Makes a due time of each one in the range that was rerun, and one of all others.
+    fn read_skip(&mut self, entry: &'a SkipEntry) {
+        let (.., skip) = entry;
+        let rerun = self.reruns.range(skip.first..).map(|(at, _)| *at);
+        let rerun: Vec<Second> = rerun.take_while(|at| *at <= skip.until).collect();
+        for at in rerun {
+            if self.originals_at(at).is_empty() {
+                let due = self.with_reruns(DueTime::new(at, Some(entry)));
+                self.ready.push_front(due);
+            }
+        }
+        let count = if rules::rerun_settles_skip() { self.job.not_rerun(skip) } else { skip.count };
+        if count > 0 {
+            let rest = DueTime { count, ..DueTime::new(skip.until, Some(entry)) };
+            self.ready.insert(self.ready.partition_point(|due| due.at == skip.until), rest);
+        }
+    }
+
+    fn with_reruns(&mut self, mut due: DueTime<'a>) -> DueTime<'a> {
+        for rerun in self.reruns.remove(&due.at).into_iter().flatten().rev() {
+            due.add_rerun(rerun);
+        }
+        due
+    }
+
+    fn originals_at(&mut self, at: Second) -> &[(Index, FireTrigger)] {
+        let job = self.job;
+        let originals = self.originals.get_or_insert_with(|| originals_of(job));
+        originals.get(&at).map_or(&[], Vec::as_slice)
+    }
+}
+
+fn originals_of(job: &Job) -> BTreeMap<Second, Vec<(Index, FireTrigger)>> {
+    let mut originals = BTreeMap::<Second, Vec<_>>::new();
+    let mut group = None;
+    for run in job.executions() {
+        if run.trigger != FireTrigger::Rerun && group.replace(run.group) != Some(run.group) {
+            originals.entry(run.due_second()).or_default().push((run.group, run.trigger));
+        }
+    }
+    originals
+}
