@@ -5,7 +5,7 @@ use bellwether_base::ident::RunId;
 use bellwether_core::job::Concurrency;
 use bellwether_core::store::{Ending, FinalState, Finished, Reason};
 
-use super::Oracle;
+use super::{Oracle, is_given_up};
 use crate::tests::launcher::{Launcher, Launchers};
 
 impl Oracle {
@@ -67,11 +67,7 @@ impl Oracle {
             }
             // The simulation of the cluster checks whether the run was given up too early, because
             // it knows the network.
-            FinalState::Lost
-                if matches!(ending.reason, Some(Reason::Unreachable | Reason::Forgotten)) =>
-            {
-                self.counts.lost += 1;
-            }
+            FinalState::Lost if is_given_up(ending) => self.counts.lost += 1,
             FinalState::Lost => {
                 self.counts.lost += 1;
                 let holder = instance.filter(|&&own| launcher.instance() == Some(own));
