@@ -91,15 +91,18 @@ client-test: build
 	BELLWETHER="$(abspath $(CARGO_TARGET_DIR))/debug/bellwether" PYTHON="$(PYTHON)" sh tests/client/run.sh
 
 # Simulated worlds with faults at any step: servers that elect and replicate, whole clusters, one
-# node, and the gossip of many. SEEDS worlds of each, but GOSSIPS of the gossip; FAILOVERS failovers
-# measured, and 100 deaths and an hour of peace among 1,000 nodes for each rate of loss. SIM_SEED=n,
-# CLUSTER_SEED=n, NODE_SEED=n and GOSSIP_SEED=n replay one.
+# node, and the gossip of many. SEEDS worlds of each, but GOSSIPS of the gossip, and VIEWS in which
+# the API and the notifications are compared with the processes; FAILOVERS failovers measured, and
+# 100 deaths and an hour of peace among 1,000 nodes for each rate of loss. SIM_SEED=n,
+# CLUSTER_SEED=n, VIEW_SEED=n, NODE_SEED=n and GOSSIP_SEED=n replay one.
 FAILOVERS    ?= 10000
 GOSSIPS      ?= 300
+VIEWS        ?= 1000
 sim:
 	SIM_SEEDS=$(SEEDS) SIM_FAILOVERS=$(FAILOVERS) SIM_HOURS=1 SIM_GATE=15 \
 		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --include-ignored --nocapture
-	CLUSTER_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::cluster
+	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) \
+		$(CARGO) test --locked --release -p bellwether-node tests::cluster
 	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::a_node_keeps
 	GOSSIP_SEEDS=$(GOSSIPS) $(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::worlds
 	GOSSIP_NODES=1000 GOSSIP_SEEDS=4 GOSSIP_MINUTES=60 \

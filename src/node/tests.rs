@@ -12,6 +12,7 @@ mod oracle;
 mod shipping;
 mod slots;
 mod turns;
+mod witness;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

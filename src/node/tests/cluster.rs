@@ -20,6 +20,7 @@ mod recoveries;
 mod restores;
 mod scenarios;
 mod tell;
+mod views;
 mod watch;
 mod world;
 

@@ -14,6 +14,8 @@ use bellwether_base::ident::{BootId, Instance, NodeId, RunId};
 use bellwether_base::rng::Rng;
 use bellwether_base::time::{Mono, Now, Wall};
 
+use super::witness::{ProcessEnd, Witness};
+
 pub(super) struct Launcher {
     /// The launcher that is running, if there is one.
     alive: Option<Alive>,
@@ -45,6 +47,8 @@ pub(super) struct Launcher {
     pub(super) delivered: Vec<RunId>,
     /// The runs that were started since this list was last read.
     pub(super) fresh: Vec<RunId>,
+    /// What the processes have done whose jobs say how they behave.
+    pub(super) witnesses: BTreeMap<RunId, Witness>,
 }
 
 /// The launchers of a simulation, by node.
@@ -100,6 +104,7 @@ impl Launcher {
             stopped: BTreeSet::new(),
             delivered: Vec::new(),
             fresh: Vec::new(),
+            witnesses: BTreeMap::new(),
         }
     }
 
@@ -273,8 +278,9 @@ impl Launcher {
             let Some(Running { process, run, killed, .. }) = self.processes.remove(&pid) else {
                 continue;
             };
+            let end = self.witnesses.get_mut(&run).map(|witness| witness.finish(killed, now.wall));
             if self.watched.remove(&pid) {
-                self.orphan_ended(run, killed, rng);
+                self.orphan_ended(run, killed, end, rng);
             }
             if self.ending_orphans.remove(&run) && self.connected {
                 self.events.push_back(LauncherEvent::OrphanEnded(run));
@@ -286,6 +292,8 @@ impl Launcher {
             };
             let entry = if killed {
                 ended(slot, ExitStatus::Signal(15), EndCause::Killed, now)
+            } else if let Some(end) = end {
+                ended(slot, end.status(), end.cause(), now)
             } else {
                 ending(slot, self.fails, rng, now)
             };
@@ -298,10 +306,11 @@ impl Launcher {
     }
 
     /// Tells the agent that a watched process has ended. Some kernels can't tell how.
-    fn orphan_ended(&mut self, run: RunId, killed: bool, rng: &mut Rng) {
+    fn orphan_ended(&mut self, run: RunId, killed: bool, real: Option<ProcessEnd>, rng: &mut Rng) {
         let end = rng.chance(3, 4).then(|| {
             let code = if rng.chance(1, 2) { 0 } else { 1 };
             let status = if killed { ExitStatus::Signal(15) } else { ExitStatus::Code(code) };
+            let status = real.map_or(status, ProcessEnd::status);
             self.orphan_ends.insert(run, status);
             OrphanEnd { status, output_bytes: 4, tail: b"out\n".to_vec() }
         });
@@ -336,7 +345,8 @@ impl Launcher {
         if is_delivery(run) {
             return self.deliver(run, rng, now);
         }
-        if self.lasts.is_none() && rng.chance(1, 20) {
+        let witness = Witness::of(&order, now.wall, rng);
+        if witness.is_none() && self.lasts.is_none() && rng.chance(1, 20) {
             // The run gets no entry in the table, so a repeated order would be refused again.
             let failure = StartFailure { stage: StartStage::Refused, errno: 11, at: now.wall };
             self.events.push_back(LauncherEvent::Run(run, ListedRun::Failed(failure)));
@@ -350,8 +360,10 @@ impl Launcher {
         let slot = Slot { process, started: now.wall, told: false, over: None };
         alive.table.insert(run, slot);
         self.fresh.push(run);
+        let lasts = witness.as_ref().map(|witness| witness.lasts).or(self.lasts);
+        self.witnesses.extend(witness.map(|witness| (run, witness)));
         let ends = match rng.below(4) {
-            _ if self.lasts.is_some() => now.mono + self.lasts.unwrap_or_default(),
+            _ if lasts.is_some() => now.mono + lasts.unwrap_or_default(),
             _ if self.quick => Mono(now.mono.0 + rng.below(200_000_000)),
             0 => now.mono,
             1 => Mono(now.mono.0 + rng.below(60_000_000_000)),
@@ -417,7 +429,7 @@ fn ended(slot: &Slot, status: ExitStatus, cause: EndCause, now: Now) -> ListedRu
         finished: now.wall,
         duration_ms: 1,
         cpu_ms: 1,
-        max_rss_bytes: 1,
+        max_rss_bytes: 0,
         output_bytes: 4,
         tail: b"out\n".to_vec(),
     })

@@ -59,6 +59,8 @@ pub(super) struct Clients {
     pub(super) operator_at: u64,
     /// Whether the clients also use locks, reruns, rollbacks and suspensions.
     pub(super) uses_controls: bool,
+    /// Whether short answers are kept too, like those that come in pieces.
+    pub(super) keeps_bodies: bool,
 }
 
 impl Clients {
@@ -72,6 +74,7 @@ impl Clients {
             operator,
             operator_at,
             uses_controls: false,
+            keeps_bodies: false,
             rng,
             asked: BTreeMap::new(),
             again: BTreeMap::new(),
@@ -161,13 +164,19 @@ impl World {
         self.operate_with(machine, (method, path), String::new());
     }
 
-    fn operate_with(&mut self, machine: usize, (method, path): (Method, String), body: String) {
+    /// The same with a body. Returns the name of the request.
+    pub(super) fn operate_with(
+        &mut self,
+        machine: usize,
+        (method, path): (Method, String),
+        body: String,
+    ) -> String {
         self.clients.next += 1;
         let who = format!("o{}", self.clients.next);
-        self.ask(
-            machine,
-            Intent { who, method, path, body, keyed: false, changes: true, tries: 0 },
-        );
+        let intent =
+            Intent { who: who.clone(), method, path, body, keyed: false, changes: true, tries: 0 };
+        self.ask(machine, intent);
+        who
     }
 
     /// Lets the next client send a request.
@@ -262,10 +271,14 @@ impl World {
         if path == "/v1/restore" && self.leader() != Some(machine) {
             self.uploads.rest.insert(id, std::mem::take(&mut body));
         }
+        let pair = |pair: &str| {
+            let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+            (key.to_owned(), value.to_owned())
+        };
         let request = Request {
             method: intent.method.clone(),
             path: path.to_owned(),
-            query: query.into_iter().map(|key| (key.to_owned(), String::new())).collect(),
+            query: query.into_iter().map(pair).collect(),
             headers,
             body,
             host: Some("localhost".into()),
@@ -315,6 +328,11 @@ impl World {
         let is_partly_sent = self.uploads.rest.remove(&id.0).is_some();
         assert!(status != 504 || !is_partly_sent, "{what}: without its end, nothing can change");
         self.wishes.insert(who.clone(), status);
+        if self.clients.keeps_bodies
+            && let Body::Bytes(body) = &response.body
+        {
+            self.uploads.complete.insert(who.clone(), String::from_utf8_lossy(body).into_owned());
+        }
         if !asked.intent.changes {
             let applied = self.machines[machine].node.as_ref().unwrap().state().applied();
             let sees = asked.sees.is_none_or(|index| applied >= index || status == 503);

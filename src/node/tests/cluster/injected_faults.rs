@@ -6,8 +6,8 @@ use std::panic::catch_unwind;
 
 use bellwether_base::fault::{InjectedFault, Injection};
 
-use super::live;
 use super::world::World;
+use super::{live, views};
 
 /// The faults, the first seed with which each one is tested, and what its check says.
 const FAULTS: [(InjectedFault, u64, &str); 10] = [
@@ -26,6 +26,12 @@ const FAULTS: [(InjectedFault, u64, &str); 10] = [
 const OF_LOCKS: [(InjectedFault, &str); 2] = [
     (InjectedFault::RetrySkipsLock, "is one holder too many"),
     (InjectedFault::LockWaiterForgotten, "is forgotten"),
+];
+/// The faults of views, and the rule of their oracle that each breaks.
+const OF_VIEWS: [(InjectedFault, &str); 3] = [
+    (InjectedFault::RetriedIsForgotten, views::OUTCOME_IS_TRUE),
+    (InjectedFault::UnstartedRunIsLong, views::NO_PROCESS_IS_NOT_LONG),
+    (InjectedFault::RerunLeavesMiss, views::MISSED_IS_TRUE),
 ];
 /// Most simulations that may be needed to detect a fault.
 const WORLDS_MAX: u64 = 100;
@@ -48,7 +54,7 @@ pub(super) fn named(name: &str) -> Option<InjectedFault> {
         InjectedFault::SnapshotWithoutOpenRuns,
     ];
     let all = FAULTS.iter().chain(&OF_ONE).map(|&(fault, ..)| fault).chain(steered);
-    let all = all.chain(OF_LOCKS.map(|(fault, _)| fault));
+    let all = all.chain(OF_LOCKS.iter().chain(&OF_VIEWS).map(|&(fault, _)| fault));
     all.into_iter().find(|fault| format!("{fault:?}") == name)
 }
 
@@ -99,6 +105,16 @@ fn the_invariant_of_locks_detects_each_of_their_faults() {
         let panics = (2..3 * WORLDS_MAX).step_by(3).map(|seed| live(&mut World::new(seed)).err());
         let mut messages = panics.flatten().filter_map(|panic| panic.downcast::<String>().ok());
         assert!(messages.any(|message| message.contains(complaint)), "{fault:?} is not caught");
+    }
+}
+
+#[test]
+fn the_oracle_of_views_detects_each_of_their_faults() {
+    for (fault, rule) in OF_VIEWS {
+        let _injection = Injection::new(Some(fault));
+        let found = (0..WORLDS_MAX).find(|seed| views::breaks(*seed, rule));
+        assert!(found.is_some(), "{fault:?} is not caught");
+        println!("{fault:?} is caught with seed {found:?}");
     }
 }
 

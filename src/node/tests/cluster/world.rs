@@ -60,6 +60,7 @@ pub(super) struct World {
     pub(super) notes: BTreeMap<&'static str, u64>,
     rng: Rng,
     pub(super) snapshot_bytes: u64,
+    pub(super) metrics_jobs: usize,
     /// The time of the next event on each machine, and the same times in order. They are unknown
     /// for machines that have changed since.
     dues: Vec<u64>,
@@ -164,6 +165,7 @@ impl World {
             notes: BTreeMap::new(),
             rng,
             snapshot_bytes,
+            metrics_jobs: 2,
             dues: vec![NEVER; crew.count()],
             order: BTreeSet::new(),
             touched: Vec::new(),
@@ -475,7 +477,7 @@ impl World {
             values: Settings {
                 running_max: machine.running_max,
                 snapshot_bytes: self.snapshot_bytes,
-                metrics_jobs: 2,
+                metrics_jobs: self.metrics_jobs,
                 ..Settings::default()
             },
             name: machine.name.clone(),
@@ -650,7 +652,8 @@ impl World {
                 return machine.launcher.send(command);
             }
             Effect::StopLauncher => panic!("jobs go on after their agent"),
-            Effect::ReadSpool(..) | Effect::Measure(_) => panic!("no client asks for it"),
+            Effect::ReadSpool(..) => panic!("no client asks for it"),
+            Effect::Measure(id) => return self.input(at, Input::Measured(id, Box::default())),
             Effect::Watch(run, process) => return self.machines[at].launcher.watch(run, process),
             Effect::Halt(why) => panic!("n{} halts: {why}", at + 1),
             Effect::Exit => {
@@ -770,7 +773,7 @@ impl World {
         panic!("the new machine does not become a voter");
     }
 
-    fn stop_faults(&mut self) {
+    pub(super) fn stop_faults(&mut self) {
         if self.told {
             println!("{:.3}: the world heals", self.t as f64 / 1e9);
         }

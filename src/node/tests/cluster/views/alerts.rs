@@ -1,0 +1,198 @@
+//! Compares the notifications that the cluster has decided with what had happened by then.
+
+use bellwether_base::ident::RunId;
+use bellwether_core::store::Record;
+
+use super::history::{Fire, History, Part};
+use super::jobs::SHORT;
+use super::live::{NO_PROCESS_IS_NOT_LONG, is_long};
+use super::trial::{SKEW_MS, Trial};
+use crate::tests::disk::decode;
+
+const FAILURE_IS_TRUE: &str = "a failure is about a last attempt that has failed";
+const RECOVERY_IS_TRUE: &str = "a recovery follows a success of the failed due time or a newer one";
+const RESOLVED_IS_TRUE: &str = "no alert is resolved while its problem lasts";
+const UNSTABLE_IS_TRUE: &str = "only a job whose due times fail and succeed in turn is unstable";
+const MISS_IS_TRUE: &str = "a missed follows a miss or a loss";
+const ONE_MISSED: &str = "one missed is sent until the job has succeeded on all nodes";
+const ONE_FAILURE: &str = "one failure is sent until the alert has ended";
+const ALL_IS_TOLD: &str = "the recipient knows of each problem, and of its end";
+
+/// A job with more changes between failures and successes is unstable.
+const CHANGES_MAX: usize = 6;
+
+#[derive(Clone, Debug)]
+struct Notification {
+    event: &'static str,
+    at: i64,
+    /// The id of the execution.
+    run: Option<String>,
+}
+
+/// A notification, and what came before it.
+struct Case<'a> {
+    history: &'a History,
+    before: &'a [Notification],
+    new: &'a Notification,
+}
+
+impl Trial {
+    pub(super) fn check_alerts(&mut self, histories: &[History]) {
+        let entries: Vec<_> = self.world.watch.committed.iter().map(decode).collect();
+        let id = |run: RunId| format!("{}-n{}-{}", run.group, run.node.get(), run.attempt);
+        for history in histories.iter().filter(|history| history.job.name != SHORT) {
+            let job = self.world.watch.oracle.state.job_named(history.job.name).expect("a job").id;
+            let mut all = Vec::new();
+            for entry in &entries {
+                let Record::Notifications(changes) = &entry.record else { continue };
+                for decided in changes.decided.iter().filter(|decided| decided.job == job) {
+                    let run = decided.run.map(id);
+                    all.push(Notification { event: decided.kind.name(), at: entry.wall.0, run });
+                }
+            }
+            for (at, new) in all.iter().enumerate() {
+                let case = Case { history, before: &all[..at], new };
+                self.count(new.event, true);
+                for (rule, holds) in self.rules_of(&case) {
+                    let before = &all[at.saturating_sub(3)..at];
+                    self.check(rule, holds, || {
+                        format!("{}: {new:?} after {before:?}", history.job.name)
+                    });
+                }
+            }
+            self.check_complete(history, &all);
+        }
+    }
+
+    /// The rules for a notification, and whether each holds.
+    fn rules_of(&self, case: &Case<'_>) -> Vec<(&'static str, bool)> {
+        let Case { history, new, .. } = *case;
+        match new.event {
+            "failure" => {
+                let mut parts = case.ended_fires().flat_map(|fire| fire.parts.values());
+                let is_true = parts.any(|part| part.has_failed() && new.is_about(part));
+                let known = case.alert().filter(|alert| alert.event == "failure");
+                let is_news = known.is_none_or(|known| self.was_suspended_since(case, known));
+                vec![(FAILURE_IS_TRUE, is_true), (ONE_FAILURE, is_news)]
+            }
+            "recovery" => {
+                let alert = case.alert().filter(|alert| alert.event == "failure");
+                let is_failed = |fire: &&Fire| {
+                    alert.is_some_and(|alert| fire.parts.values().any(|it| alert.is_about(it)))
+                };
+                let failed = history.fires.iter().find(is_failed).map(|fire| fire.due);
+                let mut good = case.ended_fires().filter(|fire| fire.has_succeeded());
+                vec![(RECOVERY_IS_TRUE, good.any(|fire| Some(fire.due) >= failed))]
+            }
+            "long" => {
+                let witness = new.run.as_ref().and_then(|id| self.witness(id));
+                let is_true = witness.is_some_and(|it| is_long(new.at - it.started.0));
+                vec![(NO_PROCESS_IS_NOT_LONG, is_true)]
+            }
+            "unstable" => vec![(UNSTABLE_IS_TRUE, case.changes() > CHANGES_MAX)],
+            "resolved" => vec![(RESOLVED_IS_TRUE, self.may_resolve(case))],
+            "missed" => {
+                vec![(MISS_IS_TRUE, case.follows_miss()), (ONE_MISSED, self.is_new_miss(case))]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// An alert may end without a success if a user has suspended the job, or the long run is over.
+    /// A job is no longer late when its schedule has changed.
+    fn may_resolve(&self, case: &Case<'_>) -> bool {
+        let Some(alert) = case.alert() else { return false };
+        let run = case.history.runs.iter().find(|run| Some(&run.id) == alert.run.as_ref());
+        let is_over =
+            run.is_some_and(|run| run.finished <= case.new.at + SKEW_MS || run.state == "lost");
+        self.was_suspended_since(case, alert)
+            || alert.event == "long" && is_over
+            || alert.event == "late"
+    }
+
+    /// Each lost run is reported, but a miss only if none was since a success on all nodes.
+    fn is_new_miss(&self, case: &Case<'_>) -> bool {
+        let is_of_miss = |it: &&Notification| {
+            let mut lost = case.history.runs.iter().filter(|run| run.state == "lost");
+            it.event == "missed" && lost.all(|run| Some(&run.id) != it.run.as_ref())
+        };
+        let Some(last) = case.before.iter().rfind(is_of_miss) else { return true };
+        let is_later =
+            |part: &Part| self.known_by.get(&part.run.id).is_none_or(|at| *at + SKEW_MS >= last.at);
+        let is_end = |fire: &Fire| {
+            fire.parts.values().all(|it| it.is("succeeded")) && fire.parts.values().any(is_later)
+        };
+        // The cluster remembers one alert for each job, so another one takes the place of a miss.
+        let is_displaced = case.alert().is_some_and(|alert| alert.at >= last.at);
+        !is_of_miss(&case.new)
+            || is_displaced
+            || case.ended_fires().any(is_end)
+            || self.was_suspended_since(case, last)
+    }
+
+    fn was_suspended_since(&self, case: &Case<'_>, earlier: &Notification) -> bool {
+        self.was_suspended(case.history.job.name, earlier.at, case.new.at + SKEW_MS)
+    }
+
+    fn was_suspended(&self, job: &str, from: i64, until: i64) -> bool {
+        let mut own = self.suspensions.iter().filter(|it| it.job == job || it.job.is_empty());
+        own.any(|it| it.from <= until && from <= it.until)
+    }
+
+    fn check_complete(&mut self, history: &History, all: &[Notification]) {
+        let job = history.job.name;
+        let case = || format!("{job}: {all:?}");
+        let last = all.iter().rfind(|it| it.event != "missed").map_or("recovery", |it| it.event);
+        let is_failing = history.failures_in_a_row() > 0;
+        let is_known = (last == "failure") == is_failing && last != "long";
+        self.check(ALL_IS_TOLD, is_known || last == "unstable", case);
+        let has_missed = history.runs.iter().any(|run| run.state == "missed" && run.attempt == 1)
+            || history.ranges.iter().any(|range| range.state == "missed");
+        if has_missed && !self.was_suspended(job, i64::MIN, i64::MAX) {
+            let is_told = |it: &Notification| ["missed", "failure"].contains(&it.event);
+            self.check(ALL_IS_TOLD, all.iter().any(is_told), case);
+        }
+    }
+}
+
+impl Case<'_> {
+    /// The last notification that has begun or ended an alert.
+    fn alert(&self) -> Option<&Notification> {
+        self.before.iter().rfind(|it| it.event != "missed")
+    }
+
+    /// The fires whose processes had ended.
+    fn ended_fires(&self) -> impl Iterator<Item = &Fire> {
+        let has_ended = |part: &Part| part.run.finished <= self.new.at + SKEW_MS || part.is("lost");
+        self.history.fires.iter().filter(move |fire| fire.parts.values().all(has_ended))
+    }
+
+    /// The most changes between failure and success that any of these fires can show.
+    fn changes(&self) -> usize {
+        let started = |fire: &&Fire| fire.parts.values().any(Part::may_have_started);
+        let mut fires: Vec<&Fire> = self.ended_fires().filter(started).collect();
+        let count = |fires: &[&Fire]| {
+            fires.windows(2).filter(|two| two[0].has_succeeded() != two[1].has_succeeded()).count()
+        };
+        let by_claim = count(&fires);
+        fires.sort_by_key(|fire| fire.due);
+        by_claim.max(count(&fires))
+    }
+
+    fn follows_miss(&self) -> bool {
+        let by = self.new.at + SKEW_MS;
+        let mut runs = self.history.runs.iter();
+        let mut ranges = self.history.ranges.iter();
+        runs.any(|run| run.state == "lost" || run.state == "missed" && run.finished <= by)
+            || ranges.any(|range| range.state == "missed" && range.first * 1_000 <= by)
+    }
+}
+
+impl Notification {
+    /// A retry that never started may be shown as the attempt before it.
+    fn is_about(&self, part: &Part) -> bool {
+        let Some(id) = &self.run else { return false };
+        let is_of_fire = id.starts_with(&format!("{}-", part.run.group));
+        *id == part.run.id || is_of_fire && !part.run.may_have_started()
+    }
+}

@@ -1,0 +1,284 @@
+//! What has become of each due time of a job.
+//!
+//! A run that never had a process leaves no witness, so the list of executions says which runs
+//! there were. Each of its other claims must agree with a witness before anything is concluded.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::jobs::{Job, SHORT};
+use super::trial::{Trial, items, ms_of, number, second_of, text};
+use crate::tests::witness::{ProcessEnd, Witness};
+
+const RUN_IS_PROCESS: &str = "each execution says what its process has done";
+const PROCESS_IS_RUN: &str = "each process has an execution";
+const VERSION_IS_TRUE: &str = "job_version names the definition that the process had";
+const RERUN_HAS_CAUSE: &str = "a rerun repeats a due time that there was";
+
+#[derive(Clone, Debug)]
+pub(super) struct Run {
+    pub(super) id: String,
+    pub(super) group: u64,
+    pub(super) node: String,
+    pub(super) attempt: u64,
+    pub(super) state: String,
+    pub(super) finished: i64,
+    due: i64,
+    trigger: String,
+}
+
+/// The work of a due time on one node, or all its work if any node may do it.
+#[derive(Clone, Debug)]
+pub(super) struct Part {
+    /// The last attempt.
+    pub(super) run: Run,
+    /// The words for its end. A retry that never started leaves a failure, which has two names.
+    pub(super) words: Vec<String>,
+}
+
+/// One claim: the first one of a due time, or a rerun.
+#[derive(Clone, Debug)]
+pub(super) struct Fire {
+    pub(super) due: i64,
+    pub(super) parts: BTreeMap<String, Part>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct DueTime {
+    pub(super) second: i64,
+    pub(super) is_manual: bool,
+    pub(super) groups: Vec<u64>,
+    pub(super) parts: BTreeMap<String, Part>,
+    /// Whether it was skipped or missed as a whole before a rerun started.
+    pub(super) is_made_up: bool,
+}
+
+/// Due times without runs.
+#[derive(Clone, Debug)]
+pub(super) struct Range {
+    pub(super) first: i64,
+    pub(super) last: i64,
+    /// Without those for which a rerun has started.
+    pub(super) count: u64,
+    pub(super) state: String,
+}
+
+pub(super) struct History {
+    pub(super) job: Job,
+    pub(super) runs: Vec<Run>,
+    pub(super) fires: Vec<Fire>,
+    /// Oldest first.
+    pub(super) due_times: Vec<DueTime>,
+    pub(super) ranges: Vec<Range>,
+}
+
+impl Trial {
+    /// Reads the history of a job that has no open run.
+    pub(super) fn history(&mut self, at: usize, job: Job) -> History {
+        let path = format!("{}/executions?state=all&output_size_limit=0&_end=1000", job.path());
+        let list = self.get(at, &path);
+        self.check_unchanged(items(&list));
+        let (skips, shown): (Vec<&Value>, Vec<&Value>) =
+            items(&list).iter().rev().partition(|item| item["node_name"] == "");
+        self.compare_with_witnesses(job, &shown);
+        let mut runs: Vec<Run> = shown.into_iter().map(Run::of).collect();
+        runs.sort_by_key(|run| (run.group, run.attempt));
+        let ranges = skips.into_iter().map(Range::of).collect();
+        let mut history =
+            History { job, runs: runs.clone(), fires: Vec::new(), due_times: Vec::new(), ranges };
+        for runs in runs.chunk_by(|one, next| one.group == next.group) {
+            let has_cause = history.add(runs) || job.name == SHORT;
+            self.check(RERUN_HAS_CAUSE, has_cause, || format!("{}: {runs:?}", job.name));
+        }
+        history.due_times.sort_by_key(|due| (due.second, due.groups[0]));
+        history
+    }
+
+    fn compare_with_witnesses(&mut self, job: Job, shown: &[&Value]) {
+        let own = self.witnesses().filter(|witness| witness.job == job.name);
+        let mut own: BTreeMap<String, Witness> =
+            own.map(|it| (it.id.clone(), it.clone())).collect();
+        let mut editions = BTreeMap::new();
+        for run in shown {
+            let witness = own.remove(text(run, "id"));
+            let holds = agrees(run, witness.as_ref());
+            self.check(RUN_IS_PROCESS, holds, || format!("{run} and {witness:?}"));
+            if let Some(witness) = witness {
+                let version = run["job_version"].as_u64();
+                let edition = *editions.entry(version).or_insert(witness.edition);
+                let holds = version.is_some() && edition == witness.edition;
+                self.check(VERSION_IS_TRUE, holds, || format!("{run} and {witness:?}"));
+            }
+        }
+        self.check(PROCESS_IS_RUN, own.is_empty() || job.name == SHORT, || format!("{own:?}"));
+    }
+}
+
+/// Whether an execution is true. The cause of a signal is lost with the launcher that has sent it.
+fn agrees(run: &Value, witness: Option<&Witness>) -> bool {
+    let state = text(run, "state");
+    let Some(witness) = witness else { return ["missed", "skipped", "lost"].contains(&state) };
+    let states: &[&str] = match witness.ended.map(|(_, end)| end) {
+        Some(ProcessEnd::Succeeded) => &["succeeded", "lost"],
+        Some(ProcessEnd::Failed) => &["failed", "lost"],
+        Some(ProcessEnd::TimedOut) => &["timed_out", "failed", "lost"],
+        Some(ProcessEnd::Killed) => &["killed", "timed_out", "lost"],
+        None => &["lost"],
+    };
+    states.contains(&state)
+        && run["success"] == (state == "succeeded")
+        && run["node_name"] == witness.node
+        && run["attempt"] == witness.attempt
+        && run["trigger"] == witness.trigger
+        && second_of(text(run, "scheduled_for")) == second_of(&witness.scheduled_for)
+}
+
+impl History {
+    /// Adds the runs of a claim. Returns false for the rerun of an unknown due time.
+    fn add(&mut self, runs: &[Run]) -> bool {
+        let first = &runs[0];
+        let is_per_node = self.job.is_per_node();
+        let mut parts = BTreeMap::<String, Part>::new();
+        for run in runs {
+            let key = if is_per_node { run.node.clone() } else { String::new() };
+            let words = match parts.get(&key) {
+                Some(before) if !run.may_have_started() => {
+                    vec!["failed".to_owned(), before.run.state.clone()]
+                }
+                Some(_) | None => vec![run.state.clone()],
+            };
+            parts.insert(key, Part { run: run.clone(), words });
+        }
+        self.fires.push(Fire { due: first.due, parts: parts.clone() });
+        let is_manual = first.trigger == "manual";
+        let groups = vec![first.group];
+        let mut new = DueTime { second: first.due, is_manual, groups, parts, is_made_up: false };
+        if first.trigger != "rerun" {
+            self.due_times.push(new);
+            return true;
+        }
+        let job = self.job;
+        let same =
+            self.due_times.iter_mut().filter(|due| due.second == first.due && !due.is_manual);
+        // Several fires after a parent job may share a second.
+        if let Some(due) = same.max_by_key(|due| !due.missing(job).is_empty()) {
+            due.groups.push(first.group);
+            if new.has_started() {
+                due.parts.extend(new.parts);
+            }
+            return true;
+        }
+        let has_it = |range: &&mut Range| range.count > 0 && range.covers(first.due);
+        let ranges = self.ranges.iter_mut().filter(has_it);
+        let Some(range) = ranges.max_by_key(|range| range.state == "missed") else { return false };
+        if new.has_started() {
+            range.count -= 1;
+            new.is_made_up = true;
+            self.due_times.push(new);
+        }
+        true
+    }
+
+    /// How many due times have failed since the newest one that has not. Those on which nothing
+    /// has started say nothing about that.
+    pub(super) fn failures_in_a_row(&self) -> u64 {
+        let started = self.due_times.iter().rev().filter(|due| due.has_started());
+        started.take_while(|due| due.parts.values().any(Part::has_failed)).count() as u64
+    }
+
+    /// Whether the last word on any work is `word`.
+    pub(super) fn has_part(&self, word: &str) -> bool {
+        let mut parts = self.due_times.iter().flat_map(|due| due.parts.values());
+        self.in_ranges(word) > 0 || parts.any(|part| part.is(word))
+    }
+
+    /// How many due times in ranges have this state.
+    pub(super) fn in_ranges(&self, state: &str) -> u64 {
+        self.ranges.iter().filter(|range| range.state == state).map(|range| range.count).sum()
+    }
+}
+
+impl Run {
+    fn of(shown: &Value) -> Self {
+        Self {
+            id: text(shown, "id").to_owned(),
+            group: number(shown, "group"),
+            node: text(shown, "node_name").to_owned(),
+            attempt: number(shown, "attempt"),
+            state: text(shown, "state").to_owned(),
+            finished: ms_of(text(shown, "finished_at")),
+            due: second_of(text(shown, "scheduled_for")),
+            trigger: text(shown, "trigger").to_owned(),
+        }
+    }
+
+    pub(super) fn may_have_started(&self) -> bool {
+        self.state != "missed" && self.state != "skipped"
+    }
+}
+
+impl Part {
+    pub(super) fn is(&self, word: &str) -> bool {
+        self.words[0] == word
+    }
+
+    pub(super) fn may_have_started(&self) -> bool {
+        !self.is("missed") && !self.is("skipped")
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.may_have_started() && !self.is("succeeded")
+    }
+}
+
+impl Fire {
+    /// Whether it has started somewhere, and succeeded wherever it has.
+    pub(super) fn has_succeeded(&self) -> bool {
+        let parts = || self.parts.values();
+        parts().any(|part| part.is("succeeded")) && !parts().any(Part::has_failed)
+    }
+}
+
+impl DueTime {
+    fn has_started(&self) -> bool {
+        self.parts.values().any(Part::may_have_started)
+    }
+
+    /// The words that may stand for it. Any failure is worse than a miss, and that than a skip.
+    pub(super) fn outcomes(&self) -> BTreeSet<&str> {
+        let rank = |part: &Part| (part.has_failed(), part.is("missed"), part.is("skipped"));
+        let worst = self.parts.values().map(rank).max();
+        let parts = self.parts.values().filter(|part| Some(rank(part)) == worst);
+        parts.flat_map(|part| &part.words).map(String::as_str).collect()
+    }
+
+    /// The parts that a rerun must do. A lost run may have done its work, and a user has wanted the
+    /// end of a killed one.
+    pub(super) fn missing(&self, job: Job) -> Vec<&str> {
+        let is_missing = |part: &Part| {
+            part.is("failed")
+                || part.is("timed_out")
+                || part.is("missed")
+                || part.is("lost") && job.is_idempotent()
+        };
+        let parts = self.parts.iter().filter(|(_, part)| !self.is_manual && is_missing(part));
+        parts.map(|(key, _)| key.as_str()).collect()
+    }
+}
+
+impl Range {
+    fn of(shown: &Value) -> Self {
+        let last = second_of(text(shown, "scheduled_for"));
+        Self {
+            first: shown["skipped_from"].as_str().map_or(last, second_of),
+            last,
+            count: shown["skipped_count"].as_u64().unwrap_or(1),
+            state: text(shown, "state").to_owned(),
+        }
+    }
+
+    pub(super) fn covers(&self, second: i64) -> bool {
+        (self.first..=self.last).contains(&second)
+    }
+}

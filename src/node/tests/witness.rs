@@ -1,0 +1,99 @@
+//! A simulated process that behaves as the variables of its job say, and writes down what it has
+//! done. It knows only what a real process knows.
+
+use std::time::Duration;
+
+use bellwether_base::exec::order::{EndCause, ExitStatus, SpawnOrder};
+use bellwether_base::rng::Rng;
+use bellwether_base::time::Wall;
+
+/// The variables: how many of 100 processes fail, the shortest and the longest time that one takes,
+/// and a number that the user increases with each change of them.
+pub(super) const FAILS_PERCENT: &str = "FAILS_PERCENT";
+pub(super) const LASTS_MIN_MS: &str = "LASTS_MIN_MS";
+pub(super) const LASTS_MAX_MS: &str = "LASTS_MAX_MS";
+pub(super) const EDITION: &str = "EDITION";
+
+#[derive(Clone, Debug)]
+pub(super) struct Witness {
+    pub(super) id: String,
+    pub(super) job: String,
+    pub(super) scheduled_for: String,
+    pub(super) trigger: String,
+    pub(super) node: String,
+    pub(super) attempt: u64,
+    pub(super) edition: u64,
+    pub(super) started: Wall,
+    pub(super) lasts: Duration,
+    /// How it ends unless it is killed.
+    fate: ProcessEnd,
+    /// `None` while it runs, and if its machine has lost its power.
+    pub(super) ended: Option<(Wall, ProcessEnd)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum ProcessEnd {
+    Succeeded,
+    Failed,
+    TimedOut,
+    Killed,
+}
+
+impl Witness {
+    /// The process of `order`; `None` if its job does not have the variables.
+    pub(super) fn of(order: &SpawnOrder, started: Wall, rng: &mut Rng) -> Option<Self> {
+        let text = |name| order.variable(name).map(str::to_owned);
+        let number = |name| order.variable(name)?.parse::<u64>().ok();
+        let fails = rng.chance(number(FAILS_PERCENT)?, 100);
+        let least_ms = number(LASTS_MIN_MS)?;
+        let lasts_ms = least_ms + rng.below(number(LASTS_MAX_MS)? - least_ms + 1);
+        let fate = if (1..=lasts_ms).contains(&order.timeout_ms) {
+            ProcessEnd::TimedOut
+        } else if fails {
+            ProcessEnd::Failed
+        } else {
+            ProcessEnd::Succeeded
+        };
+        Some(Self {
+            id: text("BELLWETHER_EXECUTION_ID")?,
+            job: text("BELLWETHER_JOB_NAME")?,
+            scheduled_for: text("BELLWETHER_SCHEDULED_FOR")?,
+            trigger: text("BELLWETHER_TRIGGER")?,
+            node: text("BELLWETHER_NODE_NAME")?,
+            attempt: number("BELLWETHER_ATTEMPT")?,
+            edition: number(EDITION)?,
+            started,
+            lasts: Duration::from_millis(lasts_ms),
+            fate,
+            ended: None,
+        })
+    }
+
+    pub(super) fn finish(&mut self, is_killed: bool, at: Wall) -> ProcessEnd {
+        let end = if is_killed { ProcessEnd::Killed } else { self.fate };
+        self.ended = Some((at, end));
+        end
+    }
+
+    pub(super) fn has_succeeded(&self) -> bool {
+        matches!(self.ended, Some((_, ProcessEnd::Succeeded)))
+    }
+}
+
+impl ProcessEnd {
+    pub(super) fn status(self) -> ExitStatus {
+        match self {
+            Self::Succeeded => ExitStatus::Code(0),
+            Self::Failed => ExitStatus::Code(1),
+            Self::TimedOut | Self::Killed => ExitStatus::Signal(15),
+        }
+    }
+
+    pub(super) fn cause(self) -> EndCause {
+        match self {
+            Self::Succeeded | Self::Failed => EndCause::Own,
+            Self::TimedOut => EndCause::TimedOut,
+            Self::Killed => EndCause::Killed,
+        }
+    }
+}
