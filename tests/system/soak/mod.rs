@@ -1,19 +1,23 @@
 //! Runs a cluster of real agents while they are killed, paused and partitioned. The jobs write
 //! witness files, which must agree with the history: no due time starts twice, none is lost
-//! without a record, and no lock has more holders than slots.
+//! without a record, and no lock has more holders than slots. The commands must tell what the
+//! witness files say, and a rerun must do exactly the work that is missing.
 //!
 //! `SOAK_SECONDS` says how long faults are injected. `SURVIVAL_SEED` repeats the same faults, but
 //! not the timing of the processes.
 
 mod checker;
+mod commands;
 mod ledger;
 mod locks;
 mod network;
+mod work;
 
 use crate::common::{Agent, Client, Seed, leader_of, make_key, pass, say, wait_until};
 use crate::survival::audit;
 use crate::survival::jobs::{BY_HAND, by_hand, every_second, is_busy, testify};
 use bellwether::rng::Rng;
+use commands::Commands;
 use ledger::Ledger;
 use locks::SharedLock;
 use network::Network;
@@ -31,6 +35,8 @@ const SECONDS: u64 = 15;
 const STEP_MAX_MS: u64 = 6_000;
 /// How long a cluster may take to run all jobs again after its faults have ended.
 const RECOVERS_WITHIN: Duration = Duration::from_secs(60);
+/// How long the jobs for the commands are due. After that, their histories would drop skips.
+const COMMANDS_DUE_FOR: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Fault {
@@ -68,6 +74,7 @@ struct Soak<'a> {
     servers: Vec<Client>,
     ledger: Ledger,
     locks: [SharedLock; 2],
+    commands: Commands,
     began: Instant,
 }
 
@@ -107,7 +114,9 @@ impl<'a> Soak<'a> {
         for job in definitions.chain(locks.iter().flat_map(SharedLock::jobs)) {
             servers[0].post("/v1/jobs", job).expect(201);
         }
-        Self { network, agents, servers, ledger: Ledger::new(jobs), locks, began: Instant::now() }
+        let commands = Commands::begin(&agents[0], home, NODES);
+        let ledger = Ledger::new(jobs);
+        Self { network, agents, servers, ledger, locks, commands, began: Instant::now() }
     }
 
     /// Injects one or two faults and ends them, while a user starts runs through the servers.
@@ -141,6 +150,9 @@ impl<'a> Soak<'a> {
         self.ledger.answers.extend(answers);
         self.wait_until_jobs_run();
         self.ledger.read(&self.servers);
+        if self.began.elapsed() > COMMANDS_DUE_FOR {
+            self.commands.stop(&self.agents[0]);
+        }
     }
 
     fn set(&mut self, at: usize, fault: Fault, is_on: bool, has_led: bool) {
@@ -171,6 +183,7 @@ impl<'a> Soak<'a> {
     }
 
     fn end(mut self) {
+        self.commands.stop(&self.agents[0]);
         let jobs = self.ledger.scheduled().map(|job| job.definition.clone());
         for job in jobs.chain(self.locks.iter().flat_map(SharedLock::jobs)) {
             let path = format!("/v1/jobs/{}/disable", job["name"].as_str().expect("a name"));
@@ -186,6 +199,14 @@ impl<'a> Soak<'a> {
         let wrong = self.ledger.faults();
         let few: Vec<&String> = wrong.iter().take(60).collect();
         assert!(wrong.is_empty(), "{} things are wrong: {few:#?}", wrong.len());
+        let jobs = self.ledger.accounts.iter().map(|account| account.job.definition.clone());
+        for job in jobs.chain(self.locks.iter().flat_map(SharedLock::jobs)) {
+            let path = format!("/v1/jobs/{}", job["name"].as_str().expect("a name"));
+            wait_until(RECOVERS_WITHIN, "a job is deleted", || {
+                [200, 404].contains(&self.servers[0].delete(&path, "").status).then_some(())
+            });
+        }
+        say(&self.commands.check(&self.agents[..SERVERS]));
     }
 }
 
