@@ -64,10 +64,21 @@ export async function get(path) {
 /**
  * Like `get`, for what a view can do without. Null if the agent refuses the request.
  * @param {string} path
+ * @param {(path: string) => Promise<any>} [read]
  * @returns {Promise<any>}
  */
-export const getOptional = (path) => get(path).catch((error) => {
+export const getOptional = (path, read = get) => read(path).catch((error) => {
   if (error.status) return null;
+  throw error;
+});
+
+/**
+ * Reads a list of runs with their key `unknown_since`, unless a leader of 0.2.0 refuses that.
+ * @param {string} path that ends with the parameter `fields`
+ * @returns {Promise<object[]>}
+ */
+export const getRuns = (path) => get(`${path},unknown_since`).catch((error) => {
+  if (error.status === 400) return get(path);
   throw error;
 });
 

@@ -1,13 +1,14 @@
 // The cluster: its nodes and voters, what runs where, held locks, and what is suspended.
 
 import { action, send } from "./actions.js";
-import { get, getOptional, path, query } from "./api.js";
+import { get, getOptional, getRuns, path, query } from "./api.js";
 import { card, form, h, input, joined, table, unseen } from "./dom.js";
 import { healthLine, nodeProblems, readHealth } from "./health.js";
 import { durationMenu, options } from "./job-actions.js";
 import { pages } from "./jobs.js";
 import { background } from "./page.js";
 import { mayForAll } from "./roles.js";
+import { stateOf } from "./run-table.js";
 import { OPEN_STATES, banner, mark } from "./states.js";
 import { count, jobLink, quote, runPath, sentence, time } from "./text.js";
 
@@ -36,7 +37,7 @@ export function clusterView({ start }) {
       const [nodes, health, runs, locks] = await Promise.all([
         get("/members?cluster&_sort=Name"),
         readHealth(),
-        getOptional(`/busy?_end=${OPEN_RUNS_MAX}&fields=id,job_name,node_name,state`),
+        getOptional(`/busy?_end=${OPEN_RUNS_MAX}&fields=id,job_name,node_name,state`, getRuns),
         mayForAll("read") && getOptional("/locks"),
       ]);
       suspensions.poll(SUSPENSIONS_MAX_AGE_MS);
@@ -89,7 +90,7 @@ function runsOn(node, all) {
   if (!runs.length && !hasMore) return h("span.off", "none");
   const href = `#/runs${query({ node, state: OPEN_STATES })}`;
   const links = runs.slice(0, RUNS_SHOWN).map((run) =>
-    [runLink(run.job_name, run.id), run.state !== "running" && h("small", run.state)]);
+    [runLink(run.job_name, run.id), stateOf(run) !== "running" && h("small", stateOf(run))]);
   return joined([...links, hasMore && h("a", { href }, "all…")], ", ");
 }
 

@@ -1,11 +1,11 @@
 // The buttons that act on a job or on a run. Each is absent if the caller lacks the right.
 
 import { getOptional, path } from "./api.js";
-import { action, dialogAction, send } from "./actions.js";
+import { action, dialogAction, send, sendToEach, showDialog } from "./actions.js";
 import { h, input, select } from "./dom.js";
 import { notice } from "./page.js";
 import { may } from "./roles.js";
-import { moment, quote, runPath, span } from "./text.js";
+import { count, moment, quote, runPath, span } from "./text.js";
 
 const UNDO_MS = 10_000;
 /** Among so many of the newest runs of a job, the page looks for the one that it has started. */
@@ -51,10 +51,11 @@ export function rerunButton(job, { id, state }, attributes) {
  * @returns {Element | false}
  */
 export const killButton = (run, job = { name: run.job_name }) =>
-  moment(run.finished_at) === null && !run.kill_at && may("run", job) && action("Kill", {
+  moment(run.finished_at) === null && run.state !== "terminating" && may("run", job)
+  && action("Kill", {
     path: path("jobs", run.job_name, "executions", run.id, "kill"),
     command: `bellwether kill ${run.id}`,
-    done: `The run of ${run.job_name} is being killed.`,
+    done: `The kill of a run of ${run.job_name} was requested.`,
   }, { question: `Kill the run on ${run.node_name}?` });
 
 /**
@@ -100,17 +101,32 @@ export function disableButton(job) {
       done: `${name} is enabled.`,
     });
   }
-  return dialogAction("Disable", {
-    title: `Disable ${name}`,
-    text: "The job no longer runs on its schedule. Open runs continue.",
-    fields: () => [durationMenu("Until it is enabled"), input("reason", "Reason")],
-  }, (values) => ({
-    path: path("jobs", name, "disable"),
-    body: { reason: values.reason, for: values.for || undefined },
-    command: `bellwether job disable ${name}${options(values)}`,
-    done: `${name} is disabled.`,
-  }));
+  return dialogAction("Disable", disableDialog(name), (values) => disabling(name, values));
 }
+
+/**
+ * Asks for the terms, and disables jobs. One that is already disabled for longer stays so.
+ * @param {string[]} names
+ */
+export function disableAll(names) {
+  const content = disableDialog(names.length > 1 ? count(names.length, "job") : names[0]);
+  showDialog("Disable", content, (values) => sendToEach(names,
+    (name) => disabling(name, values, "?extend"), disabling(names.join(" "), values).command));
+}
+
+const disableDialog = (what) => ({
+  title: `Disable ${what}`,
+  text: "A disabled job does not run on its schedule. Open runs continue.",
+  fields: () => [durationMenu("Until it is enabled"), input("reason", "Reason")],
+});
+
+const disabling = (name, values, search = "") => ({
+  path: path("jobs", name, "disable") + search,
+  body: { reason: values.reason || undefined, for: values.for || undefined },
+  command: `bellwether job disable ${name}${options(values)}`,
+  done: `${name} is disabled.`,
+  unchanged: `${name} was disabled already, and is left as it was.`,
+});
 
 /**
  * Deletes a job. The request is sent only after the time for an undo.

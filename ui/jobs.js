@@ -1,36 +1,37 @@
 // The list of jobs, with a search box and filters. The URL has all of them.
 
-import { get, path, query, request } from "./api.js";
-import { choices, h, table } from "./dom.js";
+import { sendToEach } from "./actions.js";
+import { get, path, query } from "./api.js";
+import { choices, h, joined, table } from "./dom.js";
+import { disableAll, options } from "./job-actions.js";
 import { metadataFilters } from "./metadata.js";
-import { notice, refresh, refreshAfterChange } from "./page.js";
+import { refresh } from "./page.js";
 import { SCOPE_KEYS, may } from "./roles.js";
-import { mark, stateOfJob, strip } from "./states.js";
-import { count, jobLink, moment, quote, time } from "./text.js";
+import { mark, outcomeOf, strip } from "./states.js";
+import { count, jobLink, quote, time } from "./text.js";
 
 const PAGE_SIZE = 50;
 const TYPING_MS = 150;
-const FIELDS = `${SCOPE_KEYS},displayname,parent_job,next,disabled,status,last_success,`
-  + "last_error,recent,timezone,zone,schedule_text,open_runs";
+const FIELDS = `${SCOPE_KEYS},displayname,parent_job,status,states,last_outcome,next_run,recent,`
+  + "timezone,zone,schedule_text";
 const STATES = [
   ["All", {}],
-  ["Failing", { status: "failing" }],
-  ["Running", { status: "running" }],
+  ...["Blocked", "Unknown", "Failing", "Lost", "Missed", "Late", "Long", "Running", "Queued",
+    "Suspended"].map((label) => [label, { state: label.toLowerCase() }]),
   ["Never ran", { status: "untriggered" }],
-  ["Disabled", { disabled: "true" }],
 ];
 const BULK_ACTIONS = [
-  { label: "Run", verb: "run", right: "run", command: "run", done: "run requested" },
-  { label: "Enable", verb: "enable", right: "write", command: "job enable", done: "enabled" },
-  { label: "Disable", verb: "disable", right: "write", command: "job disable", done: "disabled" },
+  { label: "Run", right: "run", apply: toEach("run", "run", "run requested") },
+  { label: "Enable", right: "write", apply: toEach("enable", "job enable", "enabled") },
+  { label: "Disable", right: "write", apply: disableAll },
 ];
 
 /**
  * @param {object} parameters of the address; `labels` are those such as metadata[team]
  * @returns {import("./page.js").View}
  */
-export function jobsView({ q = "", start = 0, sort = "", status, disabled, ...labels }) {
-  const filters = { ...labels, status, disabled, q, sort };
+export function jobsView({ q = "", start = 0, sort = "", state, status, disabled, ...labels }) {
+  const filters = { ...labels, state, status, disabled, q, sort };
   const address = (changed) => `#/jobs${query({ ...filters, ...changed })}`;
   const metadata = metadataFilters(labels, address);
   let first = Math.max(0, Number(start) || 0);
@@ -49,10 +50,10 @@ export function jobsView({ q = "", start = 0, sort = "", status, disabled, ...la
   return {
     title: "Jobs",
     command: commandFor(filters, labels),
-    isLive: () => status === "running",
+    isLive: () => state === "running",
     async load() {
       const jobs = await get(`/jobs${query({
-        ...labels, status, disabled, ...parseSearch(filters.q),
+        ...labels, state, status, disabled, ...parseSearch(filters.q),
         _sort: sort, _start: first, _end: first + PAGE_SIZE, fields: FIELDS,
       })}`);
       metadata.poll();
@@ -66,10 +67,10 @@ export function jobsView({ q = "", start = 0, sort = "", status, disabled, ...la
           "aria-label": "Search jobs", placeholder: "Search by name, or team=shop",
           "data-first": "", "data-key": "/",
         }),
-        choices("States", STATES.map(([label, state]) => [
+        choices("States", STATES.map(([label, filter]) => [
           label,
-          address({ status: "", disabled: "", ...state }),
-          state.status === status && state.disabled === disabled,
+          address({ state: "", status: "", disabled: "", ...filter }),
+          filter.state === state && filter.status === status && !disabled,
         ]))),
       metadata.render(),
       h("div.card", { key: "list" },
@@ -128,11 +129,11 @@ function parseSearch(text) {
   return { q: rest.trim(), ...labels };
 }
 
-function commandFor({ q, status }, labels) {
+function commandFor({ q, state }, labels) {
   const pairs = Object.entries(labels)
     .map(([name, value]) => `${name.replace(/^metadata\[(.*)\]$/, "$1")}=${value}`);
   const words = [...q.split(/\s+/).filter(Boolean), ...pairs].map(quote);
-  return ["bellwether jobs", ...words, status === "failing" ? "--failing" : ""].join(" ").trim();
+  return ["bellwether jobs", ...words].join(" ") + options({ state });
 }
 
 function jobTable(jobs, sort, address) {
@@ -141,32 +142,34 @@ function jobTable(jobs, sort, address) {
   const checkbox = (job) => may("run", job) && h("input",
     { type: "checkbox", name: job.name, "aria-label": `Select ${job.name}` });
   return table(
-    ["State", sorter("Name", ""), "Schedule", sorter("Next run", "next"), "Last run", "Last 10"],
+    ["State", sorter("Name", ""), "Schedule", sorter("Next run", "next"), "Last outcome",
+      "Last 10"],
     jobs.map((job) => [
       job.name,
-      [checkbox(job), mark(...stateOfJob(job))],
+      [checkbox(job), statesOf(job)],
       [jobLink(job.name), job.displayname && h("small.below", job.displayname)],
       scheduleOf(job),
-      time(job.next, job),
-      time(lastEndOf(job), job),
+      time(job.next_run, job),
+      lastOutcome(job),
       strip(job.recent),
     ]));
 }
 
-const lastEndOf = ({ last_success: success, last_error: error }) =>
-  ((moment(success) ?? 0) > (moment(error) ?? 0) ? success : error);
+const statesOf = ({ states }) =>
+  (states.length ? joined(states.map(({ state }) => mark(state)), ", ") : mark("idle"));
+
+// A job from a backup has a status, but no history.
+const lastOutcome = (job, last = job.last_outcome) => (last
+  ? [mark(last.outcome, outcomeOf(last)), " ", h("small.below", time(last.finished_at, job))]
+  : !job.status && h("span.off", "none yet"));
 
 const bulkActions = () => may("run") && h("div.tools.selected", { key: "bulk" }, "Selected jobs:",
-  BULK_ACTIONS.filter(({ right }) => may(right)).map((bulk) =>
-    h("button", { onclick: () => applyToSelected(bulk) }, bulk.label)));
+  BULK_ACTIONS.filter(({ right }) => may(right)).map(({ label, apply }) =>
+    h("button", { onclick: () => apply(selected()) }, label)));
 
-async function applyToSelected({ verb, command, done }) {
-  const boxes = [...document.querySelectorAll("td :checked")];
-  for (const box of boxes) box.checked = false;
-  const apply = ({ name }) => request("POST", path("jobs", name, verb))
-    .then(() => `${name}: ${done}`, ({ message }) => mark("failed", `${name}: ${message}`));
-  const results = await Promise.all(boxes.map(apply));
-  const names = boxes.map(({ name }) => name).join(" ");
-  notice(results.map((result) => h("div", result)), `bellwether ${command} ${names}`);
-  refreshAfterChange();
+const selected = () => [...document.querySelectorAll("td :checked")].map(({ name }) => name);
+
+function toEach(verb, command, done) {
+  const changeFor = (name) => ({ path: path("jobs", name, verb), done: `${name}: ${done}` });
+  return (names) => sendToEach(names, changeFor, `bellwether ${command} ${names.join(" ")}`);
 }

@@ -1,17 +1,20 @@
-// The plot of the duration and the outcome of the runs in the history of a job.
+// The plot of the duration and the outcome of the due times in the history of a job.
 
-import { get, path } from "./api.js";
+import { get, getOptional, path } from "./api.js";
 import { card, h, percent } from "./dom.js";
-import { OUTCOME_LEGEND, colourOf, legend } from "./states.js";
-import { DAY, HOUR, MINUTE, SECOND, count, runPath, short, span, words } from "./text.js";
+import { OUTCOME_LEGEND, colourOf, legend, outcomeOf } from "./states.js";
+import { DAY, HOUR, MINUTE, SECOND, count, runPath, short, span } from "./text.js";
 
-const RUNS_MAX = 100;
-/** With fewer runs, the bars do not get wider. */
+/** An outcome has about 300 bytes, and a view is to stay small. */
+const DUE_TIMES_MAX = 30;
+/** Among so many runs, the plot looks for their durations. */
+const RUNS_MAX = 1_000;
+/** With fewer due times, the bars do not get wider. */
 const SLOTS_MIN = 20;
 const TOP = 8;
 const BASELINE = 108;
 const HEIGHT = 144;
-/** A run without a duration still has a bar of this height. */
+/** A due time without a duration still has a bar of this height. */
 const BAR_HEIGHT_MIN = 3;
 // The round durations at which the scale can have its middle line.
 const HALF_SCALES_MS = [
@@ -20,62 +23,76 @@ const HALF_SCALES_MS = [
   [MINUTE, [1, 2, 5, 10, 15, 30]],
   [HOUR, [1, 2, 3, 6, 12]],
 ].flatMap(([unit, factors]) => factors.map((factor) => factor * unit));
-const ENDED_STATES = "succeeded,failed,timed_out,killed,lost,missed,skipped";
 
 /**
- * Reads the runs for `historyPlot`.
+ * Reads the due times that have ended, each with the duration of the run that shows its outcome.
  * @param {string} name of the job
  * @returns {Promise<object[]>}
  */
-export const readHistory = (name) => get(`${path("jobs", name, "executions")}`
-  + `?state=${ENDED_STATES}&_end=${RUNS_MAX}&fields=id,state,started_at,duration_ms`);
+export async function readHistory(name) {
+  const [outcomes, runs] = await Promise.all([
+    getOptional(`${path("jobs", name, "outcomes")}?_end=${DUE_TIMES_MAX}`),
+    get(`${path("jobs", name, "executions")}?_end=${RUNS_MAX}&fields=id,duration_ms`),
+  ]);
+  const durations = new Map(runs.map((run) => [run.id, run.duration_ms]));
+  return (outcomes ?? []).filter((due) => due.outcome !== "open" && due.count > 0)
+    .map((due) => ({ ...due, ms: durations.get(due.execution_id) ?? 0 }));
+}
 
 /**
- * A bar for each run, oldest first. Its height is the duration, and its colour the outcome.
+ * A bar for each due time, oldest first. Its height is the duration, and its colour the outcome.
  * @param {string} name of the job
  * @param {object[]} history newest first, not empty
  * @returns {Element}
  */
 export function historyPlot(name, history) {
-  const runs = [...history].reverse();
-  const longestMs = Math.max(...runs.map((run) => run.duration_ms ?? 0));
+  const dueTimes = [...history].reverse();
+  const longestMs = Math.max(...dueTimes.map((due) => due.ms));
   const halfMs = HALF_SCALES_MS.find((ms) => 2 * ms >= longestMs)
     ?? Math.ceil(longestMs / 2 / DAY) * DAY;
   const yOf = (ms) => BASELINE - ((BASELINE - TOP) * ms) / (2 * halfMs);
   const levels = [0, halfMs, 2 * halfMs];
-  const slots = Math.max(SLOTS_MIN, runs.length);
-  const lastLabelEnd = runs.length / slots;
-  const summary = summarize(runs);
+  const slots = Math.max(SLOTS_MIN, dueTimes.length);
+  const lastLabelEnd = dueTimes.length / slots;
+  const summary = summarize(dueTimes);
   return card("Duration and outcome", h("span.off", summary),
     h("div.plot",
       h("svg.scale", { height: HEIGHT, "aria-hidden": "true" },
         levels.map((ms) => h("text", { x: "100%", y: yOf(ms) + 4 }, span(ms)))),
       h("svg", { height: HEIGHT, role: "img", "aria-label": summary },
         levels.map((ms) => h("line.rule", { x2: "100%", y1: yOf(ms), y2: yOf(ms) })),
-        runs.map((run, at) => bar(name, run, { left: at / slots, width: 1 / slots, yOf })),
-        h("text", { y: HEIGHT - 4 }, short(runs[0].started_at)),
+        dueTimes.map((due, at) => bar(name, due, { left: at / slots, width: 1 / slots, yOf })),
+        h("text", { y: HEIGHT - 4 }, short(dueTimes[0].scheduled_for)),
         lastLabelEnd >= 0.5 && h("text.last", { x: percent(lastLabelEnd), y: HEIGHT - 4 },
-          short(runs.at(-1).started_at)))),
-    h("div.card-foot", legend(OUTCOME_LEGEND)));
+          short(dueTimes.at(-1).scheduled_for)))),
+    h("div.card-foot", legend(OUTCOME_LEGEND),
+      dueTimes.some(isRetried) && h("span.off", "A number is the attempt that succeeded")));
 }
 
-function bar(name, run, { left, width, yOf }) {
-  const colour = colourOf(run.state);
-  const height = Math.max(BAR_HEIGHT_MIN, BASELINE - yOf(run.duration_ms ?? 0));
-  const took = run.duration_ms === null ? "" : `, ${span(run.duration_ms)}`;
-  const open = () => { location.hash = runPath({ job_name: name, id: run.id }); };
-  const sign = { broken: "×", absent: "!" }[colour];
-  return h(`g.column.${colour}`, { key: run.id, onclick: open },
-    h("title", `${short(run.started_at)}: ${words(run.state)}${took}`),
+const isRetried = ({ outcome, attempt }) => outcome === "succeeded" && attempt > 1;
+
+function bar(name, due, { left, width, yOf }) {
+  const colour = colourOf(due.outcome);
+  const height = Math.max(BAR_HEIGHT_MIN, BASELINE - yOf(due.ms));
+  const extent = due.count > 1 ? count(due.count, "due time") : due.ms && span(due.ms);
+  const open = () => { location.hash = runPath({ job_name: name, id: due.execution_id }); };
+  const sign = isRetried(due) ? String(due.attempt) : { broken: "×", absent: "!" }[colour];
+  return h(`g.column.${colour}`, { key: due.execution_id, onclick: open },
+    h("title", `${short(due.scheduled_for)}: ${outcomeOf(due)}`, extent && `, ${extent}`),
     h("rect",
       { x: percent(left + width / 8), y: BASELINE - height, width: percent(width * 0.75), height }),
     // A failure is often short, and must not be overlooked for that.
     sign && h("text.sign", { x: percent(left + width / 2), y: BASELINE + 16 }, sign));
 }
 
-function summarize(runs) {
-  const durations = runs.filter((run) => run.state === "succeeded")
-    .map((run) => run.duration_ms ?? 0).sort((one, other) => one - other);
-  const median = durations.length ? `, median ${span(durations[durations.length >> 1])}` : "";
-  return `${durations.length} of ${count(runs.length, "run")} succeeded${median}`;
+function summarize(dueTimes) {
+  const total = dueTimes.reduce((sum, due) => sum + due.count, 0);
+  const retried = dueTimes.filter(isRetried).length;
+  const durations = dueTimes.filter((due) => due.outcome === "succeeded")
+    .map((due) => due.ms).sort((one, other) => one - other);
+  return [
+    `${durations.length} of ${count(total, "due time")} succeeded`,
+    retried && `${retried} after a retry`,
+    durations.length && `median ${span(durations[durations.length >> 1])}`,
+  ].filter(Boolean).join(", ");
 }

@@ -1,6 +1,6 @@
 // The jobs that need attention, each with its cause and with what can be done about it.
 
-import { get, getOptional, path, query } from "./api.js";
+import { getOptional, path, query } from "./api.js";
 import { card, h, joined } from "./dom.js";
 import { killButton, rerunButton, runButton, silenceButton } from "./job-actions.js";
 import { background, draw } from "./page.js";
@@ -8,28 +8,19 @@ import { SCOPE_KEYS } from "./roles.js";
 import { canRerun, isOpen } from "./run-table.js";
 import { banner, colourOf, mark } from "./states.js";
 import { plainLines } from "./terminal.js";
-import { count, jobLink, runPath, sentence, short } from "./text.js";
-
-/**
- * @typedef {object} Problem
- * @property {string} name of the job
- * @property {string} state gives the shape and the colour
- * @property {string} word such as "failing"
- * @property {string} when
- * @property {string} [cause] if the summary has it
- * @property {string} [runId] the run that shows the problem
- * @property {string} [dueAt] the due time at which no run started
- * @property {string} [missedId] the entry for that due time, if it can be repeated
- * @property {string} [silencedUntil]
- */
+import { count, jobLink, runPath, sentence, short, withLocalTime } from "./text.js";
 
 /** How many problems are shown before the list is unfolded. */
 const FOLDED_MAX = 5;
-/** The summary lists at most so many problems of each kind. */
-const SUMMARY_MAX = 20;
+/** The summary estimates a higher number of jobs with problems. */
+const COUNTED_MAX = 100;
 const DETAILS_MAX_AGE_MS = 45_000;
 /** How much of the end of an output is read for its last line. */
-export const OUTPUT_END_BYTES = 400;
+const OUTPUT_END_BYTES = 400;
+// The words before the time in `since`, where they are not "since".
+const BEFORE_SINCE = {
+  late: "should have succeeded by", long: "should have ended by", lost: "at", missed: "at",
+};
 
 /**
  * The list of problems. `render` returns false if there are none.
@@ -39,37 +30,33 @@ export function problemList() {
   let isUnfolded = false;
   // The job and the run of each problem on the page, by the name of the job.
   let details = new Map();
-  const failing = background(() => get("/jobs?status=failing&_end=1&fields=name"));
   const shownOf = (problems) => (isUnfolded ? problems : problems.slice(0, FOLDED_MAX));
 
-  const poll = (summary) => {
-    details = new Map(shownOf(problemsOf(summary)).map(({ name, runId }) => {
+  const poll = ({ problems = [] }) => {
+    details = new Map(shownOf(problems).map(({ job_name: name, states: [worst] }) => {
       const part = details.get(name) ?? background((id) => readDetails(name, id));
-      part.poll(DETAILS_MAX_AGE_MS, runId);
+      part.poll(DETAILS_MAX_AGE_MS, worst.execution_id);
       return [name, part];
     }));
-    if (summary.attention.length === SUMMARY_MAX) failing.poll(DETAILS_MAX_AGE_MS);
   };
 
   const render = (summary) => {
-    const problems = problemsOf(summary);
-    const isCut = [summary.attention, summary.blocked, summary.unstarted]
-      .some((list) => list.length === SUMMARY_MAX);
-    const known = Math.max(problems.length, summary.blocked_jobs,
-      (isCut && failing.value?.total) || 0);
+    const { problems, problem_jobs: total } = summary;
+    if (!problems) return statesUnknown();
+    const isCut = total > problems.length;
     const toggle = () => {
       isUnfolded = !isUnfolded;
       poll(summary);
       draw();
     };
     return problems.length > 0 && card("Needs attention",
-      h("span.off", `${isCut ? "at least " : ""}${count(known, "job")}`),
+      h("span.off", `${total > COUNTED_MAX ? "about " : ""}${count(total, "job")}`),
       h("ul.problems.steady", shownOf(problems).map((problem) =>
-        problemItem(problem, details.get(problem.name)?.value))),
+        problemItem(problem, details.get(problem.job_name)?.value))),
       (isCut || problems.length > FOLDED_MAX) && h("div.card-foot",
         problems.length > FOLDED_MAX && h("button", { onclick: toggle },
           isUnfolded ? "Show fewer" : `Show ${problems.length - FOLDED_MAX} more`),
-        h("a", { href: "#/jobs?status=failing" }, "All failing jobs"),
+        h("a", { href: "#/jobs?state=failing" }, "All failing jobs"),
         h("a", { href: "#/runs?state=missed,skipped" }, "All runs that did not start")));
   };
   return { poll, render };
@@ -85,123 +72,88 @@ export const undelivered = ({ undelivered: notifications }) =>
     `Notification to ${to} about ${name || "a node"} failed; undelivered since ${short(since)}.`));
 
 /**
- * The problem of one job, if the summary lists one that is not a failure.
- * @param {string} name
- * @param {?object} summary
- * @returns {Element | undefined}
+ * What a view shows in place of the states of jobs if the leader does not tell them.
+ * @returns {Element}
  */
-export function warningFor(name, summary) {
-  const problem = summary && problemsOf(summary).find((one) => one.name === name);
-  if (!problem || problem.state === "failed") return undefined;
-  return banner("warning", h("b", sentence(problem.word).slice(0, -1)), `: ${problem.when}. `,
-    problem.cause);
+export const statesUnknown = () => banner("warning", h("b", "The states of jobs are not known."),
+  " The leader may have an older version. ", h("code", "bellwether status"), " lists problems.");
+
+/**
+ * When, how often and where a state of a job applies, such as "since 03:00, on web2 (1 of 3)".
+ * @param {object} state one of the `states` of a job
+ * @returns {string}
+ */
+export function circumstancesOf(state) {
+  const { state: word, until, count: number, node_name: node, nodes, reason } = state;
+  const since = word === "missed" ? state.scheduled_for : state.since;
+  const before = BEFORE_SINCE[word] ?? "since";
+  const counted = word === "failing" ? "times in a row" : before === "at" && "due times in all";
+  return [
+    since && `${before} ${short(since)}`,
+    until && `until ${short(until)}`,
+    number > 1 && `${number.toLocaleString("en")} ${counted || "runs"}`,
+    node && !reason.split(/,? /).includes(node)
+      && `on ${node}${nodes > 1 ? ` (${state.failed_nodes} of ${nodes})` : ""}`,
+  ].filter(Boolean).join(", ");
 }
 
-// One problem for each job: the one that `bellwether status` shows. Silenced jobs come last.
-function problemsOf({ attention, blocked, unstarted }) {
-  const failing = attention.filter((item) => item.failing_since);
-  const others = attention.filter((item) => !item.failing_since);
-  const byName = new Map();
-  const candidates = [
-    ...blocked.map(ofBlockedJob),
-    ...failing.map(ofAlert),
-    ...unstarted.map((run) => ofUnstartedRun(run, unstarted)),
-    ...others.map(ofAlert),
-  ];
-  for (const problem of candidates) {
-    const alert = attention.find((item) => item.job_name === problem.name);
-    if (byName.has(problem.name)) continue;
-    byName.set(problem.name, { ...problem, silencedUntil: alert?.silenced_until });
-  }
-  const rank = (problem) => Number(Boolean(problem.silencedUntil));
-  return [...byName.values()].sort((one, other) => rank(one) - rank(other));
-}
+/**
+ * Reads the run that shows a state, for `causeOf`.
+ * @param {string} name of the job
+ * @param {string} [id]
+ * @returns {Promise<?object> | undefined}
+ */
+export const readRun = (name, id) => id
+  && getOptional(`${path("jobs", name, "executions", id)}?output_size_limit=${OUTPUT_END_BYTES}`);
 
-const ofBlockedJob = ({ job_name: name, since, reason, advice }) => ({
-  name,
-  state: "warning",
-  word: "blocked",
-  when: `since ${short(since)}`,
-  cause: `${sentence(reason)} ${advice}`,
-});
-
-function ofAlert(alert) {
-  const { job_name: name, execution_id: runId, failures_in_a_row: failures } = alert;
-  if (alert.failing_since) {
-    const times = failures > 1 ? `, ${failures} times in a row` : "";
-    const when = `since ${short(alert.failing_since)}${times}`;
-    return { name, runId, state: "failed", word: "failing", when };
-  }
-  if (alert.long_since) {
-    const when = `should have ended by ${short(alert.long_since)}`;
-    return { name, runId, state: "running", word: "slow", when };
-  }
-  const when = `should have succeeded by ${short(alert.late_since)}`;
-  return { name, state: "warning", word: "late", when };
-}
-
-function ofUnstartedRun(run, all) {
-  const times = all.filter((other) => other.job_name === run.job_name && other.state === run.state)
-    .reduce((sum, other) => sum + parseInt(other.skipped_count ?? 1, 10), 0);
-  return {
-    name: run.job_name,
-    state: run.state,
-    word: run.state,
-    when: `${times > 1 ? `${times} times, last ` : ""}at ${short(run.scheduled_for)}`,
-    cause: sentence(run.reason),
-    runId: run.node_name ? run.id : undefined,
-    dueAt: run.scheduled_for,
-    missedId: canRerun(run) ? run.id : undefined,
-  };
+/**
+ * The cause of a state of a job, with the last line of the output of its run.
+ * @param {object} state
+ * @param {?object} [run] is ignored if it is not the one that shows the state
+ * @returns {import("./dom.js").Child}
+ */
+export function causeOf({ reason, advice, execution_id: id }, run) {
+  const isOwn = run && run.id === id;
+  // The reason of a run that has ended may quote its output.
+  const cause = isOwn && !isOpen(run) ? run.reason : withLocalTime(reason);
+  const line = isOwn && plainLines(run.output).map((line) => line.trim()).findLast(Boolean);
+  return joined([sentence(cause), advice, line && !cause.includes(line) && h("samp", line)], " ");
 }
 
 async function readDetails(name, runId) {
   const [job, run] = await Promise.all([
-    getOptional(`${path("jobs", name)}?fields=${SCOPE_KEYS},note,silence`),
-    runId && getOptional(
-      `${path("jobs", name, "executions", runId)}?output_size_limit=${OUTPUT_END_BYTES}`),
+    getOptional(`${path("jobs", name)}?fields=${SCOPE_KEYS},note`), readRun(name, runId),
   ]);
   return { job, run };
 }
 
-function problemItem(problem, details) {
-  const { name, state, word, when, runId } = problem;
+function problemItem({ job_name: name, states, silenced_until: silencedUntil }, details) {
+  const [worst, ...others] = states;
   const job = details?.job ?? { name };
-  const silencedUntil = problem.silencedUntil ?? job.silence?.until;
   // The details may still be those of the failure before.
-  const run = details?.run?.id === runId ? details?.run : null;
-  const cause = problem.cause ?? (run && sentence(run.reason));
-  const lastLine = run && lastLineOf(run);
-  return h(`li.${silencedUntil ? "off" : colourOf(state)}`, { key: name },
+  const run = details?.run?.id === worst.execution_id ? details?.run : null;
+  const headline = (one) => [mark(one.state), " ", h("span.off", circumstancesOf(one))];
+  return h(`li.${silencedUntil ? "off" : colourOf(worst.state)}`, { key: name },
     h("div.problem-text",
-      h("h3", joined([jobLink(name), mark(state, word), h("span.off", when),
+      h("h3", joined([jobLink(name), headline(worst),
         silencedUntil && mark("silenced", `silenced until ${short(silencedUntil)}`)], " ")),
-      (cause || lastLine) && h("p.cause", cause, " ", lastLine && h("samp", lastLine)),
+      h("p.cause", causeOf(worst, run)),
+      others.map((other) => h("p", headline(other), ": ", causeOf(other))),
       job.note && h("p.note", h("b", "Note: "), job.note)),
     h("div.tools", { role: "group", "aria-label": `Actions for ${name}` },
-      remedies(problem, job, run), silenceButton(job, Boolean(silencedUntil))));
+      remedies(worst, job, run), silenceButton(job, Boolean(silencedUntil))));
 }
 
-function remedies({ name, word, runId, dueAt, missedId }, job, run) {
-  if (word === "blocked") return h("a.button", { href: "#/nodes" }, "Cluster");
-  if (!runId) {
-    const href = `#${path("jobs", name)}${query({ why: dueAt }) || "?why"}`;
+function remedies({ state, execution_id: id, scheduled_for: dueAt }, job, run) {
+  if (["blocked", "unknown"].includes(state)) return h("a.button", { href: "#/nodes" }, "Cluster");
+  if (!id || ["missed", "late"].includes(state)) {
+    const href = `#${path("jobs", job.name)}${query({ why: dueAt }) || "?why"}`;
     return [h("a.button", { href }, "Explain"),
-      missedId ? rerunButton(job, { id: missedId }) : runButton(job)];
+      state !== "missed" ? runButton(job)
+        : run && (canRerun(run) ? rerunButton(job, run) : runButton(job))];
   }
-  const isRunning = run ? isOpen(run) : word === "slow";
   return [
-    h("a.button", { href: runPath({ job_name: name, id: runId }) }, "Output"),
-    isRunning ? run && killButton(run, job) : rerunButton(job, run ?? { id: runId }),
+    h("a.button", { href: runPath({ job_name: job.name, id }) }, "Output"),
+    state === "long" ? run && killButton(run, job) : rerunButton(job, run ?? { id, state }),
   ];
-}
-
-/**
- * The last line that a run has printed. Empty if its reason says the same.
- * @param {{output: string, reason: string}} run
- * @returns {string}
- */
-export function lastLineOf({ output, reason }) {
-  const line = plainLines(output).map((line) => line.trim()).findLast(Boolean) ?? "";
-  return reason.includes(line) ? "" : line;
 }

@@ -4,11 +4,12 @@ import { now, path, query } from "./api.js";
 import { h, table, unseen } from "./dom.js";
 import { killButton } from "./job-actions.js";
 import { mark } from "./states.js";
-import { away, jobLink, moment, runPath, short, span, time } from "./text.js";
+import { away, jobLink, moment, runPath, short, span, time, withLocalTime } from "./text.js";
 
 /** The part of a query that asks for what the table shows. */
 export const RUN_FIELDS = "output_size_limit=0&fields=id,job_name,node_name,group,state,trigger,"
-  + "scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,skipped_count";
+  + "scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,skipped_count,attempt";
+const STATES_WITHOUT_START = ["claimed", "queued", "starting", "missed", "skipped"];
 
 /**
  * A table of runs. With `job`, all are of that job, and the table has no column for it.
@@ -21,13 +22,15 @@ export const runTable = (runs, job) => table(
     unseen("Actions")],
   runs.map((run) => [
     run.id,
-    mark(run.state),
+    mark(stateOf(run)),
     job ? null : jobLink(run.job_name),
-    [h("a", { href: runPath(run) }, time(run.started_at)),
+    [h("a", { href: runPath(run) }, hasStarted(run)
+      ? time(run.started_at)
+      : h("span.whole", "not started ", h("small", `due ${short(run.scheduled_for)}`))),
       parseInt(run.skipped_count, 10) > 1 && h("small", `${run.skipped_count} due times`)],
     duration(run),
     run.node_name && h("span.whole", run.node_name),
-    h("span.whole", run.trigger),
+    h("span.whole", run.trigger, run.attempt > 1 && [" ", h("small", `attempt ${run.attempt}`)]),
     reasonOf(run) && h("span.off", reasonOf(run)),
     run.node_name ? killButton(run, job) : explainLink(run),
   ]));
@@ -37,6 +40,24 @@ export const runTable = (runs, job) => table(
  * @returns {boolean}
  */
 export const isOpen = (run) => moment(run.finished_at) === null;
+
+/**
+ * The word for the state of a run. Nobody knows that of an open run whose node does not respond.
+ * @param {{state: string, unknown_since?: string}} run
+ * @returns {string}
+ */
+export const stateOf = (run) => (run.unknown_since ? "unknown" : run.state);
+
+/**
+ * Whether the `started_at` of a run is that of a process.
+ * @param {object} run
+ * @returns {boolean}
+ */
+export function hasStarted(run) {
+  // A run can be killed while it waits. Only then does it have a reason.
+  if (stateOf(run) === "terminating") return !run.reason;
+  return Boolean(run.node_name) && !STATES_WITHOUT_START.includes(run.state);
+}
 
 /**
  * Whether a run has ended, and stands for a single due time.
@@ -52,9 +73,8 @@ export const canRerun = (run) => !isOpen(run) && parseInt(run.skipped_count ?? 1
  * @returns {Element | false}
  */
 export function duration(run) {
-  const isRunning = ["running", "terminating"].includes(run.state);
-  const ms = isRunning ? Math.max(0, now() - moment(run.started_at)) : run.duration_ms;
-  const isKnown = Number.isFinite(ms) && Boolean(run.node_name) && run.state !== "lost";
+  const ms = isOpen(run) ? Math.max(0, now() - moment(run.started_at)) : run.duration_ms;
+  const isKnown = hasStarted(run) && !["lost", "unknown"].includes(stateOf(run));
   return isKnown && h("span.whole", span(ms),
     run.usual_ms > 0 && [" ", h("small", `usually ${span(run.usual_ms)}`)]);
 }
@@ -66,9 +86,8 @@ export function duration(run) {
  */
 export function reasonOf(run) {
   if (run.kill_at) return `SIGTERM sent; SIGKILL ${away(run.kill_at)}`;
-  if (!isOpen(run)) return run.reason;
-  // The reason of a retry that waits ends with a time in UTC.
-  return run.reason.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z$/, (at) => short(at));
+  if (run.unknown_since) return `${run.reason} (last seen at ${short(run.unknown_since)})`;
+  return isOpen(run) ? withLocalTime(run.reason) : run.reason;
 }
 
 /**

@@ -1,11 +1,13 @@
 // One run: how it ended, what it executed, its other attempts and nodes, and its output.
 
-import { get, getOptional, path } from "./api.js";
+import { get, getOptional, getRuns, path } from "./api.js";
 import { card, facts, h, lasting } from "./dom.js";
 import { killButton, rerunButton } from "./job-actions.js";
 import { commandOf } from "./job-facts.js";
 import { outputPanel } from "./output.js";
-import { canRerun, duration, explainLink, isOpen, reasonOf } from "./run-table.js";
+import {
+  canRerun, duration, explainLink, hasStarted, isOpen, reasonOf, stateOf,
+} from "./run-table.js";
 import { banner, mark } from "./states.js";
 import { exactTime, runPath, sentence, size, span, words } from "./text.js";
 
@@ -47,7 +49,7 @@ export function runView(name, id) {
     render({ run, history, job, definition }) {
       const siblings = history.filter(({ group }) => group === run.group);
       return [
-        banner(run.state, h("b", sentence(words(run.state))), " ", sentence(reasonOf(run))),
+        banner(stateOf(run), h("b", sentence(words(stateOf(run)))), " ", sentence(reasonOf(run))),
         h("div.card", { key: "facts" }, facts(runFacts(run), "figures"),
           run.node_name && facts([["Command", executed(run, job, definition)]])),
         run.node_name
@@ -61,7 +63,7 @@ async function readHistoryAround(name, id) {
   let history = [];
   for (const size of HISTORY_SIZES) {
     const selection = `state=all&_end=${size}&fields=${HISTORY_FIELDS}`;
-    history = await getOptional(`${path("jobs", name, "executions")}?${selection}`) ?? [];
+    history = await getOptional(`${path("jobs", name, "executions")}?${selection}`, getRuns) ?? [];
     const run = history.find((other) => other.id === id);
     if (history.length < size || (run && history.at(-1).group !== run.group)) break;
   }
@@ -87,8 +89,7 @@ function executed(run, job, definition) {
 
 const runFacts = (run) => [
   ["Due", exactTime(run.scheduled_for)],
-  ["Started", run.node_name && !["claimed", "queued"].includes(run.state)
-    && exactTime(run.started_at)],
+  ["Started", hasStarted(run) && exactTime(run.started_at)],
   ["Duration", duration(run)],
   ["Node", run.node_name],
   ["Trigger", run.trigger],
@@ -121,6 +122,7 @@ function siblingList(run, siblings) {
     h("li", { key: other.id },
       h("a", { href: runPath(other), "aria-current": other.id === run.id && "page" },
         h("span", h("b", other.node_name), ` attempt ${other.attempt}`), " ",
-        h("span", mark(other.state), other.duration_ms > 0 && h("small", span(other.duration_ms))),
+        h("span", mark(stateOf(other)),
+          other.duration_ms > 0 && h("small", span(other.duration_ms))),
       )))));
 }

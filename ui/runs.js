@@ -1,6 +1,6 @@
 // The runs of all jobs, newest first. The URL has the filters, so it can be kept or sent.
 
-import { get, query } from "./api.js";
+import { getRuns, query } from "./api.js";
 import { choices, form, h, input } from "./dom.js";
 import { options } from "./job-actions.js";
 import { draw } from "./page.js";
@@ -16,6 +16,7 @@ const STATES = [
   ["Succeeded", "succeeded"],
   ["Open", OPEN_STATES],
 ];
+const STATE_OPTIONS = { all: "", [FAILED_STATES]: " --failed", [OPEN_STATES]: " --state open" };
 
 /**
  * @param {object} parameters of the address
@@ -30,14 +31,14 @@ export function runsView({ state = "all", before, job, node, since, until }) {
     newest = null;
     draw();
   };
-  const selection = options({ node, since, until, state: state !== "all" && state });
+  const selection = options({ node, since, until }) + (STATE_OPTIONS[state] ?? options({ state }));
   const timezone = (since || until) && ownZone;
   return {
     title: "Runs",
     command: `bellwether runs${job ? ` ${quote(job)}` : ""}${selection}`,
     isLive: (runs) => runs.some(isOpen),
-    load: () =>
-      get(`/executions${query({ ...filters, timezone, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`),
+    load: () => getRuns(
+      `/executions${query({ ...filters, timezone, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`),
     tools: () => choices("States", STATES.map(([label, value]) =>
       [label, address({ state: value }), value === state])),
     render(runs) {

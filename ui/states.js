@@ -12,20 +12,25 @@ const FAMILIES = [
   {
     name: "broken",
     shape: `${RING}M5.7 5.7l4.6 4.6m0-4.6l-4.6 4.6`,
-    states: ["failed", "timed_out", "lost", "partially_failed"],
+    states: ["failed", "timed_out", "lost", "failing"],
   },
-  { name: "absent", shape: `${DIAMOND}M8 5v3.3m0 2.4v.1`, states: ["missed", "warning"] },
+  {
+    name: "absent",
+    shape: `${DIAMOND}M8 5v3.3m0 2.4v.1`,
+    states: ["missed", "blocked", "unknown", "late", "warning"],
+  },
   {
     name: "live",
     shape: `${RING}M6.7 5.5l3.8 2.5l-3.8 2.5z`,
-    states: ["starting", "running", "terminating"],
+    states: ["starting", "running", "terminating", "long"],
   },
+  { name: "off", shape: RING, states: ["idle"] },
   { name: "off", shape: DIAMOND, states: ["skipped"] },
   { name: "off", shape: `${RING}M6 6h4v4h-4z`, states: ["killed"] },
   {
     name: "off",
     shape: `${RING}M6.5 5.7v4.6m3-4.6v4.6`,
-    states: ["disabled", "paused", "silenced", "drained", "left"],
+    states: ["disabled", "paused", "suspended", "silenced", "drained", "left"],
   },
   { name: "off", shape: `${RING}M8 4.7v3.5l2.2 1.3`, states: ["claimed", "queued", "waiting"] },
 ];
@@ -37,8 +42,8 @@ const OUTCOMES = {
 
 /** The states of the runs that have not ended, as the API's parameter `state`. */
 export const OPEN_STATES = "claimed,queued,starting,running,terminating";
-/** The same for the runs that count as failures. */
-export const FAILED_STATES = "failed,timed_out,lost";
+/** The same for the runs that `bellwether runs --failed` lists. */
+export const FAILED_STATES = "failed,timed_out,killed,lost";
 
 const familyOf = (state) =>
   FAMILIES.find(({ states }) => states.includes(state)) ?? FAMILIES.at(-1);
@@ -88,17 +93,12 @@ export function strip(recent) {
 }
 
 /**
- * The state of a job and the word for it. A success says nothing about a due time after it.
- * @param {object} job
- * @returns {[string, string]}
+ * What has become of a due time, such as "succeeded at attempt 3".
+ * @param {object} dueTime as the API lists it in /outcomes
+ * @returns {string}
  */
-export function stateOfJob({ disabled, status, open_runs: openRuns, recent }) {
-  if (disabled) return ["disabled", "disabled"];
-  if (status && status !== "success") return [status, words(status)];
-  if (openRuns) return ["running", "running"];
-  const last = OUTCOMES[recent.at(-1)] ?? (status ? "succeeded" : null);
-  return last ? [last, words(last)] : ["waiting", "never ran"];
-}
+export const outcomeOf = ({ outcome, attempt, reruns }) =>
+  `${words(outcome)}${attempt > 1 ? ` at attempt ${attempt}` : ""}${reruns ? " in a rerun" : ""}`;
 
 /**
  * Explains the bars of a chart.

@@ -119,6 +119,14 @@ export function short(at, zone = ownZone) {
 }
 
 /**
+ * A clause of the API, with the time in UTC that it may have as a short time.
+ * @param {string} clause
+ * @returns {string}
+ */
+export const withLocalTime = (clause) =>
+  clause.replace(/(?<=retried at |\(until )\d{4}-\d\d-\d\dT[\d:.]+Z/, (at) => short(at));
+
+/**
  * "in 4 min", with the exact time beside it, in the time zone of the job if there is one.
  * @param {string | number} at
  * @param {object} [job]

@@ -14,7 +14,9 @@ const PERIODS = [
   { label: "24 hours", backMs: 18 * HOUR, aheadMs: 6 * HOUR, tickMs: 3 * HOUR, step: 15 },
   { label: "7 days", backMs: 6 * DAY, aheadMs: DAY, tickMs: DAY, step: 120 },
 ];
-const LEGEND = [...OUTCOME_LEGEND, ["live", "Running"], ["due", "Due"]];
+const LEGEND = [
+  ...OUTCOME_LEGEND, ["superseded", "Retried or rerun"], ["live", "Running"], ["due", "Due"],
+];
 /** How many lanes there are at first, and after each click on the button for more. */
 const LANE_COUNTS = [15, 50, 200];
 /** With more jobs than these, the agent needs noticeable time for a timeline. */
@@ -30,7 +32,7 @@ const TOTALS_HEIGHT = 44;
 // Failures are taller than successes, so that they differ in more than colour.
 const BAR_HEIGHTS = { broken: 18, absent: 14, due: 8, off: 5 };
 // Failures are drawn last, so that nothing covers them.
-const DRAWING_ORDER = ["due", "fine", "live", "off", "absent", "broken"];
+const DRAWING_ORDER = ["due", "superseded", "fine", "live", "off", "absent", "broken"];
 const BAR_HEIGHT = 10;
 
 /**
@@ -147,7 +149,8 @@ function coalesce(bars, { place }) {
   const result = [];
   for (const next of bars) {
     const last = result.at(-1);
-    const isSeries = last?.state === next.state && last.count > 1 && next.count > 1;
+    const isSeries = last?.state === next.state && last.superseded === next.superseded
+      && last.count > 1 && next.count > 1;
     if (isSeries && place(next.start) - place(last.end) < GAP_MIN) {
       result[result.length - 1] = { ...last, end: next.end, count: last.count + next.count };
     } else result.push(next);
@@ -155,7 +158,11 @@ function coalesce(bars, { place }) {
   return result;
 }
 
-const kindOf = ({ state }) => (state === "due" ? "due" : colourOf(state));
+function kindOf({ state, superseded }) {
+  if (superseded || state === "retried") return "superseded";
+  return state === "due" ? "due" : colourOf(state);
+}
+
 const heightOf = (bar) => BAR_HEIGHTS[kindOf(bar)] ?? BAR_HEIGHT;
 
 function bar(one, name, { place }) {
@@ -179,14 +186,15 @@ function addressOf({ id, count, start, end }, job) {
   return `#/runs${query({ job, ...range })}`;
 }
 
-function titleOf({ state, start, end, count: number }) {
+function titleOf({ state, start, end, count: number, superseded }) {
+  const outcome = `${words(state)}${superseded ? " and repeated" : ""}`;
   if (number > 1) {
     const what = state === "due" ? count(number, "due time") : count(number, "run");
-    const worst = state === "due" ? "" : `, at worst ${words(state)}`;
+    const worst = state === "due" ? "" : `, worst outcome: ${outcome}`;
     return `${short(start)} to ${short(end)}: ${what}${worst}`;
   }
   const tookMs = moment(end) - moment(start);
-  return `${short(start)}: ${words(state)}${tookMs ? `, ${span(tookMs)}` : ""}`;
+  return `${short(start)}: ${outcome}${tookMs ? `, ${span(tookMs)}` : ""}`;
 }
 
 function describe(name, bars) {
@@ -197,18 +205,24 @@ function describe(name, bars) {
     ...bad.slice(-3).map(titleOf)].join("; ");
 }
 
+// `retried` counts some of the runs of the three kinds of failures once more.
+function columnOf({ at, failed = 0, timed_out: timedOut = 0, lost = 0, ...others }) {
+  const counts = Object.entries(
+    { ...others, failed: failed + timedOut + lost - (others.retried ?? 0) });
+  const sum = counts.reduce((total, [, number]) => total + number, 0);
+  return { at, counts: counts.filter(([, number]) => number > 0), sum };
+}
+
 // The jobs without a lane are in these columns. Frequent jobs would hide the others.
 function totalsRow({ steps, frequent_jobs: frequent }, scale) {
   const stepMs = scale.period.step * MINUTE;
-  const columns = steps.map(({ at, ...counts }) => ({
-    at, counts: Object.entries(counts), sum: Object.values(counts).reduce((a, b) => a + b, 0),
-  })).filter(({ sum }) => sum > 0);
+  const columns = steps.map(columnOf).filter(({ sum }) => sum > 0);
   const largest = Math.max(0, ...columns.map(({ sum }) => sum));
   const column = ({ at, counts }) => {
     const range = { since: at, until: isoTime(moment(at) + stepMs) };
     const isPast = moment(at) < scale.readAt;
     const open = () => { location.hash = isPast ? `#/runs${query(range)}` : "#/jobs?sort=next"; };
-    const parts = counts.map(([state, number]) => `${number.toLocaleString("en")} ${words(state)}`);
+    const parts = counts.map(([state, number]) => `${number.toLocaleString("en")} ${state}`);
     let y = TOTALS_HEIGHT;
     return h("g.column", { key: at, onclick: open },
       h("title", `${short(at)}: ${parts.join(", ")}`),

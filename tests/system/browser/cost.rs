@@ -18,7 +18,7 @@ const TABS: [&str; 10] = [
     "#/",
     "#/",
     "#/jobs",
-    "#/jobs?status=failing",
+    "#/jobs?state=failing",
     "#/jobs/job-0",
     "#/runs",
     "#/nodes",

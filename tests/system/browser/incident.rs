@@ -92,7 +92,9 @@ fn the_cluster_shows_who_holds_a_lock_and_what_is_suspended() {
     tab.focus("dialog [name=reason]");
     tab.write("migration");
     tab.press("Enter");
-    tab.sees("Disabled until");
+    tab.sees("1 queued run will still start");
+    tab.sees("It is disabled: migration");
+    assert!(tab.texts(".banner.off")[1].contains(", until "), "{}", tab.text());
     tab.go("#/nodes", "migration");
     let cells = tab.texts("td:is([data-label=Lock], [data-label='Held by'], [data-label=Waiting])");
     assert_eq!(cells, ["database", "dump", "1 run"]);
@@ -118,6 +120,16 @@ fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question(
     cluster.servers[victim].kill9();
     tab.sees(&format!("Its lock db is held on n{}, which does not respond", victim + 1));
     let id = runs()[0]["id"].as_str().expect("an id").to_owned();
+    tab.go("#/jobs?state=unknown", "dump");
+    tab.go("#/jobs/dump", "Unknown: since");
+    tab.wait("document.querySelector('td').innerText === 'unknown'");
+    assert_eq!(tab.texts("td[data-label=Duration]"), [""]);
+    tab.go(&format!("#/jobs/dump/runs/{id}"), "Unknown. Its node cannot be reached (last seen");
+    tab.click(".heading", "Kill");
+    tab.click(".heading", "Kill the run on");
+    tab.sees(&format!("The kill waits for n{}, which does not respond", victim + 1));
+    assert!(!tab.text().contains("SIG"), "{}", tab.text());
+    tab.go("#/nodes", "unknown");
     let forget = format!("/v1/jobs/dump/executions/{id}/forget");
     wait_until(DEADLINE, "it is lost", || (client.post(&forget, "").status == 200).then_some(()));
     add_job(&cluster.servers[leader], "dump", json!({"command": "true", "run_on": "any"}));

@@ -65,7 +65,8 @@ fn many_problems_are_folded_and_counted() {
         run_to_end(&agent, &name);
     }
     let tab = open(&browser, &agent, "");
-    tab.sees("at least 23 jobs");
+    tab.sees("Needs attention");
+    assert_eq!(tab.texts(".card-head > span"), ["23 jobs"]);
     assert_eq!(tab.texts(".problems h3").len(), 5);
     tab.click("main", "Show 15 more");
     tab.wait("document.querySelectorAll('.problems .cause').length === 20");
@@ -74,13 +75,16 @@ fn many_problems_are_folded_and_counted() {
 /// Lets the page see that the job `report` is late. A real one takes longer than a test may.
 const LATE: &str = "const send = window.fetch;
     window.fetch = async (url, options) => {
-        if (!url.endsWith('summary')) return send(url, options);
-        const attention = [{job_name: 'report', late_since: new Date()}];
-        return Response.json({...await (await send(url)).json(), attention});
+        if (!/summary$|fields=.*states/.test(url)) return send(url, options);
+        const reason = 'it waits for the lock db';
+        const states = ['late', 'queued'].map((state) => ({state, since: new Date(), reason}));
+        const problems = [{job_name: 'report', states: states.slice(0, 1)}];
+        const body = await (await send(url)).json();
+        return Response.json(body[0] ? [{...body[0], states}] : {...body, states, problems});
     };";
 
 #[test]
-fn a_job_whose_success_is_overdue_does_not_look_healthy() {
+fn a_job_whose_success_is_overdue_does_not_look_healthy_and_has_a_cause() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
     add_job(&agent, "report", json!({"command": "true"}));
@@ -88,7 +92,10 @@ fn a_job_whose_success_is_overdue_does_not_look_healthy() {
     let tab = open(&browser, &agent, "#/runs");
     tab.eval(LATE);
     tab.go("#/", "should have succeeded");
+    assert_eq!(tab.texts(".cause"), ["It waits for the lock db."]);
     assert!(!tab.text().contains("No job needs attention"));
     tab.click(".problems", "Explain");
     tab.sees("Late: should have succeeded");
+    assert_eq!(tab.texts(".banner.absent .cause"), ["It waits for the lock db."]);
+    tab.go("#/jobs", "late, queued");
 }

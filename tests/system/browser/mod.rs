@@ -18,6 +18,7 @@ mod proxy;
 mod roles;
 mod running;
 mod safety;
+mod states;
 mod trouble;
 
 use crate::common::{Agent, Client, Net, leader_of};

@@ -36,10 +36,10 @@ fn a_job_is_running_before_it_has_any_result() {
     let agent = Agent::start();
     add_job(&agent, "first", json!({"command": "sleep 600"}));
     let tab = open(&browser, &agent, "#/jobs");
-    tab.sees("never ran");
+    tab.sees("none yet");
     agent.post("/v1/jobs/first/run", "").expect(200);
     tab.wait("document.querySelector('main td').innerText.includes('running')");
-    tab.go("#/jobs/first", "Running.");
+    tab.go("#/jobs/first", "Running: since");
     let keys = json!({"command": "false", "retries": 1, "retry_backoff": "5m"});
     add_job(&agent, "again", keys);
     agent.post("/v1/jobs/again/run", "").expect(200);
