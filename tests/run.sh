@@ -55,14 +55,15 @@ run_each() {
     done
 }
 
-# A program starts its tests in the order of their names. So the long ones, and those that queue for
-# a browser, get processes of their own. The rest is all that these filters do not match.
-trials="cluster:: durability:: soak:: survival:: processes::faults::"
+# A leader that gets no processor for a second loses its office, so the trials of clusters come first,
+# with little beside them. The tests that queue for a browser get a process of their own. The rest is
+# all that these filters do not match.
+trials="cluster:: soak:: survival:: processes::faults::"
 browser=browser::
 skip() { printf -- '--skip %s ' "$@"; }
 
 # These unit tests start processes and have deadlines, so they must not starve.
-waiting="bellwether bellwether_launcher bellwether_sys"
+waiting="bellwether_launcher bellwether_sys bellwether"
 # The longest come first. A program that is named nowhere comes last.
 computing="bellwether_node bellwether_consensus bellwether_core bellwether_api parsers"
 for program in $programs; do
@@ -76,9 +77,11 @@ done
 # once, so that no core is idle during the last test of one.
 # shellcheck disable=SC2046,SC2086,SC2216 # lists of words; nothing goes through the pipes
 {
-    run system-trials 0 system --test-threads $((cores * 3)) $trials |
-        run system-browser 0 system --test-threads 4 $browser $(skip $trials) |
-        run system-rest 0 system --test-threads $((cores * 3)) $(skip $trials $browser) |
+    {
+        run system-trials 0 system --test-threads $((cores * 2)) $trials
+        run system-browser 0 system --test-threads 3 $browser $(skip $trials) |
+            run system-rest 0 system --test-threads $((cores * 3)) $(skip $trials $browser)
+    } |
         run_each 0 $waiting |
         run_each 19 $computing |
         run_each 19 $computing

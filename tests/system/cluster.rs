@@ -260,6 +260,7 @@ fn each_server_takes_a_restore() {
     assert_eq!(follower.get("/v1/jobs").expect(200).json().as_array().map(Vec::len), Some(1));
 
     // The leader dies when it has only a part of the body.
+    assert_eq!(cluster.wait_for_a_leader(), leader, "the restores have cost the leader its office");
     let (mut connection, head) = restore("/v1/restore?replace");
     connection.send(head.as_bytes()).expect("it is sent");
     connection.send(&form.as_bytes()[..form.len() / 2]).expect("it is sent");
