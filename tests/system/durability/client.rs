@@ -4,7 +4,6 @@
 use super::ledger::{Ask, Effect, Ledger, Seen};
 use super::reader::{Shown, is_over};
 use crate::common::{Client, Connection, Reply};
-use crate::survival::observer::has_changed;
 use bellwether::rng::Rng;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -321,7 +320,7 @@ impl Writer {
             for run in runs.iter().filter(|run| is_over(run)) {
                 let id = run["id"].as_str().expect("an id").to_owned();
                 if let Some(old) = self.ends.insert((name.clone(), id), run.clone())
-                    && has_changed(&old, run)
+                    && old != *run
                 {
                     self.wrong.push(format!("{name}: the end {old} became {run}"));
                 }

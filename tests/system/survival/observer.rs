@@ -181,7 +181,7 @@ impl User {
         let found = list.iter().map(|item| (text(item, "id").to_owned(), item.clone())).collect();
         let last = self.seen.executions.entry(job.to_owned()).or_default();
         if self.job_versions == JobVersions::NotShownByAll {
-            add_job_versions(last, &found);
+            align_job_versions(last, &found);
         }
         if !job.starts_with("loud") {
             self.seen.wrong.extend(contradictions(job, last, &found));
@@ -190,12 +190,14 @@ impl User {
     }
 }
 
-/// Gives the runs in `before` that have no `job_version` the one that they have `now`.
-fn add_job_versions(before: &mut BTreeMap<String, Value>, now: &BTreeMap<String, Value>) {
+/// Lets each run in `before` have a `job_version` if it has one `now`, and only then. One that both
+/// have stays as it is.
+fn align_job_versions(before: &mut BTreeMap<String, Value>, now: &BTreeMap<String, Value>) {
     for (id, old) in before {
-        if let Some(version) = now.get(id).and_then(|new| new.get("job_version")) {
-            let old = old.as_object_mut().expect("a run");
-            old.entry("job_version").or_insert_with(|| version.clone());
+        let old = old.as_object_mut().expect("a run");
+        match now.get(id).and_then(|new| new.get("job_version")) {
+            Some(version) => drop(old.entry("job_version").or_insert_with(|| version.clone())),
+            None => drop(old.remove("job_version")),
         }
     }
 }
@@ -210,27 +212,13 @@ pub(crate) fn contradictions(
     for (id, old) in before {
         match now.get(id) {
             None => wrong.push(format!("{job}: {old} is gone")),
-            Some(new)
-                if FINAL.contains(&text(old, "state"))
-                    && has_changed(old, new)
-                    && !grew(old, new) =>
-            {
+            Some(new) if FINAL.contains(&text(old, "state")) && old != new && !grew(old, new) => {
                 wrong.push(format!("{job}: the end {old} became {new}"));
             }
             Some(_) => {}
         }
     }
     wrong
-}
-
-/// Whether the ended run `old` has changed in `new`. A run loses its `job_version` when that
-/// version is no longer kept, but it never gets another one, or gets it back.
-pub(crate) fn has_changed(old: &Value, new: &Value) -> bool {
-    let mut old = old.clone();
-    if new.get("job_version").is_none() {
-        old.as_object_mut().expect("a run").remove("job_version");
-    }
-    old != *new
 }
 
 /// Whether `new` is the entry `old` of due times that were skipped in a row, with more of them.
@@ -249,20 +237,4 @@ fn grew(old: &Value, new: &Value) -> bool {
 #[track_caller]
 pub(crate) fn text<'a>(item: &'a Value, key: &str) -> &'a str {
     item[key].as_str().unwrap_or_else(|| panic!("no {key} in {item}"))
-}
-
-#[test]
-fn an_ended_run_may_only_lose_its_job_version() {
-    let with = |version: u64| json!({"state": "failed", "job_version": version});
-    let without = || json!({"state": "failed"});
-    for (old, new, is_change) in [
-        (with(4), with(4), false),
-        (with(4), without(), false),
-        (without(), without(), false),
-        (with(4), with(5), true),
-        (without(), with(4), true),
-        (with(4), json!({"state": "lost"}), true),
-    ] {
-        assert_eq!(has_changed(&old, &new), is_change, "{old} {new}");
-    }
 }
