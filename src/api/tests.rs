@@ -31,6 +31,7 @@ mod roles;
 mod routes;
 mod runs;
 mod scopes;
+mod states;
 mod steps;
 mod streams;
 mod suspensions;

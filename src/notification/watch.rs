@@ -35,6 +35,8 @@ const CHANGE_BYTES: usize = 63;
 const CHANGED_MAX: usize = 100_000;
 /// Most misses of one job that wait. Further lost runs are dropped and counted.
 const EVENTS_MAX: usize = 16;
+/// Most due times of one job that are searched for its last success on all nodes.
+const SEARCHED_MAX: usize = 1_000;
 /// A new leader notifies of events of its predecessor that are not older than this.
 const CATCH_UP: Duration = Duration::from_secs(3_600);
 
@@ -349,7 +351,12 @@ fn is_new_to_recipient(
         }
         // The state keeps one alert per job, so only the history shows earlier misses.
         Some((_, notified)) => {
-            let misses = state.job(job).map(|job| missed_since(job, notified.since));
+            let misses = state.job(job).map(|job| {
+                let mut due_times = job.due_times().take(SEARCHED_MAX);
+                let success = due_times.find(|due| due.outcome() == Some(FinalState::Succeeded));
+                let since = success.and_then(|due| due.finished()).unwrap_or(job.created);
+                missed_since(job, since.min(notified.since))
+            });
             let all = misses.iter().flatten().filter(|miss| !is_lost(state, job, miss.run));
             all.map(|miss| u64::from(miss.count)).sum::<u64>() <= u64::from(count)
         }

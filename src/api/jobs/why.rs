@@ -181,18 +181,16 @@ impl WhyQuestion<'_> {
     }
 
     fn reply(&self, explained: Explained) -> WhyReply {
+        let ApiView { scheduler, state, now, .. } = *self.view;
         WhyReply {
             explained,
             job_name: self.job.name.to_string(),
             at: self.from.wall(),
             timezone: self.zone.name().to_owned(),
             schedule: self.in_force().map(|valid| valid.timing.schedule.clone()),
-            next: self.next().map(Second::wall),
+            next: scheduler.next_due(self.job, now).map(Second::wall),
+            next_run: scheduler.next_run(state, self.job, now).map(Second::wall),
         }
-    }
-
-    fn next(&self) -> Option<Second> {
-        self.view.scheduler.next_run(self.view.state, self.job, self.view.now)
     }
 
     fn explanation(&self) -> Explained {
@@ -279,12 +277,12 @@ impl WhyQuestion<'_> {
             let note = Some(&valid.note).filter(|note| !note.is_empty());
             let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
             let mut explained = Explained::new("disabled", format!("{since}{note}."));
-            match (valid.ended, self.job.disabled_until()) {
-                (None, Some(until)) => {
-                    explained.text += &format!(" It is enabled again at {}.", self.show(until));
-                }
-                (_, None) if self.job.facts.disabled => explained.advice = "Enable the job.".into(),
-                _ => {}
+            if valid.ended.is_none()
+                && let Some(until) = self.job.disabled_until()
+            {
+                explained.text += &format!(" It is enabled again at {}.", self.show(until));
+            } else {
+                explained.advice = "Enable the job.".into();
             }
             return Some(explained);
         }

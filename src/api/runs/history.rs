@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use bellwether_core::run::launch::execution_id;
-use bellwether_core::store::{Execution, FinalState, Job, Status};
+use bellwether_core::store::{Execution, FinalState, Job};
 
 use super::render::HistoryEntry;
 use crate::ApiView;
@@ -43,14 +43,21 @@ pub(crate) fn id_of(view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> String {
     }
 }
 
-/// The outcomes of the last due times of `job`, newest last, a letter each: the first one of the
-/// state. Those that are still open or were skipped on purpose are left out.
+/// The results of the last due times of `job` on each node, newest last, a letter each: the first
+/// one of the state. Those that were skipped on purpose are left out.
 pub(crate) fn outcomes(job: &Job) -> String {
-    let letters = job.due_times().filter_map(|due| match due.outcome()? {
-        FinalState::Skipped if due.verdict() == Some(Status::Success) => Some('s'),
-        FinalState::Skipped => None,
-        end => end.name().chars().next(),
-    });
-    let newest: Vec<char> = letters.take(RECENT_MAX).collect();
-    newest.into_iter().rev().collect()
+    let mut ends = Vec::new();
+    for due in job.due_times() {
+        let mut results: Vec<_> = due.results().collect();
+        results.sort_by_key(|(execution, _)| Reverse(execution.run.attempt));
+        if results.is_empty() {
+            ends.extend(due.outcome());
+        }
+        ends.extend(results.iter().map(|(_, ending)| ending.end));
+        ends.retain(|end| *end != FinalState::Skipped);
+        if ends.len() >= RECENT_MAX {
+            break;
+        }
+    }
+    ends.iter().take(RECENT_MAX).rev().filter_map(|end| end.name().chars().next()).collect()
 }

@@ -230,6 +230,9 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::Unreachable) => "the node could not be reached in time".into(),
         Some(Reason::JobDeleted) => "the job was deleted before it could start".into(),
         Some(Reason::Killed) => "it was killed before it was started".into(),
+        Some(Reason::Forgotten) if ending.end == FinalState::Missed => {
+            "its node could not be reached, and somebody gave it up before it could start".into()
+        }
         Some(Reason::Forgotten) => {
             "its node could not be asked, and somebody had it forgotten".into()
         }

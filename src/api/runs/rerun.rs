@@ -36,8 +36,11 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
     let mut plan = RerunPlan { limit: RERUNS_MAX, ..RerunPlan::default() };
     if call.has(&DUE_AT) {
-        let due = named_due_time(call, job)?;
-        plan.due_times.extend(decisive(&due).map(|shown| listed(view, due.at, &shown)));
+        match named_due_time(call, job) {
+            Ok(due) => plan.due_times.extend(decisive(&due).map(|it| listed(view, due.at, &it))),
+            Err(error) if error.code == ErrorCode::BadQuery => return Err(error),
+            Err(_) => {}
+        }
         return Ok(ApiAction::Now(Response::json(200, plan.to_json())));
     }
     let since = call.time(&DUE_SINCE, Direction::Past)?;
@@ -105,15 +108,16 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
     start(call, job, &due, &repeated)
 }
 
-/// The due times in `range`, and of each range of skipped ones the first `max`. Manual runs have
-/// none. Of several in one second, the one counts that is open or has not succeeded.
+/// The due times in `range`, and of each range of skipped ones the first `max`. A manual run has
+/// one only once it is rerun. Of several in one second, the one counts that is open or has not succeeded.
 fn due_times<'a>(
     view: &ApiView<'_>,
     job: &'a Job,
     range: &RangeInclusive<Second>,
     max: usize,
 ) -> BTreeMap<Second, DueTime<'a>> {
-    let all = job.due_times().filter(|due| due.trigger() != FireTrigger::Manual);
+    let all =
+        job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || due.reruns() > 0);
     let (ranges, mut single): (Vec<_>, Vec<_>) = all.partition(|due| due.range().is_some());
     single.retain(|due| range.contains(&due.at));
     single.sort_by_key(|due| (due.is_open(), !unsuccessful(job, due).0.is_empty()));

@@ -39,6 +39,8 @@ fn jobs_that_fail_are_late_or_hang_are_listed_newest_first() {
     wait(&mut world, 10);
     run(&mut world, "bad", FinalState::TimedOut);
     world.body("POST /v1/jobs/hangs", 200);
+    let hanging = RunId { group: world.state.applied(), node: node(1), attempt: 1 };
+    world.dispatch.report(&world.state, hanging, RunReport::Running(world.now.wall), world.now);
     let bad = concat!(
         r#"{"job_name":"bad","failing_since":"2026-06-01T12:00:01Z","failures_in_a_row":2,"#,
         r#""execution_id":"23-n1-1"}"#

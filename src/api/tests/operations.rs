@@ -255,6 +255,7 @@ fn runs_of_a_deleted_job_can_be_killed() {
 #[test]
 fn a_run_can_only_be_forgotten_while_its_node_is_unreachable() {
     let mut world = world();
+    send_order(&mut world, 2);
     world.talk(&[
         ("POST /v1/jobs/a/executions/6-n1-1/forget", "409 | ~ reachable; kill the run instead"),
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200 | ~ \"state\":\"lost\" | ~ forgotten"),
@@ -270,7 +271,14 @@ fn a_run_can_only_be_forgotten_while_its_node_is_unreachable() {
     let forget = "POST /v1/jobs/a/executions/6-n3-1/forget";
     world.talk(&[(forget, "409 | ~ n3 has been unreachable for only 9 s")]);
     world.now.mono = Mono(70_000_000_000);
-    world.talk(&[(forget, "200")]);
+    world.talk(&[(forget, "200 | ~ \"state\":\"missed\"")]);
+}
+
+/// Lets a node get the order of its run, and then fall silent.
+fn send_order(world: &mut World, number: u32) {
+    let began = Now { mono: Mono(0), ..world.now };
+    world.dispatch.session_began(&world.state, node(number), began);
+    world.dispatch.session_ended(node(number), began);
 }
 
 /// A session stays open for some time after a node has crashed. The node counted as reachable, and
@@ -303,6 +311,7 @@ fn a_node_that_was_silent_for_a_few_beats_is_shown_as_unreachable() {
 fn a_lost_run_that_is_still_alive_is_listed_and_can_be_killed() {
     let mut world = world();
     let run = RunId { group: Index(6), node: node(2), attempt: 1 };
+    send_order(&mut world, 2);
     world.talk(&[
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200"),
         ("GET /v1/busy", "200 | X-Total-Count: 2 | ! \"state\":\"lost\""),

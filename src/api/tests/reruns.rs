@@ -7,7 +7,7 @@ use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_core::store::Operation;
 
 /// Claims the due time so many hours after noon on as many nodes as there are `ends`.
-fn fire(world: &mut World, hour: i64, ends: &[FinalState]) {
+pub(super) fn fire(world: &mut World, hour: i64, ends: &[FinalState]) {
     let job = world.state.job_named("a").unwrap();
     let version = job.version;
     let job = job.id;
@@ -24,7 +24,7 @@ fn fire(world: &mut World, hour: i64, ends: &[FinalState]) {
 }
 
 /// Misses the due times from the hour `first` to the hour `last`.
-fn miss(world: &mut World, first: i64, last: i64) {
+pub(super) fn miss(world: &mut World, first: i64, last: i64) {
     let job = world.state.job_named("a").unwrap();
     let after = job.decided_until;
     let job = job.id;
@@ -39,14 +39,14 @@ fn miss(world: &mut World, first: i64, last: i64) {
 }
 
 /// The hours after noon of the due times that `rerun --since` would repeat.
-fn planned(world: &mut World, query: &str) -> Vec<i64> {
+pub(super) fn planned(world: &mut World, query: &str) -> Vec<i64> {
     let plan = world.body(&format!("GET /v1/jobs/a/rerun{query}"), 200);
     let plan: types::RerunPlan = serde_json::from_value(plan).unwrap();
     plan.due_times.iter().map(|due| due.scheduled_for.ms_since(NOON) / 3_600_000).collect()
 }
 
 /// Reruns what `target` names, and returns the group and the nodes of the new runs.
-fn rerun(world: &mut World, target: &str) -> (u64, Vec<u32>) {
+pub(super) fn rerun(world: &mut World, target: &str) -> (u64, Vec<u32>) {
     world.talk(&[(&format!("POST /v1/jobs/a/{target}"), "200")]);
     let fire = world.state.job_named("a").unwrap().open_reruns().last().unwrap();
     (fire.group.0, fire.runs.iter().map(|run| run.node.get()).collect())

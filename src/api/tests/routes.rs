@@ -27,6 +27,7 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
     ("POST /v1/jobs/a/notify-test", "run", 200, "POST"),
     ("GET /v1/jobs/a/next", "read", 200, "GET, HEAD"),
     ("GET /v1/jobs/a/why", "read", 200, "GET, HEAD"),
+    ("GET /v1/jobs/a/outcomes", "read", 200, "GET, HEAD"),
     ("GET /v1/schedule/next?schedule=@daily", "read", 200, "GET, HEAD"),
     ("GET /v1/jobs/a/executions", "read", 200, "GET, HEAD, DELETE"),
     ("GET /v1/executions", "read", 200, "GET, HEAD"),

@@ -51,7 +51,7 @@ json_struct! {
         pub states: Option<Vec<JobState>>,
         /// The newest due time that has ended.
         pub last_outcome: Option<DueTimeOutcome>,
-        /// The next due time that no pause covers.
+        /// The next due time that no suspension covers.
         #[serde(with = "rfc3339")]
         pub next_run: Option<Wall>,
     }
@@ -99,9 +99,12 @@ json_struct! {
         pub advice: JsonStr<'a>,
         /// The ids of the executions.
         pub executions: Vec<JsonStr<'a>>,
-        /// The next due time that no pause covers.
+        /// When the job is due next; null while it is disabled.
         #[serde(with = "rfc3339")]
         pub next: Option<Wall>,
+        /// The next due time that will run, because no suspension covers it.
+        #[serde(with = "rfc3339")]
+        pub next_run: Option<Wall>,
         /// What has become of the due time, if the history has it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub outcome: Option<DueTimeOutcome>,

@@ -127,7 +127,7 @@ json_struct! {
         /// The newest due time that has ended, if there is one and fields names it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub last_outcome: Option<DueTimeOutcome>,
-        /// The next due time that no pause covers, if there is one and fields names it.
+        /// The next due time that no suspension covers, if there is one and fields names it.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub next_run: Option<Wall>,

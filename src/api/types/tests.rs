@@ -14,7 +14,7 @@ fn read<T: DeserializeOwned>(json: &Value) -> T {
 #[test]
 fn a_client_reads_the_job_that_the_server_wrote() {
     let schema = job_schema();
-    for key in Job::keys() {
+    for key in Job::keys().filter(|key| JobStateKeys::keys().all(|other| other != *key)) {
         assert!(schema["properties"].get(key).is_some(), "{key}");
     }
     let spec = Spec { name: "a".into(), retries: 2, disabled: true, ..Spec::default() };

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{Job, NotifyResult};
+use bellwether_api::types::{Job, JobStateName, NotifyResult};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::job::format::file;
 
@@ -122,12 +122,23 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
         let [.., next, last, _] = job_row(cx, &job, Detail::Known);
         let mut lines = as_file(cx, &definition) + &format!("# next run: {next}\n");
-        if !last.is_empty() {
-            lines += &format!("# last run: {last}, {}\n", cx.marked(&last_outcome(&job)));
-        }
+        let mut outcome = last_outcome(&job);
+        let mut states = String::new();
         for state in job.states.iter().flatten() {
-            lines += &format!("# state: {}\n", clause(cx, &name, state, Detail::Reason));
+            let clause = clause(cx, &name, state, Detail::Reason);
+            let is_last = job.last_outcome.as_ref().is_some_and(|last| {
+                state.state.is(JobStateName::Failing) && last.execution_id == state.execution_id
+            });
+            if is_last {
+                outcome = clause;
+            } else {
+                states += &format!("# state: {clause}\n");
+            }
         }
+        if !last.is_empty() {
+            lines += &format!("# last run: {last}, {}\n", cx.marked(&outcome));
+        }
+        lines += &states;
         if let Some(silence) = &job.totals.silence {
             lines +=
                 &format!("# silenced{} by {}\n", until(cx, Some(silence.until)), silence.author);

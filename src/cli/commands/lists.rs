@@ -398,7 +398,7 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     for (label, value) in [
         ("Hint", why.advice.to_string()),
         ("Schedule", why.schedule.unwrap_or_default().to_string()),
-        ("Next run", cx.time(why.next)),
+        ("Next run", cx.time(why.next_run)),
     ] {
         if !value.is_empty() {
             lines += &cx.wrap(format!("  {label}: {value}"));

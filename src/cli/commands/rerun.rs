@@ -76,12 +76,17 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     let plan = match cx.client.get(&with_times(cx, &path)) {
         // An older agent does not list the due time of `at`.
         Err(failure) if failure.is(ErrorCode::BadQuery) && cx.line.has("at") => {
-            let response = request(cx, name, &(with_times(cx, &path) + "&"))?;
-            let due = escape_control(cx.line.option("at").unwrap_or_default());
-            return conclude_start(cx, (name, &format!(" for {due}")), response);
+            RerunPlan::default()
         }
         plan => plan.map_err(|failure| cx.client.or_unknown(name, failure))?,
     };
+    // The agent then says what is wrong with this time.
+    if let Some(at) = cx.line.option("at")
+        && plan.due_times.is_empty()
+    {
+        let response = request(cx, name, &(with_times(cx, &path) + "&"))?;
+        return conclude_start(cx, (name, &format!(" for {}", escape_control(at))), response);
+    }
     warn_of_omissions(cx, &plan);
     let RerunPlan { due_times, more, limit, .. } = plan;
     if due_times.is_empty() && !more {

@@ -18,7 +18,7 @@ pub(super) enum Detail {
     Known,
     /// The reason as far as the output of the run tells it.
     Reason,
-    /// Also the last line of that output.
+    /// Also the last line of that output, and since when the job has been failing.
     LastLine,
 }
 
@@ -33,6 +33,12 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
     };
     let head = match state.state.known() {
         Some(JobStateName::Blocked) => return format!("blocked: {reason}. {}", state.advice),
+        // A list has the time of the last run in another column.
+        Some(JobStateName::Failing) if detail != Detail::LastLine => {
+            let count = state.count.filter(|count| *count > 1);
+            let times = count.map_or(String::new(), |count| format!(", {count} in a row"));
+            return format!("failed{}{times}: {}", place(state), cause(cx, name, state, detail));
+        }
         Some(JobStateName::Failing) => {
             let times = if state.count.is_some() { times } else { " at least once".into() };
             return format!(

@@ -10,14 +10,19 @@ use super::{Scheduler, Timeline, timeline};
 use crate::store::{Job, State};
 
 impl Scheduler {
-    /// The next due time of `job` after now, for API responses; `None` if there is none.
+    /// The next due time of `job` after now, for API responses; `None` while it is disabled.
     pub fn next_due(&self, job: &Job, now: Now) -> Option<Second> {
+        if job.facts.disabled { None } else { self.upcoming(job, now) }
+    }
+
+    /// The same, or the first due time from `disabled_until` on.
+    pub fn upcoming(&self, job: &Job, now: Now) -> Option<Second> {
         self.due_times(job)?.next_after(job.decided_until.max(now.wall.second()))
     }
 
-    /// The next due time of `job` that no pause covers.
+    /// The next due time of `job` that will run, because no suspension covers it.
     pub fn next_run(&self, state: &State, job: &Job, now: Now) -> Option<Second> {
-        let next = self.next_due(job, now)?;
+        let next = self.upcoming(job, now)?;
         let Some(paused) = state.paused() else { return Some(next) };
         self.due_times(job)?.next_after(next.max(paused.until?).plus(-1))
     }

@@ -50,6 +50,7 @@ pub(crate) struct WhyReply {
     pub(super) timezone: String,
     pub(super) schedule: Option<String>,
     pub(super) next: Option<Wall>,
+    pub(super) next_run: Option<Wall>,
 }
 
 impl WhyReply {
@@ -73,6 +74,7 @@ impl WhyReply {
             advice: self.explained.advice.into(),
             executions: JsonStr::all(self.explained.executions),
             next: self.next,
+            next_run: self.next_run,
             outcome: self.explained.outcome,
         }
     }

@@ -34,7 +34,7 @@ json_struct! {
         /// When the definition last changed.
         #[serde(with = "rfc3339")]
         pub updated_at: Wall,
-        /// The outcomes of the last ten due times, newest last: s for succeeded, f for failed,
+        /// How the last ten runs ended, newest last, a letter each: s for succeeded, f for failed,
         /// t for timed out, k for killed, l for lost and m for missed.
         pub recent: JsonStr<'static>,
         /// How many times the job has failed since its last success.

@@ -9,6 +9,7 @@ use bellwether_base::time::Wall;
 use bellwether_consensus::journal::PAYLOAD_MAX_BYTES;
 use bellwether_core::job::fields::notify::RULES_MAX;
 use bellwether_core::job::{NotificationKind, NotificationRule, Spec};
+use bellwether_core::run::session::RunReport;
 use bellwether_core::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, Operation,
     Reason, SCHEMA, Skip, SkipReason,
@@ -192,6 +193,14 @@ impl Office {
     fn run(&mut self, name: &str, end: FinalState) {
         let run = self.begin(name);
         self.end(run, end);
+    }
+
+    /// The node of `run` says that its process has just started.
+    fn report_process(&mut self, run: RunId) {
+        let now = at(self.second);
+        let Node { leader: Some(leader), replica, .. } = &mut self.node else { panic!("it leads") };
+        leader.dispatch.session_began(replica.state(), run.node, now);
+        leader.dispatch.report(replica.state(), run, RunReport::Running(now.wall), now);
     }
 
     fn begin(&mut self, name: &str) -> RunId {
@@ -476,6 +485,9 @@ fn long_runs_and_missed_due_times_are_told() {
     let slow = Spec { warn_after: Some(Duration::from_secs(30)), ..job("slow") };
     let mut office = Office::new(&[slow, job("a")]);
     let run = office.begin("slow");
+    office.wait(45);
+    assert_eq!(office.events(), [""; 0], "it has no process yet");
+    office.report_process(run);
     office.wait(29);
     assert_eq!(office.events(), [""; 0]);
     office.wait(2);

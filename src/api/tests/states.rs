@@ -1,0 +1,250 @@
+//! Tests of the state of a job, and that all views of a due time agree.
+
+use super::reruns::{fire, miss, planned, rerun};
+use super::why::{at, hourly, pass, world};
+use super::*;
+use FinalState::{Failed, Killed, Lost, Missed, Succeeded};
+use bellwether_base::exec::order::AbnormalEnd;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::store::{Operation, Reason, Retry};
+
+/// Compares the states of the job `a` in its object, in the filter and in the summary.
+#[track_caller]
+fn check(world: &mut World, wanted: &str) {
+    let job = world.body("GET /v1/jobs/a?fields=state,states", 200);
+    let names = |states: &serde_json::Value| -> Vec<String> {
+        let states = states.as_array().into_iter().flatten();
+        states.map(|state| state["state"].as_str().unwrap().to_owned()).collect()
+    };
+    let states = names(&job["states"]);
+    assert_eq!(states.join(" "), wanted, "{job}");
+    assert_eq!(job["state"], states.first().map_or("idle", String::as_str));
+    let mut is_problem = false;
+    for (name, word) in types::JobStateName::WORDS {
+        let applies = states.iter().any(|state| state == word) || job["state"] == *word;
+        let listed = world.body(&format!("GET /v1/jobs?state={word}&fields=name"), 200);
+        assert_eq!(listed.as_array().unwrap().len(), usize::from(applies), "{word}: {job}");
+        is_problem |= applies && name.is_problem();
+    }
+    let summary = world.body("GET /v1/summary", 200);
+    assert_eq!(summary["problem_jobs"], usize::from(is_problem), "{summary}");
+    if is_problem {
+        assert_eq!(summary["problems"][0]["states"][0], job["states"][0]);
+    }
+}
+
+fn add_workers(world: &mut World, numbers: &[u32]) {
+    for &number in numbers {
+        let worker = Member { server: false, ..member(number, &format!("n{number}")) };
+        world.apply(Record::Node(worker));
+    }
+}
+
+fn finish(world: &mut World, run: RunId, end: FinalState, reason: Option<Reason>) {
+    let ending = Ending { reason, ..Ending::decided(end, Reason::Killed, world.now.wall) };
+    world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+}
+
+/// Claims the due time so many hours after noon on `n1`.
+fn claim(world: &mut World, hour: i64) -> RunId {
+    pass(world, 60 * hour);
+    let job = world.state.job_named("a").unwrap();
+    let claim = Claim {
+        job: job.id,
+        version: job.version,
+        due: Some(at(60 * hour).second()),
+        clock_era: 0,
+        trigger: FireTrigger::Schedule,
+        targets: vec![node(1)],
+        parent: None,
+    };
+    world.apply(Record::Claim(claim));
+    RunId { group: world.state.applied(), node: node(1), attempt: 1 }
+}
+
+#[test]
+fn a_due_time_whose_retry_has_succeeded_is_a_success_in_every_view() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","retries":2"#), "201")]);
+    let first = claim(&mut world, 1);
+    for (attempt, end) in [(1, Failed), (2, Failed), (3, Succeeded)] {
+        let run = RunId { attempt, ..first };
+        finish(&mut world, run, end, None);
+        if end == Failed {
+            world.apply(Record::Retry(Retry { run, node: node(1), not_before: at(60) }));
+            check(&mut world, "queued");
+        }
+    }
+    check(&mut world, "");
+    assert_eq!(planned(&mut world, ""), [0; 0]);
+    let of_first = format!("GET /v1/jobs/a/why?at={}-n1-1", first.group);
+    world.talk(&[
+        ("GET /v1/jobs/a/why", r#"200 | ~ and succeeded at attempt 3 | ~ "outcome":"succeeded""#),
+        (&of_first, "200 | ~ Another run decides its due time, which succeeded."),
+        ("GET /v1/jobs/a/outcomes", r#"200 | X-Total-Count: 1 | ~ "attempt":3,"nodes":1"#),
+        ("GET /v1/jobs/a", r#"200 | ~ "recent":"s","failures_in_a_row":0"#),
+        ("GET /v1/timeline/lanes", r#"200 | ~ "superseded":true | ! "problem""#),
+        ("GET /v1/timeline", r#"200 | ~ "succeeded":1,"failed":2,"retried":2"#),
+    ]);
+}
+
+#[test]
+fn a_run_is_running_or_long_only_while_its_node_says_that_it_has_a_process() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","warn_after":"1m","start_deadline":"1h""#), "201")]);
+    check(&mut world, "");
+    let run = claim(&mut world, 1);
+    pass(&mut world, 65);
+    check(&mut world, "queued");
+    world.dispatch.report(&world.state, run, RunReport::Running(at(65)), world.now);
+    check(&mut world, "running");
+    pass(&mut world, 66);
+    check(&mut world, "long running");
+    pass(&mut world, 125);
+    check(&mut world, "late long running");
+    finish(&mut world, run, Succeeded, None);
+    check(&mut world, "");
+}
+
+#[test]
+fn a_run_on_a_node_that_does_not_respond_is_unknown_and_keeps_its_start_when_it_is_lost() {
+    let mut world = world();
+    add_workers(&mut world, &[2]);
+    world.talk(&[(&hourly(r#","tags":{"node":"n2"},"warn_after":"1s""#), "201")]);
+    world.dispatch.session_began(&world.state, node(2), world.now);
+    world.talk(&[("POST /v1/jobs/a", "200 | X-Execution-Group: 6")]);
+    let run = RunId { group: Index(6), node: node(2), attempt: 1 };
+    world.dispatch.report(&world.state, run, RunReport::Running(at(1)), world.now);
+    world.dispatch.session_ended(node(2), world.now);
+    world.talk(&[("POST /v1/jobs/a", "200 | X-Execution-Group: 7")]);
+    pass(&mut world, 5);
+    world.now.mono = Mono(60_000_000_000);
+    check(&mut world, "unknown queued");
+    world.talk(&[
+        ("POST /v1/jobs/a/executions/6-n2-1/kill", "200 | ~ the kill waits for n2 | ! kill_at"),
+        ("GET /v1/jobs/a/executions/6-n2-1", r#"200 | ~ "unknown_since":"2026-06-01T12:04:00Z""#),
+    ]);
+    for record in world.dispatch.before_removal(&world.state, node(2), at(5)) {
+        world.apply(record);
+    }
+    world.apply(Record::Operation(Operation::Remove(node(2))));
+    check(&mut world, "failing lost missed");
+    let lost = "200 | ~ It started at 2026-06-01 12:01 on n2 and was lost at 2026-06-01 12:05";
+    world.talk(&[
+        ("GET /v1/jobs/a/why?at=6-n2-1", lost),
+        ("GET /v1/jobs/a/executions/7-n2-1", r#"200 | ~ "state":"missed""#),
+    ]);
+}
+
+#[test]
+fn misses_need_attention_until_each_is_rerun_and_an_old_rerun_ends_no_failure() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    miss(&mut world, 1, 2);
+    check(&mut world, "missed late");
+    let (group, _) = rerun(&mut world, "rerun?at=14:00");
+    world.end(group, 1, Succeeded, b"");
+    check(&mut world, "missed");
+    world.talk(&[
+        ("GET /v1/summary", r#"200 | ~ "count":1 | ~ "scheduled_for":"2026-06-01T13:00:00Z""#),
+        ("GET /v1/jobs/a/why", "200 | ~ It last succeeded at | ~ it was due at 2026-06-01 13:00."),
+        ("GET /v1/jobs/a/why", "200 | ~ With catchup = all"),
+    ]);
+    fire(&mut world, 3, &[Failed]);
+    let (group, _) = rerun(&mut world, "rerun?at=13:00");
+    world.end(group, 1, Succeeded, b"");
+    check(&mut world, "failing");
+    world.talk(&[("GET /v1/jobs?status=failing", r#"200 | ~ "recent":"ssf" | ~ "failed""#)]);
+    let (group, _) = rerun(&mut world, "rerun?at=15:00");
+    check(&mut world, "failing queued");
+    world.end(group, 1, Succeeded, b"");
+    check(&mut world, "");
+}
+
+#[test]
+fn a_rerun_uses_the_nodes_that_the_job_has_now() {
+    let mut world = world();
+    add_workers(&mut world, &[2, 3]);
+    world.talk(&[(&hourly(""), "201")]);
+    fire(&mut world, 1, &[Succeeded, Succeeded, Missed]);
+    fire(&mut world, 2, &[Succeeded, Failed, Missed]);
+    let failed = r#"200 | ~ "node_name":"n2","failed_nodes":1,"nodes":3"#;
+    world.talk(&[("GET /v1/jobs/a?fields=states", failed)]);
+    world.apply(Record::Operation(Operation::Remove(node(3))));
+    assert_eq!(planned(&mut world, ""), [2]);
+    world.talk(&[("GET /v1/jobs/a/rerun", r#"200 | ~ "without_node":1"#)]);
+    let (group, nodes) = rerun(&mut world, "rerun?at=14:00");
+    assert_eq!(nodes, [2]);
+    world.end(group, 2, Succeeded, b"");
+    add_workers(&mut world, &[4]);
+    world.talk(&[(&hourly(r#","tags":{"node":"n4"}"#), "201")]);
+    assert_eq!(planned(&mut world, ""), [1, 2]);
+    let (group, nodes) = rerun(&mut world, "rerun?at=13:00");
+    assert_eq!(nodes, [4]);
+    world.end(group, 4, Succeeded, b"");
+    assert_eq!(planned(&mut world, ""), [2]);
+}
+
+#[test]
+fn a_rerun_selects_what_a_shutdown_has_ended_and_takes_days() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    let (stage, errno) = AbnormalEnd::LauncherStopped.to_numbers();
+    for (hour, end, reason) in
+        [(1, Killed, Some(Reason::StartFailed(stage, errno))), (2, Killed, None), (3, Lost, None)]
+    {
+        let run = claim(&mut world, hour);
+        finish(&mut world, run, end, reason);
+    }
+    fire(&mut world, 13, &[Failed]);
+    assert_eq!(planned(&mut world, "?since=yesterday&until=yesterday"), [1]);
+    assert_eq!(planned(&mut world, "?at=2026-06-02"), [13]);
+    world.talk(&[
+        ("GET /v1/jobs/a/rerun", r#"200 | ~ "lost":1,"killed":1"#),
+        ("POST /v1/jobs/a/rerun?at=2026-06-01", "409 | ~ several due times in the day"),
+        ("POST /v1/jobs/a/rerun?at=2026-06-02", "200"),
+    ]);
+}
+
+#[test]
+fn the_next_run_is_the_first_due_time_after_a_suspension() {
+    let mut world = world();
+    world.zones.insert("Europe/Paris".into(), Zone::paris());
+    let next = "GET /v1/jobs/a?fields=next,next_run";
+    world.talk(&[
+        (&hourly(r#","timezone":"Europe/Paris""#), "201"),
+        ("POST /v1/jobs/a/disable\n\n{\"for\":\"90m\"}", "200"),
+        (next, r#"200 | = {"next":null,"next_run":"2026-06-01T14:00:00Z"}"#),
+        ("GET /v1/upcoming?until=3h", r#"200 | ~ "next":"2026-06-01T14:00:00Z","count":2}"#),
+        ("GET /v1/jobs/a/why", r#"200 | ~ again at 2026-06-01 15:30 Europe/Paris | ~ "advice":"""#),
+        ("GET /v1/jobs/a/why?timezone=Europe/Paris", "200 | ~ again at 2026-06-01 15:30."),
+        ("GET /v1/jobs/a/why?at=2026-10-25T01:00:30Z", "200 | ~ 2026-10-25 02:00+01:00"),
+        ("POST /v1/pause\n\n{\"for\":\"150m\"}", "200"),
+        (next, r#"200 | ~ "next_run":"2026-06-01T15:00:00Z""#),
+        ("GET /v1/upcoming", r#"200 | ~ "paused":true"#),
+        ("POST /v1/pause", "200"),
+        (next, r#"200 | = {"next":null}"#),
+    ]);
+    check(&mut world, "suspended");
+}
+
+#[test]
+fn a_new_end_of_a_suspension_replaces_the_spelling_of_the_old_one() {
+    let sent = r#","disabled":true,"disabled_until":"2026-07-01T00:00:00+02:00""#;
+    world().talk(&[
+        (&hourly(sent), "201 | ~ 00:00:00+02:00"),
+        ("POST /v1/jobs/a/disable\n\n{\"for\":\"1h\"}", "200"),
+        ("GET /v1/jobs/a", r#"200 | ~ "disabled_until":"2026-06-01T13:00:00Z""#),
+    ]);
+}
+
+#[test]
+fn a_restored_version_has_the_time_of_the_restore() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    let backup = body_text(&world.ask("GET /v1/backup"));
+    world.talk(&[("DELETE /v1/jobs/a", "200")]);
+    pass(&mut world, 30);
+    world.talk(&[(&format!("POST /v1/restore\n\n{backup}"), "200")]);
+    assert_eq!(world.body("GET /v1/jobs/a/versions", 200)[0]["time"], "2026-06-01T12:30:00Z");
+}
