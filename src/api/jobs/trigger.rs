@@ -126,10 +126,11 @@ pub(crate) fn claim_rerun(
     Ok(Claim { due: Some(due), ..claim })
 }
 
-/// Whether `job` has a node for `rerun`, even if that does not respond at the moment.
-pub(crate) fn has_node_for(view: &ApiView<'_>, job: &Job, rerun: &Rerun) -> bool {
-    let choice = |spec| choose(view.state, job, &spec, Some(rerun), &|_| true);
-    stored_spec(job).is_ok_and(|spec| !choice(spec).targets.is_empty())
+/// Whether `job` has nodes, but none for `rerun`, even if all of them respond.
+pub(crate) fn lacks_node(view: &ApiView<'_>, job: &Job, rerun: &Rerun) -> bool {
+    let Ok(spec) = stored_spec(job) else { return false };
+    let is_empty = |rerun| choose(view.state, job, &spec, rerun, &|_| true).targets.is_empty();
+    is_empty(Some(rerun)) && !is_empty(None)
 }
 
 fn check_not_paused(view: &ApiView<'_>, force: bool) -> Result<(), ApiError> {

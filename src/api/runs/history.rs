@@ -47,7 +47,7 @@ pub(crate) fn id_of(view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> String {
 /// one of the state. Those that were skipped on purpose are left out.
 pub(crate) fn outcomes(job: &Job) -> String {
     let mut ends = Vec::new();
-    for due in job.due_times() {
+    for due in job.ended_due_times() {
         let mut results: Vec<_> = due.results().collect();
         results.sort_by_key(|(execution, _)| Reverse(execution.run.attempt));
         if results.is_empty() {

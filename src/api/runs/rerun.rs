@@ -17,7 +17,7 @@ use super::render::HistoryEntry;
 use super::skipped::not_rerun;
 use super::{existing_job, find_named};
 use crate::error::{ApiError, ErrorCode, Remedy};
-use crate::jobs::trigger::{Rerun, claim_rerun, has_node_for};
+use crate::jobs::trigger::{Rerun, claim_rerun, lacks_node};
 use crate::response::etag::check_version;
 use crate::router::params::{DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
 use crate::types::{ExecutionState, FailedDueTime, RerunPlan};
@@ -50,7 +50,7 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
     };
     let range = since.map_or(FIRST, Wall::second_rounded_up)..=until;
     let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
-    let mut has_node = BTreeMap::new();
+    let mut lacks = BTreeMap::new();
     for due in due_times(view, job, &range, RERUNS_MAX + 1).values().filter(|due| !due.is_open()) {
         let (lacking, doubtful) = unsuccessful(job, due);
         let has =
@@ -59,7 +59,7 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
         plan.killed += u64::from(lacking.is_empty() && has(FinalState::Killed));
         let Some(shown) = lacking.last() else { continue };
         let rerun = rerun_of(due, &lacking);
-        if !*has_node.entry(rerun).or_insert_with_key(|rerun| has_node_for(view, job, rerun)) {
+        if *lacks.entry(rerun).or_insert_with_key(|rerun| lacks_node(view, job, rerun)) {
             plan.without_node += 1;
         } else if plan.due_times.len() < room {
             plan.due_times.push(listed(view, due.at, shown));

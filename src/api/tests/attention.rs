@@ -4,6 +4,7 @@ use bellwether_core::job::NotificationKind;
 use bellwether_core::job::fields::recipient::Recipient;
 
 use super::*;
+use bellwether_core::run::session::RunReport;
 
 fn wait(world: &mut World, minutes: i64) {
     world.now.wall = Wall(world.now.wall.0 + minutes * 60_000);

@@ -6,6 +6,7 @@ use super::*;
 use FinalState::{Failed, Killed, Lost, Missed, Succeeded};
 use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_core::job::fields::value::Word;
+use bellwether_core::run::session::RunReport;
 use bellwether_core::store::{Operation, Reason, Retry};
 
 /// Compares the states of the job `a` in its object, in the filter and in the summary.

@@ -96,7 +96,15 @@ pub(crate) const SECOND: Baseline = Baseline {
 /// Version 0.2.0: record schema 8, launcher protocol 5, and the audit log.
 pub(crate) const THIRD: Baseline = Baseline {
     commit: "24e6d28",
-    rewrite_body: |body| body,
+    // The job `rerun` has failed twice. The rerun of the older due time made it a success.
+    rewrite_body: |body| {
+        let Some(at) = body.find(r#""id":"rerun""#) else { return body };
+        let (before, job) = body.split_at(at);
+        let corrected = r#""recent":"sf","failures_in_a_row":1"#;
+        assert!(job.contains(corrected), "{job}");
+        let job = job.replacen(r#""status":"failed""#, r#""status":"success""#, 1);
+        before.to_owned() + &job.replacen(corrected, r#""recent":"ffs","failures_in_a_row":0"#, 1)
+    },
     rewrite_reason: |reason| reason,
     rewrite_dkron: &[],
     stopped: &["single", "suspended"],

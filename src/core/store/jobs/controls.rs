@@ -110,7 +110,13 @@ impl Job {
             return 0;
         }
         let rerun = self.controls().into_iter().flat_map(|it| it.rerun.range(skip.first..));
-        let rerun = rerun.take_while(|&&due| due <= skip.until).count() as u32;
+        let mut rerun = rerun.take_while(|&&due| due <= skip.until).peekable();
+        // Without `Feature::Outcomes`, an entry may have grown around other ones.
+        let is_inside = |it: &&Skip| skip.first < it.first && it.until < skip.until;
+        let others = self.skips().map(|(.., other)| other).filter(is_inside);
+        let others: Vec<&Skip> = if rerun.peek().is_some() { others.collect() } else { Vec::new() };
+        let is_own = |due: &&Second| others.iter().all(|it| !(it.first..=it.until).contains(due));
+        let rerun = rerun.filter(is_own).count() as u32;
         skip.count.saturating_sub(rerun).max(skip.more.into())
     }
 

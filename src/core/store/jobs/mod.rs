@@ -17,7 +17,7 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::ops::Bound;
 use std::rc::Rc;
 
-use super::record::{Ending, FinalState, JobPut, Reason, Skip};
+use super::record::{Ending, FinalState, FireTrigger, JobPut, Reason, Skip};
 use super::runs::fires::{Execution, Fire};
 use super::runs::history::History;
 use super::runs::lost::Lost;
@@ -251,36 +251,65 @@ impl JobPast {
 
     /// Adds a skip. Skips in a row for the same reason share one entry, and so do those of one
     /// record. They are in a row if no fire is between them; `newest_fire` is the last one that
-    /// counts.
+    /// counts. With `is_strict`, no other due time may be between them either. Returns false if the
+    /// skip can neither share the entry of its record nor have its own.
     pub(super) fn extend_skip(
         &mut self,
         newest_fire: Option<Index>,
         (index, wall): (Index, Wall),
         skip: Skip,
-    ) {
-        let in_a_row = |(first, _, last): &&mut (Index, Wall, Skip)| {
-            let is_alike = last.reason == skip.reason
-                && last.parent.is_some() == skip.parent.is_some()
-                && Some(*first) > newest_fire;
-            is_alike || *first == index
+        is_strict: bool,
+    ) -> bool {
+        let Some((first, _, last)) = self.skips.back() else {
+            self.push_skip(index, wall, skip);
+            return true;
         };
-        match self.skips.back_mut().filter(in_a_row) {
-            None => self.push_skip(index, wall, skip),
-            Some((_, at, last)) => {
+        let is_alike = last.reason == skip.reason && last.parent.is_some() == skip.parent.is_some();
+        let is_own = *first == index;
+        let in_a_row = is_own || is_alike && Some(*first) > newest_fire;
+        let shares = in_a_row && (!is_strict || is_alike && self.is_next(last, &skip));
+        match self.skips.back_mut() {
+            Some((_, at, last)) if shares => {
                 *at = wall;
                 last.until = last.until.max(skip.until);
                 last.count = last.count.saturating_add(skip.count);
                 last.more |= skip.more;
             }
+            _ if is_own => return false,
+            _ => self.push_skip(index, wall, skip),
         }
+        true
+    }
+
+    /// Whether `skip` follows `last` directly. An entry has only the ends of its range, so a rerun
+    /// takes every due time between them for skipped.
+    fn is_next(&self, last: &Skip, skip: &Skip) -> bool {
+        if skip.parent.is_some() {
+            return true;
+        }
+        let is_between = |at: Second| last.until < at && at < skip.first;
+        let mut fires = self.history.open_fires().map(|it| it.due.unwrap_or(it.claimed.second()));
+        let ended = self.history.summaries().rev().map(Summary::execution);
+        let ended = ended.filter(|run| run.trigger != FireTrigger::Rerun).map(|it| it.due_second());
+        last.until < skip.first
+            && self.judged_due <= last.until
+            && !fires.any(is_between)
+            && !ended.take_while(|at| *at > last.until).any(is_between)
+            && !self.skips.iter().any(|(.., other)| is_between(other.until))
     }
 
     /// Moves a fire that is over to the history. If none of its runs could start, it becomes the
     /// skip `missed`, so that the last real runs stay in the history while a node is away.
-    pub(super) fn keep(&mut self, fire: &Fire, (index, wall): (Index, Wall), missed: Option<Skip>) {
-        match missed {
-            None => self.history.keep_ended(fire),
-            Some(skip) => self.extend_skip(self.history.newest_ended(), (index, wall), skip),
+    pub(super) fn keep(
+        &mut self,
+        fire: &Fire,
+        at: (Index, Wall),
+        missed: Option<Skip>,
+        is_strict: bool,
+    ) {
+        let newest = self.history.newest_ended();
+        if !missed.is_some_and(|skip| self.extend_skip(newest, at, skip, is_strict)) {
+            self.history.keep_ended(fire);
         }
     }
 

@@ -11,6 +11,7 @@ use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::fires::{Execution, verdict_of};
+use super::summary::Summary;
 use crate::job::Status;
 use crate::store::jobs::Job;
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
@@ -174,19 +175,18 @@ impl Job {
     /// The due times in the history, newest first. A rerun belongs to the due time that it repeats,
     /// however late it is.
     pub fn due_times(&self) -> impl Iterator<Item = DueTime<'_>> {
-        DueTimes {
-            job: self,
-            runs: self.newest_executions().peekable(),
-            skips: self.skips().rev().peekable(),
-            reruns: BTreeMap::new(),
-            originals: None,
-            ready: VecDeque::new(),
-        }
+        DueTimes::new(self, self.newest_executions())
+    }
+
+    /// The same without the open fires, of which a job may have thousands.
+    pub fn ended_due_times(&self) -> impl Iterator<Item = DueTime<'_>> {
+        let ended = self.past.iter().flat_map(|past| past.history.summaries().rev());
+        DueTimes::new(self, ended.map(Summary::execution))
     }
 
     /// The newest due time for which a process may have run. `None` if the history has dropped it.
     pub fn last_result(&self) -> Option<DueTime<'_>> {
-        let last = self.due_times().find(|due| due.verdict().is_some())?;
+        let last = self.ended_due_times().find(|due| due.verdict().is_some())?;
         let has_original = last.skip.is_none() && last.trigger() != FireTrigger::Rerun;
         (has_original || last.at >= self.past.as_ref()?.judged_due).then_some(last)
     }
@@ -203,10 +203,11 @@ impl Job {
 }
 
 /// Reads a history backwards, so that the newest due times cost the same however long it is.
-struct DueTimes<'a, R: Iterator, S: Iterator> {
+struct DueTimes<'a, R: Iterator> {
     job: &'a Job,
     runs: Peekable<R>,
-    skips: Peekable<S>,
+    /// In order of due time, so the newest is last.
+    skips: Vec<&'a SkipEntry>,
     /// The reruns whose original has not been reached, by due time, newest first.
     reruns: BTreeMap<Second, Vec<FireRuns>>,
     /// The other fires by their due time. They are read when the first rerun needs them.
@@ -215,11 +216,7 @@ struct DueTimes<'a, R: Iterator, S: Iterator> {
     ready: VecDeque<DueTime<'a>>,
 }
 
-impl<'a, R, S> Iterator for DueTimes<'a, R, S>
-where
-    R: Iterator<Item = Execution>,
-    S: Iterator<Item = &'a SkipEntry>,
-{
+impl<'a, R: Iterator<Item = Execution>> Iterator for DueTimes<'a, R> {
     type Item = DueTime<'a>;
 
     fn next(&mut self) -> Option<DueTime<'a>> {
@@ -242,17 +239,20 @@ where
     }
 }
 
-impl<'a, R, S> DueTimes<'a, R, S>
-where
-    R: Iterator<Item = Execution>,
-    S: Iterator<Item = &'a SkipEntry>,
-{
-    /// The next skip, unless a fire is newer. A fire that waits in vain becomes a skip only when it
-    /// ends, so the index alone does not tell.
+impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
+    fn new(job: &'a Job, newest_first: R) -> Self {
+        // A fire that waits in vain becomes a skip only when it ends, so the index does not tell.
+        let mut skips: Vec<&SkipEntry> = job.skips().collect();
+        skips.sort_by_key(|(.., skip)| (skip.clock_era, skip.until));
+        let runs = newest_first.peekable();
+        Self { job, runs, skips, reruns: BTreeMap::new(), originals: None, ready: VecDeque::new() }
+    }
+
+    /// The next skip, unless a fire is newer.
     fn next_skip(&mut self) -> Option<&'a SkipEntry> {
         let fire = self.runs.peek().map(|run| (run.group, run.due_second()));
         let rerun = self.reruns.last_key_value().map(|(at, _)| *at);
-        self.skips.next_if(|(index, _, skip)| match fire {
+        self.skips.pop_if(|(index, _, skip)| match fire {
             Some((group, at)) => *index > group && skip.until >= at,
             None => Some(skip.until) >= rerun,
         })
@@ -286,8 +286,8 @@ where
         let Some(mut reruns) = self.reruns.remove(&at) else { return due };
         let older = self.originals_at(at).iter().filter(|(group, _)| *group < last.group);
         let older: Vec<FireTrigger> = older.map(|(_, trigger)| *trigger).collect();
-        let yields = last.trigger == FireTrigger::Manual
-            && older.iter().any(|trigger| *trigger != FireTrigger::Manual);
+        let was_due = older.iter().any(|it| *it != FireTrigger::Manual) || self.job.was_rerun(at);
+        let yields = last.trigger == FireTrigger::Manual && was_due;
         while !yields
             && (older.is_empty() || due.outcome() != Some(FinalState::Succeeded))
             && let Some(rerun) = reruns.pop()
@@ -306,7 +306,7 @@ where
         let rerun = self.reruns.range(skip.first..).map(|(at, _)| *at);
         let rerun: Vec<Second> = rerun.take_while(|at| *at <= skip.until).collect();
         for at in rerun {
-            if self.originals_at(at).is_empty() {
+            if self.originals_at(at).iter().all(|(_, trigger)| *trigger == FireTrigger::Manual) {
                 let due = self.with_reruns(DueTime::new(at, Some(entry)));
                 self.ready.push_front(due);
             }

@@ -127,6 +127,7 @@ impl State {
         (index, at): (Index, Wall),
     ) {
         self.save_before(skip.job);
+        let is_strict = self.supports(Feature::Outcomes);
         let Some(job) = self.jobs.get_mut(&skip.job) else { return };
         let past = job.past_mut();
         // These runs may have happened, so they count as errors instead of missed runs.
@@ -136,7 +137,7 @@ impl State {
             past.count_missed(runs);
         }
         if may_share {
-            past.extend_skip(past.history.newest(), (index, at), skip.clone());
+            past.extend_skip(past.history.newest(), (index, at), skip.clone(), is_strict);
         } else {
             past.push_skip(index, at, skip.clone());
         }
@@ -219,7 +220,7 @@ impl State {
                 reason,
                 parent: if fire.due.is_none() { Some(index) } else { None },
             });
-            past.keep(&fire, (index, wall), missed);
+            past.keep(&fire, (index, wall), missed, has_outcomes);
         }
         past.history.trim(keep);
         if deleted {

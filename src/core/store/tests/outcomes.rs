@@ -88,6 +88,12 @@ fn a_due_time_has_one_outcome_over_its_attempts_nodes_and_reruns() {
             "put a; claim 3 due=200; claim 3 due=300; end 5.1 succeeded; end 4.1 missed why=away".into(),
             "Success, 300 succeeded, 200 missed",
         ),
+        (
+            "put a mark=104; skip 3 after=104 until=105; claim 3 hand; end 5.1 failed; \
+             claim 3 rerun due=105; end 7.1 succeeded"
+                .into(),
+            "Failed, 105 failed, 105 succeeded",
+        ),
         // A manual run in the same second does not take the rerun of the due time.
         (
             "put a mark=0; claim 3 due=106; end 4.1 failed; claim 3 hand; end 6.1 failed; claim 3 rerun due=106; end 8.1 succeeded".into(),
@@ -100,6 +106,22 @@ fn a_due_time_has_one_outcome_over_its_attempts_nodes_and_reruns() {
             assert_eq!(outcomes(&state), wanted, "schema {schema}: {script}");
             assert_eq!(load(&chunks(&state)).as_ref(), Ok(&state), "{script}");
         }
+    }
+}
+
+/// A rerun takes every due time between the ends of an entry for skipped.
+#[test]
+fn skips_share_an_entry_only_if_no_other_due_time_is_between_them() {
+    let three = "put a keep=0; claim 3 due=200; claim 3 due=210; claim 3 due=220";
+    let [first, second, third] = [4, 5, 6].map(|group| format!("end {group}.1 missed why=away"));
+    for (ends, wanted) in [
+        ([&*first, &second, &third], "Untriggered, 220 missed x3"),
+        ([&second, &first, &third], "Untriggered, 220 missed, 210 missed, 200 missed"),
+        ([&first, &third, &second], "Untriggered, 220 missed, 210 missed, 200 missed"),
+        (["end 5.1 succeeded", &first, &third], "Success, 220 missed, 200 missed"),
+    ] {
+        let state = world(SCHEMA, &format!("{three}; {}", ends.join("; "))).state;
+        assert_eq!(outcomes(&state), wanted, "{ends:?}");
     }
 }
 
