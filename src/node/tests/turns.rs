@@ -40,11 +40,13 @@ pub(super) struct Turns {
 
 impl Turns {
     /// Adds the fire `group`. `owes` says whether a failed run needs a retry, and `waits` whether a
-    /// run waits for its lock.
+    /// run waits for its lock. No run can wait for the `namesakes`, the open runs of deleted jobs
+    /// with the same name.
     pub(super) fn claim(
         &mut self,
         (claim, group): (&Claim, Index),
         spec: &Spec,
+        namesakes: &[RunId],
         owes: &dyn Fn(RunId) -> bool,
         waits: &dyn Fn(RunId) -> bool,
     ) -> Admission {
@@ -53,6 +55,13 @@ impl Turns {
         let mut new = Vec::new();
         let mut admission = Admission::default();
         let is_rerun = claim.trigger == FireTrigger::Rerun;
+        let is_held = |&node: &NodeId| {
+            let run = RunId { group, node, attempt: 1 };
+            namesakes.iter().any(|&other| overlap(spec, run, other))
+        };
+        if nodes.iter().all(is_held) && !is_rerun && claim.trigger != FireTrigger::Manual {
+            return Admission { skipped: nodes.len(), ..admission };
+        }
         for other in targets.clone() {
             let meets =
                 |&node: &NodeId| overlap(spec, RunId { group, node, attempt: 1 }, other.run);
@@ -72,7 +81,7 @@ impl Turns {
             targets.retain(|target| target.run != other.run);
         }
         let first_rerun = targets.iter().find(|other| other.is_rerun).map(|other| other.run.group);
-        for &node in nodes {
+        for &node in nodes.iter().filter(|node| !is_held(node)) {
             let run = RunId { group, node, attempt: 1 };
             let others = targets.iter().filter(|other| overlap(spec, run, other.run));
             let others =

@@ -262,6 +262,8 @@ impl Watch {
                 let least = claimed.lock_timeout.as_millis();
                 assert!(waited >= least as i64 - SKEW_MS, "{run} has waited for {waited} ms only");
             }
+            // An operator need not wait for the deadline.
+            (FinalState::Missed, Some(Reason::Forgotten | Reason::NodeRemoved)) => {}
             // The time for which the node was unreachable before counts towards the deadline.
             (FinalState::Missed, Some(Reason::Unreachable))
                 if claimed.has_lock && since != claimed.wall => {}

@@ -2,7 +2,7 @@
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_core::job::Spec;
+use bellwether_core::job::{Concurrency, Feature, Spec};
 use bellwether_core::store::{Claim, Ending, FinalState, Job, Queue, Reason, StateChange};
 
 use super::Oracle;
@@ -31,7 +31,15 @@ impl Oracle {
         let spec = &self.claimed[&index];
         let owes = |run| self.owed.contains_key(&run);
         let waits = |run| self.slots.was_waiting(run);
-        let admission = self.turns.claim((claim, index), spec, &owes, &waits);
+        let mut namesakes = Vec::new();
+        if spec.concurrency != Concurrency::Allow && self.state.supports(Feature::Outcomes) {
+            for (run, _) in self.state.open_runs().filter(|(_, job)| *job != claim.job) {
+                if self.claimed.get(&run.group).is_some_and(|other| other.name == spec.name) {
+                    namesakes.push(run);
+                }
+            }
+        }
+        let admission = self.turns.claim((claim, index), spec, &namesakes, &owes, &waits);
         let Admission { skipped, dropped, given_up, replaced } = admission;
         for run in dropped {
             let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
