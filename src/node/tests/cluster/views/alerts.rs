@@ -122,10 +122,7 @@ impl Trial {
         let is_end = |fire: &Fire| {
             fire.parts.values().all(|it| it.is("succeeded")) && fire.parts.values().any(is_later)
         };
-        // The cluster remembers one alert for each job, so another one takes the place of a miss.
-        let is_displaced = case.alert().is_some_and(|alert| alert.at >= last.at);
         !is_of_miss(&case.new)
-            || is_displaced
             || case.ended_fires().any(is_end)
             || self.was_suspended_since(case, last)
     }

@@ -1,5 +1,6 @@
 //! Compares each view with the histories, while no run is open and nothing fails.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_http::Method;
@@ -90,19 +91,15 @@ impl Trial {
         let case = || format!("{name}: {} for {:?}", json!(rest), history.ranges);
         self.check(OUTCOME_IS_TRUE, counts == BTreeMap::from(wanted), case);
         // A range may lie around other due times, so it has no exact place.
-        let is_made_up = |item: &Value| {
-            let second = second_of(text(item, "scheduled_for"));
-            history.due_times.iter().any(|due| due.is_made_up && due.second == second)
-        };
         let with_runs = items(&list).iter().filter(|item| item["skipped_from"].is_null());
-        let with_runs = with_runs.filter(|item| !is_made_up(item));
         let seconds: Vec<i64> = with_runs.map(|it| second_of(text(it, "scheduled_for"))).collect();
         let case = || format!("{name} has the order {seconds:?}");
         self.check(NEWEST_IS_FIRST, seconds.iter().rev().is_sorted(), case);
         let newest = items(&list).first().unwrap_or(&Value::Null);
         let case = || format!("{name}: last_outcome in {object}, and {newest}");
         self.check(VIEWS_AGREE, object["last_outcome"] == *newest, case);
-        let letters: Vec<char> = items(&list).iter().filter_map(letter).take(10).collect();
+        let letters: Vec<char> =
+            items(&list).iter().flat_map(|item| letters(history, item)).take(10).collect();
         let recent: String = letters.iter().rev().collect();
         let case = || format!("{name}: recent is {}, not {recent}", object["recent"]);
         self.check(VIEWS_AGREE, object["recent"] == recent, case);
@@ -380,12 +377,17 @@ fn is_outcome_of(item: &Value, due: &DueTime) -> bool {
         })
 }
 
-/// The letter of an outcome in `recent`. Skipped runs have none.
-fn letter(item: &Value) -> Option<char> {
-    match text(item, "outcome") {
-        "skipped" => (item["succeeded_nodes"] != 0).then_some('s'),
-        word => word.chars().next(),
+/// The letters in `recent` for an item of the outcomes: one for each node, the last attempts first.
+/// Skipped runs have none.
+fn letters(history: &History, item: &Value) -> Vec<char> {
+    let is_it = |due: &&DueTime| due.parts.values().any(|it| item["execution_id"] == it.run.id);
+    let mut words = vec![text(item, "outcome")];
+    if let Some(due) = history.due_times.iter().find(is_it) {
+        let mut parts: Vec<&Part> = due.parts.values().collect();
+        parts.sort_by_key(|part| (Reverse(part.run.attempt), part.run.group));
+        words = parts.iter().map(|part| part.words[0].as_str()).collect();
     }
+    words.iter().filter(|word| **word != "skipped").filter_map(|word| word.chars().next()).collect()
 }
 
 /// The parts that a rerun of the due time at `second` must do.
