@@ -1,14 +1,12 @@
 // The plot of the duration and the outcome of the due times in the history of a job.
 
-import { get, getOptional, path } from "./api.js";
+import { getOptional, path } from "./api.js";
 import { card, h, percent } from "./dom.js";
 import { OUTCOME_LEGEND, colourOf, legend, outcomeOf } from "./states.js";
 import { DAY, HOUR, MINUTE, SECOND, count, runPath, short, span } from "./text.js";
 
-/** An outcome has about 300 bytes, and a view is to stay small. */
-const DUE_TIMES_MAX = 30;
-/** Among so many runs, the plot looks for their durations. */
-const RUNS_MAX = 1_000;
+const DUE_TIMES_MAX = 100;
+const FIELDS = "scheduled_for,outcome,count,attempt,reruns,duration_ms,execution_id";
 /** With fewer due times, the bars do not get wider. */
 const SLOTS_MIN = 20;
 const TOP = 8;
@@ -30,13 +28,9 @@ const HALF_SCALES_MS = [
  * @returns {Promise<object[]>}
  */
 export async function readHistory(name) {
-  const [outcomes, runs] = await Promise.all([
-    getOptional(`${path("jobs", name, "outcomes")}?_end=${DUE_TIMES_MAX}`),
-    get(`${path("jobs", name, "executions")}?_end=${RUNS_MAX}&fields=id,duration_ms`),
-  ]);
-  const durations = new Map(runs.map((run) => [run.id, run.duration_ms]));
-  return (outcomes ?? []).filter((due) => due.outcome !== "open" && due.count > 0)
-    .map((due) => ({ ...due, ms: durations.get(due.execution_id) ?? 0 }));
+  const list = `${path("jobs", name, "outcomes")}?_end=${DUE_TIMES_MAX}&fields=${FIELDS}`;
+  return (await getOptional(list) ?? []).filter((due) => due.outcome !== "open")
+    .map((due) => ({ ...due, ms: due.duration_ms ?? 0 }));
 }
 
 /**

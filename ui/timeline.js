@@ -130,7 +130,8 @@ function grid({ place, ticks, readAt }) {
 }
 
 function track(lane, scale) {
-  const runs = lane.runs.map((run) => ({ ...run, end: run.end ?? scale.readAt }));
+  const runs = lane.runs.map((run) =>
+    ({ ...run, end: run.end ?? run.unknown_since ?? scale.readAt }));
   const due = lane.due.map((times) => ({ ...times, state: "due" }));
   const layerOf = (one) => DRAWING_ORDER.indexOf(kindOf(one));
   const bars = coalesce([...runs, ...due], scale)

@@ -26,8 +26,8 @@ use super::index::job_lists::ListQuery;
 use super::response::incremental::{self, Outcome};
 use super::response::paging::{JobQuery, Page};
 use super::router::params::{CLUSTER, MEMBER_SORT};
+use super::runs::contact::contact;
 use super::runs::open_runs;
-use super::runs::render::contact;
 use super::types::{
     self, AgentStatus, Health, JsonStr, MemberCounts, MemberRole, MemberStatus, NodeStatus,
     Problem, Readiness,

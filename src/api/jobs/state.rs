@@ -9,9 +9,10 @@ use bellwether_core::schedule::{JobHealth, RecentRuns, replaced_in_a_row};
 use bellwether_core::store::{Execution, FinalState, Fire, Job};
 
 use crate::ApiView;
+use crate::runs::contact::unknown_since;
 use crate::runs::history::id_of;
 use crate::runs::outcomes::{self, decisive, node_of, reason_of, unaccounted};
-use crate::runs::render::{HistoryEntry, unknown_since};
+use crate::runs::render::HistoryEntry;
 use crate::runs::skipped::last_due_time;
 use crate::types::{JobState, JobStateKeys, JobStateName};
 

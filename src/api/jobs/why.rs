@@ -5,12 +5,13 @@
 
 mod controls;
 mod history;
-pub(crate) mod moment;
+mod moment;
 pub(crate) mod reply;
 
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::runs::render::HistoryEntry;
+use crate::runs::skipped;
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::Second;
 use bellwether_core::cron::civil::format_local;
@@ -351,7 +352,7 @@ impl WhyQuestion<'_> {
             let text = format!("It runs after each success of {parent}, which {ended}.");
             return Some(Explained::new("parent", text));
         }
-        let (schedule, _) = moment::schedule(self.view, valid.timing)?;
+        let (schedule, _) = skipped::schedule(self.view, valid.timing)?;
         let text = "It has no due times: it has only manual runs.";
         schedule.is_manual().then(|| Explained::new("not_due", text))
     }
@@ -368,17 +369,17 @@ impl WhyQuestion<'_> {
 
     /// The due time within the question.
     fn due(&self) -> Option<Second> {
-        let (schedule, zone) = moment::schedule(self.view, self.in_force()?.timing)?;
+        let (schedule, zone) = skipped::schedule(self.view, self.in_force()?.timing)?;
         self.due_by(&schedule, &zone)
     }
 
     fn not_due(&self) -> Option<Explained> {
         let valid = self.in_force()?;
-        let (schedule, zone) = moment::schedule(self.view, valid.timing)?;
+        let (schedule, zone) = skipped::schedule(self.view, valid.timing)?;
         if self.due_by(&schedule, &zone).is_some() {
             return None;
         }
-        let current = moment::schedule(self.view, &self.job.timing);
+        let current = skipped::schedule(self.view, &self.job.timing);
         let is_due_now = current.is_some_and(|(now, zone)| self.due_by(&now, &zone).is_some());
         if is_due_now && let Some(change) = valid.ended {
             let old = &valid.timing.schedule;

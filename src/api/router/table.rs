@@ -27,7 +27,7 @@ use crate::cluster::operations::{forget, kill};
 use crate::cluster::{audit, operations, voters};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::{edit, notify, preview, silence, trigger, versions, why};
-use crate::runs::{all_jobs, outcomes, output, rerun};
+use crate::runs::{all_jobs, output, rerun};
 use crate::status::{lanes, locks, metadata, summary, suspensions, timeline};
 use crate::types::{
     AllowedMethods, AttentionItem, AuditItem, DueTimeOutcome, Explanation, Health, HeldLock,
@@ -129,9 +129,9 @@ fn jobs_routes() -> Vec<Route> {
         reads("/v1/jobs/{job}/why", reason, why::explain)
             .does("Explain why a job did or did not run", Filtered)
             .takes(&[AT, READER_ZONE]),
-        reads("/v1/jobs/{job}/outcomes", ended, outcomes::list)
+        reads("/v1/jobs/{job}/outcomes", ended, runs::list_outcomes)
             .does("List what has become of each due time of a job, newest first", Filtered)
-            .takes(&[START, END]),
+            .takes(&[START, END, FIELDS]),
     ]
 }
 

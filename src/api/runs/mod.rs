@@ -2,10 +2,12 @@
 //!
 //! `all_jobs` lists the runs of all jobs, and `output` serves the output of one. A `query` selects
 //! runs from the `history` of a job. `render` makes an `execution` of each, with the `reason` for a
-//! failure, or the `holders` of its lock. `outcomes` shows what has become of each due time, and
-//! `rerun` repeats those that lack a success, also single ones of a range that was `skipped`.
+//! failure, the `holders` of its lock, or the `contact` with its node. `outcomes` shows what has
+//! become of each due time, and `rerun` repeats those that lack a success, also single ones of a
+//! range that was `skipped`.
 
 pub(super) mod all_jobs;
+pub(super) mod contact;
 mod execution;
 pub(super) mod history;
 pub(super) mod holders;
@@ -33,11 +35,16 @@ use super::types;
 use super::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_core::cron::civil::format_utc;
+use bellwether_core::json::object::ToJson;
 use bellwether_core::store::Job;
 use bellwether_http::{Body, Response};
 use history::{id_of, newest_first};
 use query::states;
 use render::{HistoryEntry, Style};
+
+/// How many outcomes a response has by default, and at most.
+const OUTCOMES_DEFAULT: usize = 100;
+const OUTCOMES_MAX: usize = 1_000;
 
 /// Lists the executions of a job, newest first.
 pub(super) fn list(call: &Call<'_>) -> Handled {
@@ -65,6 +72,21 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
     let total = found.len();
     let found = found.iter().map(|item| (job.id, ExecutionItem::of(item)));
     Ok(RunList::of(call, false)?.into_action(view, page.cut(found), total))
+}
+
+/// Lists the outcomes of the due times of a job, newest first.
+pub(super) fn list_outcomes(call: &Call<'_>) -> Handled {
+    let job = existing_job(call, call.segment(0))?;
+    let page = Page::limited(call, OUTCOMES_DEFAULT, OUTCOMES_MAX)?;
+    let fields = Fields::of(call, types::DueTimeOutcome::keys())?;
+    let (found, total) = page.window(job.due_times());
+    let shown = found.iter().filter_map(|due| outcomes::object(call.view, job, due));
+    let mut body = Vec::new();
+    fields.put_array(shown.map(|object| object.to_json()), &mut body);
+    let responder = Responder::of(call);
+    Ok(incremental::start(call.view, move |_, _| {
+        Ok(responder.json(std::mem::take(&mut body), total))
+    }))
 }
 
 /// Shows the execution with the given id.

@@ -4,36 +4,15 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, RunId};
-use bellwether_core::json::object::ToJson;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{DueTime, Execution, FinalState, Job, Role};
-use bellwether_http::Response;
 
-use super::existing_job;
 use super::history::id_of;
 use super::reason::{self, Cause};
 use super::render::HistoryEntry;
 use super::skipped::last_due_time;
-use crate::response::paging::Page;
+use crate::ApiView;
 use crate::types::DueTimeOutcome;
-use crate::{ApiAction, ApiView, Call, Handled};
-
-/// How many outcomes a response has by default, and at most.
-const SHOWN_DEFAULT: usize = 100;
-const SHOWN_MAX: usize = 1_000;
-
-/// Lists the outcomes of the due times of a job, newest first.
-pub(crate) fn list(call: &Call<'_>) -> Handled {
-    let job = existing_job(call, call.segment(0))?;
-    let page = Page::limited(call, SHOWN_DEFAULT, SHOWN_MAX)?;
-    let (found, total) = page.window(job.due_times());
-    let shown: Vec<_> = found.iter().filter_map(|due| object(call.view, job, due)).collect();
-    let mut response = Response::json(200, shown.to_json());
-    if let Some(total) = total {
-        response = response.header("X-Total-Count", total.to_string());
-    }
-    Ok(ApiAction::Now(response))
-}
 
 /// The execution that shows what has become of `due`: an open one, or else the worst result.
 pub(crate) fn decisive<'a>(due: &DueTime<'a>) -> Option<HistoryEntry<'a>> {
@@ -61,6 +40,8 @@ pub(crate) fn has_succeeded(execution: &Execution) -> bool {
 pub(crate) fn object(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option<DueTimeOutcome> {
     let shown = decisive(due)?;
     let outcome = if due.is_open() { None } else { due.outcome() };
+    let is_measured = |end: FinalState| end.may_have_started() && end != FinalState::Lost;
+    let measured = if outcome.is_some_and(is_measured) { due.worst() } else { None };
     Some(DueTimeOutcome {
         scheduled_for: last_due_time(view, job, due).wall(),
         trigger: due.trigger().name().into(),
@@ -68,6 +49,7 @@ pub(crate) fn object(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option
         count: due.count,
         skipped_from: due.range().map(|skip| skip.first.wall()),
         finished_at: outcome.and(due.finished()),
+        duration_ms: measured.map(|(_, ending)| ending.duration_ms),
         execution_id: id_of(view, &shown).into(),
         node_name: node_of(view, &shown).into(),
         attempt: shown.attempt(),

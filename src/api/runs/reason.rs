@@ -21,8 +21,8 @@ use bellwether_core::store::{
     Ending, Execution, FinalState, Job, Killed, LockMiss, Reason, RunState, SkipReason,
 };
 
+use super::contact::unknown_since;
 use super::holders;
-use super::render::unknown_since;
 use crate::{ApiView, LeaderView};
 
 /// Most bytes of output that a cause quotes.

@@ -1,21 +1,21 @@
 //! Converts executions to the JSON objects of the API.
 
 use std::borrow::Cow;
-use std::time::Duration;
 
 use bellwether_base::ident::{Index, NodeId};
-use bellwether_base::time::{Now, Second, Wall};
+use bellwether_base::time::{Second, Wall};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::dispatch::RunContact;
 use bellwether_core::run::launch::{claimed_spec, node_name};
 use bellwether_core::schedule::usual_duration;
 use bellwether_core::store::{Execution, FireTrigger, Job, Killed, RunState, Skip, State};
 
+use super::contact::{contact, unknown_since};
 use super::execution::ExecutionFacts;
 use super::reason;
 use super::reason::Cause;
+use crate::ApiView;
 use crate::types::{self, ExecutionState};
-use crate::{ApiView, LeaderView};
 
 /// One run, or one range of skipped due times.
 #[derive(Clone, Copy)]
@@ -301,44 +301,6 @@ fn kill_at(view: &ApiView<'_>, job: &Job, execution: &Execution) -> Option<Wall>
     let killed = if view.state.is_to_end(run) { view.state.killed_at(run)? } else { view.now.wall };
     let spec = claimed_spec(view.state.fire(job.id, run.group)?)?;
     Some(killed + spec.kill_grace)
-}
-
-impl LeaderView<'_> {
-    /// Whether `node` can be reached, and how long it has been silent. A session stays open for
-    /// some time after the last message.
-    pub fn contact(&self, node: NodeId, now: Now) -> (bool, Duration) {
-        let is_open = self.dispatch.is_reachable(node);
-        let heard = self.sessions.last_received(node);
-        let silent =
-            heard.map_or_else(|| self.dispatch.silent_for(node, now), |at| now.mono.since(at));
-        (is_open && (heard.is_none() || self.sessions.is_responsive(node, now.mono)), silent)
-    }
-}
-
-impl ApiView<'_> {
-    /// Since when an open run has been running; `None` if this node does not know that it is.
-    pub(crate) fn running_since(&self, execution: &Execution) -> Option<Wall> {
-        let since = self.leads?.dispatch.running_since(execution)?;
-        self.responds(execution.run.node).then_some(since)
-    }
-}
-
-/// When the node of a run that may have a process last responded, if it no longer does.
-pub(crate) fn unknown_since(view: &ApiView<'_>, execution: &Execution) -> Option<Wall> {
-    let contact_of_run = view.leads?.dispatch.contact(execution.id());
-    let may_run = execution.run.state == RunState::Open
-        && !matches!(contact_of_run, RunContact::Unsent | RunContact::Concluding);
-    let node = execution.run.node;
-    (may_run && !view.responds(node)).then(|| contact(view, node).1)
-}
-
-/// Whether a node is reachable, and when it last responded. Only the leader knows this of other
-/// nodes; elsewhere, other nodes are shown as unreachable.
-pub(crate) fn contact(view: &ApiView<'_>, node: NodeId) -> (bool, Wall) {
-    let Some(leads) = view.leads else { return (node == view.me, view.now.wall) };
-    let (is_reachable, silent) = leads.contact(node, view.now);
-    let silent_ms = i64::try_from(silent.as_millis()).unwrap_or(i64::MAX);
-    (is_reachable, Wall(view.now.wall.0.saturating_sub(silent_ms)))
 }
 
 fn skip_object<'a>(job: &'a Job, index: Index, wall: Wall, skip: &'a Skip) -> types::Execution<'a> {

@@ -109,7 +109,8 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
 }
 
 /// The due times in `range`, and of each range of skipped ones the first `max`. A manual run has
-/// one only once it is rerun. Of several in one second, the one counts that is open or has not succeeded.
+/// one only once it is rerun. Of several in one second, the one counts that is open or has not
+/// succeeded.
 fn due_times<'a>(
     view: &ApiView<'_>,
     job: &'a Job,

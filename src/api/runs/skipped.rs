@@ -3,11 +3,10 @@
 use std::ops::RangeInclusive;
 
 use bellwether_base::time::Second;
-use bellwether_core::cron::JobTraits;
-use bellwether_core::store::{DueTime, InterruptionCause, Job, Skip};
+use bellwether_core::cron::{self, JobTraits, Schedule, Zone};
+use bellwether_core::store::{DueTime, InterruptionCause, Job, JobTiming, Skip};
 
 use crate::ApiView;
-use crate::jobs::why::moment::schedule;
 
 /// Most due times of one skip that are looked at.
 const SEARCHED_MAX: usize = 20_000;
@@ -77,4 +76,11 @@ fn skipped<'a>(
     let pauses: Vec<_> = pauses.filter(|it| *it.start() <= to && from <= *it.end()).collect();
     let is_owed = move |due: &Second| !pauses.iter().any(|pause| pause.contains(due));
     Box::new(times.flatten().take(SEARCHED_MAX).filter(is_owed))
+}
+
+/// The schedule of a job and its time zone; `None` if one of them can't be read on this node.
+pub(crate) fn schedule(view: &ApiView<'_>, timing: &JobTiming) -> Option<(Schedule, Zone)> {
+    let expression = cron::parse(&timing.schedule).ok()?;
+    let zone = view.zones.zone(expression.zone.as_deref().unwrap_or(&timing.timezone))?;
+    Some((expression.schedule, zone))
 }

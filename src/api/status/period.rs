@@ -9,6 +9,7 @@ use bellwether_core::store::{FinalState, Job};
 
 use crate::index::order::Rank;
 use crate::router::params::{FROM, REACHES};
+use crate::runs::contact::unknown_since;
 use crate::runs::history::{id_of, newest_first};
 use crate::runs::outcomes::Selection;
 use crate::runs::render::HistoryEntry;
@@ -157,7 +158,12 @@ impl<'a> Span<'a> {
 
     pub(super) fn object(&self, view: &ApiView<'_>) -> RunSpan {
         let Self { start, end, count, is_superseded: superseded, .. } = *self;
+        let unknown_since = match &self.shown {
+            HistoryEntry::Run(execution) => unknown_since(view, execution),
+            HistoryEntry::Skip(..) => None,
+        };
         RunSpan {
+            unknown_since,
             id: id_of(view, &self.shown).into(),
             state: self.state.into(),
             start,

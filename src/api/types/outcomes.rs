@@ -62,6 +62,8 @@ json_struct! {
         /// When the outcome was reached; null while it is open.
         #[serde(with = "rfc3339")]
         pub finished_at: Option<Wall>,
+        /// How long the execution below took, in milliseconds, if that is known.
+        pub duration_ms: Option<u64>,
         /// The execution that shows the outcome.
         pub execution_id: JsonStr<'static>,
         /// The node of that execution; empty if it has none.

@@ -15,7 +15,8 @@ json_struct! {
         /// The jobs that need attention, the worst first and silenced ones last.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub problems: Option<Vec<JobProblems>>,
-        /// The number of these jobs, including those that are not listed. Above 100, it is estimated.
+        /// The number of these jobs, including those that are not listed. Above 100, it is
+        /// estimated.
         pub problem_jobs: usize,
         /// The jobs that are failing, late or long, the newest problem first.
         pub attention: Vec<AttentionItem<'a>>,
@@ -214,6 +215,11 @@ json_struct! {
         pub end: Option<Wall>,
         /// The number of runs and due times.
         pub count: u64,
+        /// When the node of that execution last responded, if it is open and the node no longer
+        /// does.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub unknown_since: Option<Wall>,
         /// Whether a retry or a rerun has taken the place of that execution.
         #[serde(skip_serializing_if = "is_default")]
         pub superseded: bool,

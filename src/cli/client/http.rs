@@ -301,7 +301,11 @@ fn log_request(method: &str, target: &str, response: &io::Result<ClientResponse>
         Ok(response) => response.status.to_string(),
         Err(error) => format!("no response ({})", escape_control(&error.to_string())),
     };
-    let path = escape_control(without_query(target));
+    let mut path = escape_control(without_query(target));
+    // The status of a dry run is that of the real change.
+    if target.split(['?', '&']).skip(1).any(|parameter| parameter == "dry-run") {
+        path += "?dry-run";
+    }
     let elapsed_ms = began.elapsed().as_millis();
     log::debug!(target: CLIENT, "{method} {path}: {result} after {elapsed_ms} ms");
 }

@@ -212,7 +212,7 @@ the command, not the run.",
             Opt::value("since", "TIME")
                 .sent()
                 .help("Repeats each due time of JOB from TIME on that lacks a success."),
-            Opt::value("until", "TIME").sent().requires("since").help("Only up to this time or day."),
+            Opt::value("until", "TIME").sent().requires("since").help("Only up to this due time."),
             Opt::value("at", "TIME").sent().excludes("since").help("Repeats this due time of JOB."),
             Opt::value("timezone", "ZONE")
                 .sent()

@@ -15,11 +15,11 @@ use bellwether_core::store::{
 };
 
 use super::reply::with_cause;
-use super::{Explained, WhyQuestion, moment};
+use super::{Explained, WhyQuestion};
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
 use crate::runs::reason::{self, Cause};
 use crate::runs::render::HistoryEntry;
-use crate::runs::skipped::last_due_time;
+use crate::runs::skipped::{last_due_time, schedule};
 use crate::types::ExecutionState;
 
 /// How the last due time of a parent job ended before the question, as a clause.
@@ -292,7 +292,7 @@ impl<'a> WhyQuestion<'a> {
     fn catchup_advice(&self, due: Second, decided: Wall) -> String {
         let Ok(spec) = Spec::from_bytes(&self.job.spec) else { return String::new() };
         let late = Duration::from_secs((decided.second() - due).unsigned_abs());
-        let schedule = moment::schedule(self.view, &self.job.timing);
+        let schedule = schedule(self.view, &self.job.timing);
         let next = schedule.and_then(|(it, zone)| it.next_after(due, &self.traits(&zone)));
         let is_newest = next.is_none_or(|next| next > decided.second());
         match spec.catchup {

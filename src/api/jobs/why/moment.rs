@@ -2,11 +2,12 @@
 
 use bellwether_base::time::Second;
 use bellwether_core::cron::moment::{self, Direction, Form, Moment};
-use bellwether_core::cron::{self, JobTraits, Schedule, Zone, civil};
+use bellwether_core::cron::{JobTraits, Schedule, Zone, civil};
 use bellwether_core::store::{Job, JobTiming};
 
 use crate::router::params::AT;
 use crate::runs::render::HistoryEntry;
+use crate::runs::skipped::schedule;
 use crate::runs::{find_named, group_in};
 use crate::{ApiError, ApiView, Call};
 
@@ -61,13 +62,6 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
     };
     let former = if last < newest.created.second() { deleted().find(existed) } else { None };
     Ok((former.unwrap_or(newest), subject))
-}
-
-/// The schedule of a job and its time zone; `None` if one of them can't be read on this node.
-pub(crate) fn schedule(view: &ApiView<'_>, timing: &JobTiming) -> Option<(Schedule, Zone)> {
-    let expression = cron::parse(&timing.schedule).ok()?;
-    let zone = view.zones.zone(expression.zone.as_deref().unwrap_or(&timing.timezone))?;
-    Some((expression.schedule, zone))
 }
 
 /// The zone in which the times of a job are shown.

@@ -35,8 +35,8 @@ pub struct Version {
     pub spec: Rc<[u8]>,
 }
 
-/// The number of a version, and the record that has replaced it. The fires that were claimed between
-/// the two have this version.
+/// The number of a version, and the record that has replaced it. The fires that were claimed
+/// between the two have this version.
 pub(in crate::store) type VersionSpan = (u64, Index);
 
 /// A version that another one has replaced.

@@ -15,7 +15,7 @@
 //! | 4, 3 | node, attempt |
 //! | 4 | index of the record that ended the run, minus the group; 0 when there is no record |
 //! | 4 | exit code, signal or errno |
-//! | 1 | final state, trigger, whether there is a due time; only in memory: whether it was retried |
+//! | 1 | final state, trigger, whether there is a due time; in memory also whether it was retried |
 //! | 1, 1 | reason and type of the number above; stage of a failed start, or cause of a lock miss |
 
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};

@@ -4,10 +4,10 @@
 //! pause; the former names of nodes; the interruptions; the notifications; each job in order of id,
 //! followed by its open fires, the summaries of its ended fires, its skips, its former schedules,
 //! its controls, and what its results need beside the summaries; the stored responses; the staged
-//! jobs of a restore; the audit trail; the former versions of jobs. A chunk ends with the entry that
-//! reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however many
-//! calls it takes to create them. If a job changes before the cursor reaches it, the old version is
-//! encoded at once, so the snapshot shows the state as it was at the start.
+//! jobs of a restore; the audit trail; the former versions of jobs. A chunk ends with the entry
+//! that reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however
+//! many calls it takes to create them. If a job changes before the cursor reaches it, the old
+//! version is encoded at once, so the snapshot shows the state as it was at the start.
 //!
 //! `walk` visits the jobs as they were at the start, and `load` reads a snapshot back.
 

@@ -38,7 +38,10 @@ fn a_due_time_has_one_outcome_over_its_attempts_nodes_and_reruns() {
         (format!("{retried}; retry 4.1 on=1; end 4.1.2 succeeded"), "Success, 200 succeeded"),
         // The retry has moved to another node, and back.
         (
-            format!("{retried}; retry 4.1 on=2; end 4.2.2 failed; retry 4.2.2 on=1; end 4.1.3 succeeded"),
+            format!(
+                "{retried}; retry 4.1 on=2; end 4.2.2 failed; retry 4.2.2 on=1; \
+                     end 4.1.3 succeeded"
+            ),
             "Success, 200 succeeded",
         ),
         (format!("{retried}; retry 4.1 on=1; end 4.1.2 missed"), "Failed, 200 failed"),
@@ -49,15 +52,24 @@ fn a_due_time_has_one_outcome_over_its_attempts_nodes_and_reruns() {
         ),
         // A rerun on the node that lacks a success, on one that replaces it, or on the wrong one.
         (
-            format!("{on_two}; end 4.1 succeeded; end 4.2 missed; claim 3 rerun due=200 on=2; end 7.2 succeeded"),
+            format!(
+                "{on_two}; end 4.1 succeeded; end 4.2 missed; claim 3 rerun due=200 on=2; \
+                     end 7.2 succeeded"
+            ),
             "Success, 200 succeeded",
         ),
         (
-            format!("{on_two}; end 4.1 succeeded; end 4.2 missed; claim 3 rerun due=200 on=3; end 7.3 succeeded"),
+            format!(
+                "{on_two}; end 4.1 succeeded; end 4.2 missed; claim 3 rerun due=200 on=3; \
+                     end 7.3 succeeded"
+            ),
             "Success, 200 succeeded",
         ),
         (
-            format!("{on_two}; end 4.1 succeeded; end 4.2 missed; claim 3 rerun due=200 on=1; end 7.1 succeeded"),
+            format!(
+                "{on_two}; end 4.1 succeeded; end 4.2 missed; claim 3 rerun due=200 on=1; \
+                     end 7.1 succeeded"
+            ),
             "Success, 200 missed",
         ),
         (
@@ -68,7 +80,13 @@ fn a_due_time_has_one_outcome_over_its_attempts_nodes_and_reruns() {
             format!("put a; {TWO_FAILED}; claim 3 rerun due=300; end 8.1 succeeded"),
             "Success, 300 succeeded, 200 failed",
         ),
-        (format!("put a; {TWO_FAILED}; claim 3 rerun due=300"), "Failed, 300 failed open, 200 failed"),
+        (
+            format!(
+                "put a; {TWO_FAILED}; \
+                  claim 3 rerun due=300"
+            ),
+            "Failed, 300 failed open, 200 failed",
+        ),
         // A rerun that never starts changes nothing.
         (
             format!("put a; {TWO_FAILED}; claim 3 rerun due=300; end 8.1 skipped why=asked"),
@@ -85,7 +103,9 @@ fn a_due_time_has_one_outcome_over_its_attempts_nodes_and_reruns() {
         ),
         // The older due time is missed only after the newer one has run.
         (
-            "put a; claim 3 due=200; claim 3 due=300; end 5.1 succeeded; end 4.1 missed why=away".into(),
+            "put a; claim 3 due=200; claim 3 due=300; end 5.1 succeeded; \
+             end 4.1 missed why=away"
+                .into(),
             "Success, 300 succeeded, 200 missed",
         ),
         (
@@ -96,7 +116,9 @@ fn a_due_time_has_one_outcome_over_its_attempts_nodes_and_reruns() {
         ),
         // A manual run in the same second does not take the rerun of the due time.
         (
-            "put a mark=0; claim 3 due=106; end 4.1 failed; claim 3 hand; end 6.1 failed; claim 3 rerun due=106; end 8.1 succeeded".into(),
+            "put a mark=0; claim 3 due=106; end 4.1 failed; claim 3 hand; end 6.1 failed; \
+             claim 3 rerun due=106; end 8.1 succeeded"
+                .into(),
             "Failed, 106 failed, 106 succeeded",
         ),
     ] {

@@ -1,0 +1,48 @@
+//! What the leader knows of the nodes of open runs.
+
+use std::time::Duration;
+
+use bellwether_base::ident::NodeId;
+use bellwether_base::time::{Now, Wall};
+use bellwether_core::run::dispatch::RunContact;
+use bellwether_core::store::{Execution, RunState};
+
+use crate::{ApiView, LeaderView};
+
+impl LeaderView<'_> {
+    /// Whether `node` can be reached, and how long it has been silent. A session stays open for
+    /// some time after the last message.
+    pub fn contact(&self, node: NodeId, now: Now) -> (bool, Duration) {
+        let is_open = self.dispatch.is_reachable(node);
+        let heard = self.sessions.last_received(node);
+        let silent =
+            heard.map_or_else(|| self.dispatch.silent_for(node, now), |at| now.mono.since(at));
+        (is_open && (heard.is_none() || self.sessions.is_responsive(node, now.mono)), silent)
+    }
+}
+
+impl ApiView<'_> {
+    /// Since when an open run has been running; `None` if this node does not know that it is.
+    pub(crate) fn running_since(&self, execution: &Execution) -> Option<Wall> {
+        let since = self.leads?.dispatch.running_since(execution)?;
+        self.responds(execution.run.node).then_some(since)
+    }
+}
+
+/// When the node of a run that may have a process last responded, if it no longer does.
+pub(crate) fn unknown_since(view: &ApiView<'_>, execution: &Execution) -> Option<Wall> {
+    let contact_of_run = view.leads?.dispatch.contact(execution.id());
+    let may_run = execution.run.state == RunState::Open
+        && !matches!(contact_of_run, RunContact::Unsent | RunContact::Concluding);
+    let node = execution.run.node;
+    (may_run && !view.responds(node)).then(|| contact(view, node).1)
+}
+
+/// Whether a node is reachable, and when it last responded. Only the leader knows this of other
+/// nodes; elsewhere, other nodes are shown as unreachable.
+pub(crate) fn contact(view: &ApiView<'_>, node: NodeId) -> (bool, Wall) {
+    let Some(leads) = view.leads else { return (node == view.me, view.now.wall) };
+    let (is_reachable, silent) = leads.contact(node, view.now);
+    let silent_ms = i64::try_from(silent.as_millis()).unwrap_or(i64::MAX);
+    (is_reachable, Wall(view.now.wall.0.saturating_sub(silent_ms)))
+}
