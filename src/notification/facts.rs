@@ -364,10 +364,12 @@ impl<'a> NotificationFacts<'a> {
     }
 
     fn why_resolved(&self) -> &'static str {
+        // The time of a notification is rounded down to the second, that of a silence is not.
+        let at = self.notification.at.second().plus(1).wall();
         match self.job.filter(|job| job.deletion().is_none()) {
             None => "the job was deleted",
             Some(job) if job.facts.disabled => "the job was disabled",
-            Some(job) if job.silence_at(self.notification.at).is_some() => "the job was silenced",
+            Some(job) if job.silence_at(at).is_some() => "the job was silenced",
             Some(_) => "it no longer applies, but the job has not succeeded since",
         }
     }

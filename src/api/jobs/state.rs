@@ -207,7 +207,11 @@ fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
     let (since, until, what, note) = if job.facts.disabled {
         let disabling = job.revisions().iter().rfind(|revision| !revision.disabled);
         let since = disabling.map(|revision| revision.until);
-        (since, job.disabled_until(), "it is disabled", disabled_reason(&job.spec))
+        let mut until = job.disabled_until();
+        if let Some(paused) = view.state.paused() {
+            until = until.zip(paused.until).map(|(own, pause)| own.max(pause));
+        }
+        (since, until, "it is disabled", disabled_reason(&job.spec))
     } else {
         let paused = view.state.paused()?;
         (Some(paused.since.wall()), paused.until, "the cluster is paused", paused.note.clone())

@@ -89,8 +89,9 @@ pub fn runs_of_group(
 pub(crate) struct Rerun {
     /// The nodes whose runs are repeated; `None` if the due time was skipped.
     pub(crate) nodes: Option<BTreeSet<NodeId>>,
-    /// The other nodes that have a result. They must not take over the run of another one.
-    pub(crate) settled: BTreeSet<NodeId>,
+    /// The other nodes that have a result. They must not take over the run of another one. `None`
+    /// if they are no longer known, so that no node may.
+    pub(crate) settled: Option<BTreeSet<NodeId>>,
 }
 
 /// The claim of a manual run of `job`.
@@ -208,7 +209,7 @@ fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<N
     let message = if !why.is_empty() {
         format!("no node can run this job: {why}")
     } else if rerun.is_some_and(|rerun| rerun.nodes.is_some()) {
-        "the job no longer has the node of that run, and its other nodes have a result".into()
+        "the job no longer has the node of that run, and its other nodes may have a result".into()
     } else {
         "no registered node may run this job: see its tags and run_on".into()
     };
@@ -239,7 +240,9 @@ fn choose(
         let is_kept = |node: NodeId| state.member(node).is_some_and(|it| fits(it, &spec.tags));
         wanted = targets.len() + nodes.iter().filter(|node| !is_kept(**node)).count();
     }
-    targets.extend(among(&|node| !nodes.contains(&node) && !settled.contains(&node)));
+    if let Some(settled) = settled {
+        targets.extend(among(&|node| !nodes.contains(&node) && !settled.contains(&node)));
+    }
     targets.truncate(wanted);
     targets.sort_unstable();
     let missing = if spec.runs_on_each() { 0 } else { wanted - targets.len() };

@@ -58,7 +58,7 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
         plan.lost += u64::from(has(FinalState::Lost));
         plan.killed += u64::from(lacking.is_empty() && has(FinalState::Killed));
         let Some(shown) = lacking.last() else { continue };
-        let rerun = rerun_of(due, &lacking);
+        let rerun = rerun_of(job, due, &lacking);
         if *lacks.entry(rerun).or_insert_with_key(|rerun| lacks_node(view, job, rerun)) {
             plan.without_node += 1;
         } else if plan.due_times.len() < room {
@@ -204,10 +204,11 @@ fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDue
     FailedDueTime { scheduled_for: at.wall(), state, execution_id: id_of(view, shown).into() }
 }
 
-fn rerun_of(due: &DueTime<'_>, repeated: &Results<'_>) -> Rerun {
+fn rerun_of(job: &Job, due: &DueTime<'_>, repeated: &Results<'_>) -> Rerun {
     let nodes: Option<BTreeSet<_>> = repeated.iter().map(HistoryEntry::node).collect();
     let mut settled: BTreeSet<_> = due.results().map(|(execution, _)| execution.run.node).collect();
     settled.retain(|node| nodes.as_ref().is_some_and(|nodes| !nodes.contains(node)));
+    let settled = if job.may_lack_runs_of(due) { None } else { Some(settled) };
     Rerun { nodes, settled }
 }
 
@@ -231,19 +232,25 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, repeated: &Results<'_>) 
         let message = format!("the run {} is lost, and may still be running", id_of(view, lost));
         return Err(refused(message).with_remedy(Remedy::Force));
     }
-    let claim = claim_rerun(view, job, force, due.at, &rerun_of(due, repeated))?;
+    let claim = claim_rerun(view, job, force, due.at, &rerun_of(job, due, repeated))?;
     Ok(call.claim(job, claim))
 }
 
-/// The start of the oldest run in the history, if that has dropped runs that did not succeed.
+/// The oldest due time in the history, if that has dropped runs that have failed or were missed.
 fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
-    let ends = job.executions().filter(|one| !one.run.retried).filter_map(|one| one.run.outcome());
-    let errors = ends.filter(|ending| ending.is_error());
-    if job.counts().error_count <= errors.count() as u64 {
+    let mut errors = 0;
+    let mut misses: u64 = job.skips().map(|(.., skip)| u64::from(skip.count)).sum();
+    for ending in job.executions().filter(|it| !it.run.retried).filter_map(|it| it.run.outcome()) {
+        errors += u64::from(ending.is_error());
+        misses += u64::from(!ending.end.may_have_started());
+    }
+    let lacks_misses = job.counts().missed_count > misses && job.has_full_history();
+    if job.counts().error_count <= errors && !lacks_misses {
         return None;
     }
-    let oldest = job.executions().next();
-    Some(oldest.map_or(view.now.wall, |oldest| oldest.recorded_start()))
+    let originals = job.executions().filter(|it| it.trigger != FireTrigger::Rerun);
+    let oldest = originals.map(|it| it.due_second()).min();
+    Some(oldest.map_or(view.now.wall, Second::wall))
 }
 
 fn shown(at: Second) -> String {

@@ -104,8 +104,11 @@ fn a_missed_due_time_is_not_planned_again_when_the_history_has_dropped_its_rerun
         let (group, _) = rerun(&mut world, &format!("rerun?at={at}"));
         world.end(group, 1, Succeeded, b"");
     }
+    assert_eq!(planned(&mut world, ""), [1, 4]);
+    fire(&mut world, 5, &[Succeeded]);
+    fire(&mut world, 6, &[Succeeded]);
     assert_eq!(planned(&mut world, ""), [4]);
-    world.talk(&[("GET /v1/jobs/a/rerun", "200 | ~ \"complete_since\":\"2026-06-01T16:01:00Z\"")]);
+    world.talk(&[("GET /v1/jobs/a/rerun", "200 | ~ \"complete_since\":\"2026-06-01T18:00:00Z\"")]);
 }
 
 /// Skips in a row share one entry, whatever has happened between them.

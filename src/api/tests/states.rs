@@ -150,6 +150,8 @@ fn misses_need_attention_until_each_is_rerun_and_an_old_rerun_ends_no_failure() 
         ("GET /v1/summary", r#"200 | ~ "count":1 | ~ "scheduled_for":"2026-06-01T13:00:00Z""#),
         ("GET /v1/jobs/a/why", "200 | ~ It last succeeded at | ~ it was due at 2026-06-01 13:00."),
         ("GET /v1/jobs/a/why", "200 | ~ With catchup = all"),
+        (&hourly(r#","catchup":"all","catchup_max":1"#), "201"),
+        ("GET /v1/jobs/a/why", "200 | ~ Its catchup_max allows only the newest 1"),
     ]);
     fire(&mut world, 3, &[Failed]);
     let (group, _) = rerun(&mut world, "rerun?at=13:00");
@@ -184,6 +186,41 @@ fn a_rerun_uses_the_nodes_that_the_job_has_now() {
     assert_eq!(nodes, [4]);
     world.end(group, 4, Succeeded, b"");
     assert_eq!(planned(&mut world, ""), [2]);
+}
+
+#[test]
+fn no_node_takes_over_a_rerun_once_the_history_has_dropped_the_original() {
+    let mut world = world();
+    add_workers(&mut world, &[2]);
+    world.talk(&[(&hourly(r#","keep":1"#), "201")]);
+    fire(&mut world, 1, &[Succeeded, Failed]);
+    fire(&mut world, 2, &[Succeeded, Missed]);
+    world.talk(&[("GET /v1/jobs/a/rerun", r#"200 | ~ "complete_since":"2026-06-01T14:00:00Z""#)]);
+    let (group, _) = rerun(&mut world, "rerun?at=14:00");
+    world.end(group, 2, Failed, b"");
+    fire(&mut world, 3, &[Succeeded, Succeeded]);
+    world.talk(&[(&hourly(r#","keep":1,"tags":{"node":"n1"}"#), "201")]);
+    assert_eq!(planned(&mut world, ""), [0; 0]);
+    world.talk(&[
+        ("GET /v1/jobs/a/rerun", r#"200 | ~ "without_node":1"#),
+        ("POST /v1/jobs/a/rerun?at=14:00", "409 | ~ may have a result"),
+    ]);
+}
+
+#[test]
+fn a_child_starts_once_when_the_whole_due_time_of_its_parent_has_succeeded() {
+    let mut world = world();
+    add_workers(&mut world, &[2]);
+    let child = "POST /v1/jobs\n\n{\"name\":\"b\",\"parent_job\":\"a\",\"command\":\"true\"}";
+    world.talk(&[(&hourly(""), "201"), (child, "201")]);
+    fire(&mut world, 1, &[Failed, Failed]);
+    for (number, wanted) in [(1, 0), (2, 1)] {
+        world.talk(&[(&hourly(&format!(r#","tags":{{"node":"n{number}"}}"#)), "201")]);
+        let (group, nodes) = rerun(&mut world, "rerun?at=13:00");
+        assert_eq!(nodes, [number]);
+        world.end(group, number, Succeeded, b"");
+        assert_eq!(world.state.chained().count(), wanted);
+    }
 }
 
 #[test]
@@ -222,6 +259,7 @@ fn the_next_run_is_the_first_due_time_after_a_suspension() {
         ("GET /v1/jobs/a/why?at=2026-10-25T01:00:30Z", "200 | ~ 2026-10-25 02:00+01:00"),
         ("POST /v1/pause\n\n{\"for\":\"150m\"}", "200"),
         (next, r#"200 | ~ "next_run":"2026-06-01T15:00:00Z""#),
+        ("GET /v1/jobs/a?fields=states", r#"200 | ~ "until":"2026-06-01T14:30:00Z""#),
         ("GET /v1/upcoming", r#"200 | ~ "paused":true"#),
         ("POST /v1/pause", "200"),
         (next, r#"200 | = {"next":null}"#),

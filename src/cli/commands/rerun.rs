@@ -122,7 +122,7 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
 fn warn_of_omissions(cx: &Context<'_>, plan: &RerunPlan) {
     if let Some(complete) = plan.complete_since {
         let complete = shown(cx, complete);
-        log::warn!("failed runs before {complete} are no longer kept, so they are not rerun");
+        log::warn!("failed or missed runs before {complete} are no longer kept for a rerun");
     }
     if plan.lost > 0 {
         let lost = counted(plan.lost, "lost due time");

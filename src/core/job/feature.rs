@@ -45,8 +45,9 @@ pub enum Feature {
     /// Locks, reruns, former versions and rollbacks, silences, and pauses and disabled jobs that
     /// end by themselves.
     Controls,
-    /// Ended runs keep their version, lost runs their start, the rerun of an older due time leaves
-    /// the status of its job, and the runs of a deleted job count for the next job of that name.
+    /// Ended runs keep their version, and lost runs their start. A rerun does not count for `keep`,
+    /// and that of an older due time leaves the status of its job. An entry of skips has no other
+    /// due time in its range. The runs of a deleted job count for the next job of that name.
     Outcomes,
 }
 

@@ -194,7 +194,17 @@ impl<'a> WhyQuestion<'a> {
             _ => format!(" and {} other nodes", nodes - 1),
         };
         let state = state_text(ending.end);
-        let mut text = if ending.end == FinalState::Lost {
+        let is_reported = ending.exit_code.is_some() || ending.signal.is_some();
+        let mut text = if ending.end == FinalState::Lost && is_reported {
+            let how = match ending.exit_code {
+                Some(code) => format!("status {code}"),
+                None => "a signal".into(),
+            };
+            format!(
+                "{node} has later reported that it ran at {started} and ended with {how} after \
+                 {took}. It had been given up as lost"
+            )
+        } else if ending.end == FinalState::Lost {
             let lost = self.show(ending.finished.second());
             let is_known = ending.started < ending.finished;
             let began = if is_known { format!("started at {started}") } else { "ran".into() };
@@ -301,6 +311,9 @@ impl<'a> WhyQuestion<'a> {
                 duration::format(late)
             ),
             Catchup::Skip => "With catchup = latest, it would have run later.".into(),
+            Catchup::All if spec.catchup_window.is_none_or(|window| late <= window) => {
+                format!("Its catchup_max allows only the newest {} to run.", spec.catchup_max)
+            }
             Catchup::Latest | Catchup::All => {
                 format!("It was {} late, which exceeds its catchup_window.", duration::format(late))
             }

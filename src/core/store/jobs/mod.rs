@@ -23,7 +23,7 @@ use super::runs::history::History;
 use super::runs::lost::Lost;
 use super::runs::summary::Summary;
 use super::{State, StateChange};
-use crate::job::{Counts, Lock};
+use crate::job::{Counts, Feature, Lock};
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -429,6 +429,7 @@ impl State {
         let Definition { spec, timing, facts, mark, anchor } = definition;
         self.save_before(id);
         self.keep_version(id, &spec);
+        let has_outcomes = self.supports(Feature::Outcomes);
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("every name belongs to a job") };
         self.expiries.remove(job);
         self.locks.define(id, Some(&job.spec), Some(&spec));
@@ -445,7 +446,7 @@ impl State {
         job.decided_until = mark.unwrap_or(job.decided_until);
         job.anchor = anchor.unwrap_or(job.anchor);
         if let Some(past) = &mut job.past {
-            past.history.trim(usize::from(job.facts.keep));
+            past.history.trim(usize::from(job.facts.keep), has_outcomes);
         }
         if before.parent != job.timing.parent {
             self.chains.unlink(id, &before.parent);
@@ -525,8 +526,9 @@ impl State {
             }
         }
         self.keep_deleted(&mut job, wall);
+        let has_outcomes = self.supports(Feature::Outcomes);
         if let Some(past) = &mut job.past {
-            past.history.trim(usize::from(job.facts.keep));
+            past.history.trim(usize::from(job.facts.keep), has_outcomes);
         }
         if job.may_have_runs() || job.deletion().is_some() {
             self.deleted.insert(id, job);

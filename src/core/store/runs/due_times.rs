@@ -191,6 +191,23 @@ impl Job {
         (has_original || last.at >= self.past.as_ref()?.judged_due).then_some(last)
     }
 
+    /// Whether the history may have dropped a fire of `due`. Nobody then knows on which other nodes
+    /// it has succeeded.
+    pub fn may_lack_runs_of(&self, due: &DueTime<'_>) -> bool {
+        match due.skip {
+            Some((index, ..)) => {
+                let oldest = self.executions().next().map(|run| run.group);
+                !due.runs.is_empty() && oldest > Some(*index) && self.has_full_history()
+            }
+            None => due.trigger() == FireTrigger::Rerun,
+        }
+    }
+
+    /// Whether the history has as many fires as it keeps, so that it may have dropped older ones.
+    pub fn has_full_history(&self) -> bool {
+        self.past.as_ref().is_some_and(|past| past.history.is_full(self.facts.keep.into()))
+    }
+
     /// The verdict of [`Job::last_result`], even if the history has dropped that.
     pub fn status(&self) -> Status {
         self.last_result().and_then(|last| last.verdict()).unwrap_or(self.counts().status)

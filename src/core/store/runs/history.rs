@@ -10,7 +10,7 @@ use bellwether_base::ident::{Index, RunId};
 
 use super::fires::{Execution, Fire, RunState};
 use super::summary::Summary;
-use crate::store::record::{Ending, FinalState};
+use crate::store::record::{Ending, FinalState, FireTrigger};
 use crate::store::rules;
 
 /// Maximum number of runs in all ended fires of one job, however many fires it asks to keep. The
@@ -25,8 +25,9 @@ pub(in crate::store) struct History {
     open: VecDeque<Fire>,
     /// The runs of all ended fires, in order of claim, node and attempt.
     ended: VecDeque<Summary>,
-    /// The number of fires in `ended`.
+    /// The number of fires in `ended`, and of the reruns among them.
     ended_fires: usize,
+    ended_reruns: usize,
 }
 
 impl History {
@@ -182,19 +183,27 @@ impl History {
 
     /// Drops the oldest ended fires beyond `keep` fires or [`SUMMARIES_MAX`] runs. The limit on
     /// runs never drops the last ended fire. Open fires are always kept, and their runs do not
-    /// count.
-    pub(in crate::store) fn trim(&mut self, keep: usize) {
-        while self.exceeds(keep) {
-            let Some(oldest) = self.ended.front().map(Summary::group) else { return };
-            let runs = self.ended.partition_point(|summary| summary.group() <= oldest);
+    /// count. With `spares_reruns`, reruns are no fires for `keep`: they must not displace the due
+    /// times that are still to be rerun.
+    pub(in crate::store) fn trim(&mut self, keep: usize, spares_reruns: bool) {
+        while self.exceeds(keep) || !spares_reruns && self.ended_fires > keep {
+            let Some(oldest) = self.ended.front().map(Summary::execution) else { return };
+            let runs = self.ended.partition_point(|summary| summary.group() <= oldest.group);
             self.ended.drain(..runs);
             self.ended_fires -= 1;
+            self.ended_reruns -= usize::from(oldest.trigger == FireTrigger::Rerun);
         }
     }
 
-    /// Whether [`Self::trim`] has something to drop.
+    /// Whether [`Self::trim`] has something to drop, even if it spares reruns.
     pub(in crate::store) fn exceeds(&self, keep: usize) -> bool {
-        self.ended_fires > keep || (self.ended.len() > SUMMARIES_MAX && self.ended_fires > 1)
+        self.ended_fires - self.ended_reruns > keep
+            || (self.ended.len() > SUMMARIES_MAX && self.ended_fires > 1)
+    }
+
+    /// Whether the next ended fire displaces another one.
+    pub(super) fn is_full(&self, keep: usize) -> bool {
+        self.ended_fires - self.ended_reruns >= keep
     }
 
     /// Adds the next summary of a snapshot. Returns false if it is out of order.
@@ -203,7 +212,10 @@ impl History {
         if last >= Some(summary.id()) {
             return false;
         }
-        self.ended_fires += usize::from(last.map(|id| id.group) != Some(summary.group()));
+        if last.map(|id| id.group) != Some(summary.group()) {
+            self.ended_fires += 1;
+            self.ended_reruns += usize::from(summary.execution().trigger == FireTrigger::Rerun);
+        }
         make_room(&mut self.ended);
         self.ended.push_back(summary);
         true
@@ -242,6 +254,7 @@ impl History {
             return;
         }
         self.ended_fires += 1;
+        self.ended_reruns += usize::from(fire.is_rerun());
         // Usually the end, because most fires end in the order in which they were claimed.
         let first = self.ended.partition_point(|summary| summary.group() < fire.group);
         let mut at = first;

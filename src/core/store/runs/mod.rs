@@ -15,8 +15,9 @@ pub(super) mod summary;
 use std::rc::Rc;
 
 use super::jobs::facts::Facts;
-use super::record::{Claim, Ending, FinalState, Finished, Reason, Retry, Skip, SkipReason};
-use super::{SkippedTimes, State, StateChange};
+use super::record::{Claim, Ending, FinalState, Finished, FireTrigger};
+use super::record::{Reason, Retry, Skip, SkipReason};
+use super::{DueTime, SkippedTimes, State, StateChange};
 use crate::job::{Feature, Lock};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
@@ -36,6 +37,7 @@ impl State {
         }
         self.replace_runs(&claim, group, wall);
         let runs = self.first_attempts(&claim, group, wall);
+        let has_outcomes = self.supports(Feature::Outcomes);
         let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("the claim applies") };
         match (claim.decides(), claim.due) {
             (Some(due), _) => {
@@ -64,7 +66,7 @@ impl State {
         let past = job.past_mut();
         past.count_missed(skipped as u64);
         past.history.push(fire);
-        past.history.trim(keep);
+        past.history.trim(keep, has_outcomes);
         StateChange::Claimed(claim.job, group)
     }
 
@@ -187,7 +189,7 @@ impl State {
     }
 
     /// Counts the outcome of a target whose last attempt, `run`, has ended. Closes the fire if that
-    /// was its last unfinished target. An ephemeral job is deleted if the whole fire has succeeded.
+    /// was its last unfinished target. An ephemeral job is deleted if its due time has succeeded.
     pub(super) fn end_target(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) {
         let (fire, at) = self.fire_of(id, run);
         let outcome = fire.runs[at].outcome();
@@ -222,7 +224,13 @@ impl State {
             });
             past.keep(&fire, (index, wall), missed, has_outcomes);
         }
-        past.history.trim(keep);
+        if has_succeeded && has_outcomes && trigger == FireTrigger::Rerun {
+            // A rerun may have left out a node on which its due time has failed.
+            let has_run = |due: &DueTime<'_>| due.runs.iter().any(|(it, _)| it.id() == run);
+            let outcome = job.ended_due_times().find(has_run).and_then(|due| due.outcome());
+            has_succeeded = outcome == Some(FinalState::Succeeded);
+        }
+        job.past_mut().history.trim(keep, has_outcomes);
         if deleted {
             self.drop_if_over(id);
         } else if has_succeeded && job.facts.ends.is_ephemeral() {

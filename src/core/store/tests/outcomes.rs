@@ -148,11 +148,14 @@ fn skips_share_an_entry_only_if_no_other_due_time_is_between_them() {
 }
 
 #[test]
-fn the_rerun_of_an_older_due_time_leaves_the_status_even_if_the_history_has_nothing_else() {
-    for (due, wanted) in [(200, "Failed, 200 succeeded"), (300, "Success, 300 succeeded")] {
-        let script =
-            format!("put a keep=1; {TWO_FAILED}; claim 3 rerun due={due}; end 8.1 succeeded");
-        let state = world(SCHEMA, &script).state;
+fn a_rerun_displaces_no_due_time_and_that_of_an_older_one_leaves_the_status() {
+    for (keep, due, wanted) in [
+        (2, 200, "Failed, 300 failed, 200 succeeded"),
+        (0, 200, "Failed, 200 succeeded"),
+        (0, 300, "Success, 300 succeeded"),
+    ] {
+        let rerun = format!("claim 3 rerun due={due}; end 8.1 succeeded");
+        let state = world(SCHEMA, &format!("put a keep={keep}; {TWO_FAILED}; {rerun}")).state;
         assert_eq!(outcomes(&load(&chunks(&state)).unwrap()), wanted);
     }
 }
