@@ -255,7 +255,7 @@ fn runs_of_a_deleted_job_can_be_killed() {
 #[test]
 fn a_run_can_only_be_forgotten_while_its_node_is_unreachable() {
     let mut world = world();
-    send_order(&mut world, 2);
+    start_run(&mut world, 2);
     world.talk(&[
         ("POST /v1/jobs/a/executions/6-n1-1/forget", "409 | ~ reachable; kill the run instead"),
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200 | ~ \"state\":\"lost\" | ~ forgotten"),
@@ -274,10 +274,12 @@ fn a_run_can_only_be_forgotten_while_its_node_is_unreachable() {
     world.talk(&[(forget, "200 | ~ \"state\":\"missed\"")]);
 }
 
-/// Lets a node get the order of its run, and then fall silent.
-fn send_order(world: &mut World, number: u32) {
+/// Lets a node start its run, and then fall silent.
+fn start_run(world: &mut World, number: u32) {
     let began = Now { mono: Mono(0), ..world.now };
     world.dispatch.session_began(&world.state, node(number), began);
+    let run = RunId { group: Index(6), node: node(number), attempt: 1 };
+    world.dispatch.report(&world.state, run, RunReport::Running(began.wall), began);
     world.dispatch.session_ended(node(number), began);
 }
 
@@ -311,7 +313,7 @@ fn a_node_that_was_silent_for_a_few_beats_is_shown_as_unreachable() {
 fn a_lost_run_that_is_still_alive_is_listed_and_can_be_killed() {
     let mut world = world();
     let run = RunId { group: Index(6), node: node(2), attempt: 1 };
-    send_order(&mut world, 2);
+    start_run(&mut world, 2);
     world.talk(&[
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200"),
         ("GET /v1/busy", "200 | X-Total-Count: 2 | ! \"state\":\"lost\""),

@@ -30,7 +30,9 @@ fn check(world: &mut World, wanted: &str) {
     let summary = world.body("GET /v1/summary", 200);
     assert_eq!(summary["problem_jobs"], usize::from(is_problem), "{summary}");
     if is_problem {
-        assert_eq!(summary["problems"][0]["states"][0], job["states"][0]);
+        // A job that has another problem is late only as a result.
+        let cause = usize::from(states[0] == "late" && states.contains(&"long".into()));
+        assert_eq!(summary["problems"][0]["states"][0], job["states"][cause]);
     }
 }
 
@@ -154,6 +156,7 @@ fn misses_need_attention_until_each_is_rerun_and_an_old_rerun_ends_no_failure() 
         ("GET /v1/jobs/a/why", "200 | ~ Its catchup_max allows only the newest 1"),
     ]);
     fire(&mut world, 3, &[Failed]);
+    pass(&mut world, 181);
     let (group, _) = rerun(&mut world, "rerun?at=13:00");
     world.end(group, 1, Succeeded, b"");
     check(&mut world, "failing");

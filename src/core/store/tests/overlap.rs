@@ -243,10 +243,15 @@ fn only_a_queued_run_can_be_skipped_because_of_an_overlap() {
     }
 }
 
-/// Each skip has the index of its record as its id.
+/// Each skip has the index of its record as its id. A due time and a fire after a parent share
+/// none, so the second stays in the history as a run.
 #[test]
 fn fires_that_one_record_takes_from_the_queue_share_one_skip() {
-    for edit in ["put b forbid after=a", "put b replace after=a"] {
+    for (queued, edit, wanted) in [
+        ("claim 4 due=899", "put b forbid after=a", vec![3]),
+        ("claim 4 due=899", "put b replace after=a", vec![2]),
+        ("claim 4 for=6", "put b forbid after=a", vec![1, 1]),
+    ] {
         let mut world = World::default();
         for line in [
             "vote 1",
@@ -256,7 +261,7 @@ fn fires_that_one_record_takes_from_the_queue_share_one_skip() {
             "claim 3 hand",
             "end 5.1 succeeded",
             "claim 4 hand",
-            "claim 4 for=6",
+            queued,
             "claim 4 due=900",
             edit,
             "claim 4 due=901",
@@ -265,7 +270,6 @@ fn fires_that_one_record_takes_from_the_queue_share_one_skip() {
         }
         let skips: Vec<u32> =
             world.state.job(JobId(4)).unwrap().skips().map(|(.., skip)| skip.count).collect();
-        let wanted = if edit.contains("forbid") { vec![2, 1] } else { vec![2] };
         assert_eq!(skips, wanted, "{edit}: {}", world.line("show 4"));
         assert!(load(&chunks(&world.state)).unwrap() == world.state, "{edit}");
     }
