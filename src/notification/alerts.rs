@@ -8,7 +8,9 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::fields::recipient::recipients;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{JobHealth, RecentRuns, RunStarts, Scheduler, earliest_start};
-use bellwether_core::store::{FinalState, Job, Notification, NotifiedAlert, Silence, State};
+use bellwether_core::store::{
+    DueTime, FinalState, Job, Notification, NotifiedAlert, Silence, State,
+};
 
 use super::subscribers::is_subscribed;
 
@@ -412,8 +414,9 @@ impl Examined<'_> {
     /// How often the job has changed between failures and successes within a day.
     fn changes(&self) -> usize {
         let from = Wall(self.now.wall().0.saturating_sub(DAY.as_millis() as i64));
-        let results =
-            self.job.due_times().filter_map(|due| Some((due.verdict()?, due.finished()?)));
+        let last = self.job.last_result();
+        let result = |due: DueTime<'_>| Some((due.verdict_beside(last.as_ref())?, due.finished()?));
+        let results = self.job.due_times().filter_map(result);
         let recent = results.take_while(|(_, finished)| *finished >= from);
         let outcomes: Vec<bool> = recent.map(|(verdict, _)| verdict.is_failure()).collect();
         outcomes.windows(2).filter(|pair| pair[0] != pair[1]).count()

@@ -3,7 +3,7 @@
 use super::reruns::{fire, miss, planned, rerun};
 use super::why::{at, hourly, pass, world};
 use super::*;
-use FinalState::{Failed, Killed, Lost, Missed, Succeeded};
+use FinalState::{Failed, Killed, Lost, Missed, Skipped, Succeeded};
 use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::run::session::RunReport;
@@ -165,6 +165,29 @@ fn misses_need_attention_until_each_is_rerun_and_an_old_rerun_ends_no_failure() 
     check(&mut world, "failing queued");
     world.end(group, 1, Succeeded, b"");
     check(&mut world, "");
+}
+
+#[test]
+fn a_success_on_other_nodes_does_not_end_the_failure_on_one() {
+    let mut world = world();
+    add_workers(&mut world, &[2]);
+    world.talk(&[(&hourly(""), "201")]);
+    for (hour, ends, failures) in [
+        (1, [Succeeded, Failed], 1),
+        (2, [Succeeded, Missed], 1),
+        (3, [Succeeded, Failed], 2),
+        (4, [Succeeded, Skipped], 2),
+        (5, [Succeeded, Missed], 2),
+        (6, [Missed, Succeeded], 0),
+        (7, [Failed, Missed], 1),
+        (8, [Succeeded, Missed], 0),
+    ] {
+        fire(&mut world, hour, &ends);
+        let job = world.body("GET /v1/jobs/a", 200);
+        assert_eq!(job["failures_in_a_row"], failures, "{hour}");
+        assert_eq!(job["state"] == "failing", failures > 0, "{hour}");
+        assert_eq!(job["status"] == "success", failures == 0, "{hour}");
+    }
 }
 
 #[test]

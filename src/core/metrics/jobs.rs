@@ -23,7 +23,7 @@ const METRICS: [Metric; 10] = [
     ),
     Metric::gauge(
         "bellwether_job_last_success_timestamp_seconds",
-        "When the job last succeeded, on all its nodes.",
+        "When the job last succeeded wherever it started.",
     ),
     Metric::gauge(
         "bellwether_job_last_duration_seconds",

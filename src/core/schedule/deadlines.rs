@@ -76,7 +76,7 @@ impl RecentRuns {
         let mut unsettled = Vec::new();
         let mut is_rerun = false;
         for due in job.due_times() {
-            let verdict = due.verdict();
+            let verdict = due.verdict_beside(last.as_ref());
             // Only reruns of older due times are left of the history.
             if searched >= SEARCHED_MAX || verdict.is_some() && last.is_none() {
                 break;

@@ -4,10 +4,10 @@
 //! notifications read a [`DueTime`]. A manual run and a run after a parent job count as due when
 //! they were claimed.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter::Peekable;
 
-use bellwether_base::ident::{Index, RunId};
+use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::fires::{Execution, verdict_of};
@@ -16,6 +16,9 @@ use crate::job::Status;
 use crate::store::jobs::Job;
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
 use crate::store::rules;
+
+/// How many due times a failure outlasts on a node on which nothing starts.
+const OUTLASTED_MAX: usize = 100;
 
 /// An entry of the skips of a job: the index and the time of its record, and the range.
 pub type SkipEntry = (Index, Wall, Skip);
@@ -87,6 +90,14 @@ impl<'a> DueTime<'a> {
         verdict_of(self.results().map(|(_, ending)| ending))
     }
 
+    /// The verdict, as it counts for a job whose [`Job::last_result`] is `last`. A success on other
+    /// nodes says nothing about a node on which the job fails.
+    pub fn verdict_beside(&self, last: Option<&Self>) -> Option<Status> {
+        let verdict = self.verdict()?;
+        let is_silent = |last: &Self| last.has_failed_on(&self.unstarted_nodes());
+        (verdict.is_failure() || !last.is_some_and(is_silent)).then_some(verdict)
+    }
+
     /// When its outcome was reached.
     pub fn finished(&self) -> Option<Wall> {
         let of_runs = self.results().map(|(_, ending)| ending.finished).max();
@@ -117,6 +128,15 @@ impl<'a> DueTime<'a> {
 
     fn new(at: Second, skip: Option<&'a SkipEntry>) -> Self {
         Self { at, count: 1, skip, runs: Vec::new() }
+    }
+
+    fn unstarted_nodes(&self) -> BTreeSet<NodeId> {
+        let unstarted = self.results().filter(|(_, ending)| !ending.end.may_have_started());
+        unstarted.map(|(execution, _)| execution.run.node).collect()
+    }
+
+    fn has_failed_on(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        self.results().any(|(it, ending)| ending.is_error() && nodes.contains(&it.run.node))
     }
 
     fn add_rerun(&mut self, mut rerun: FireRuns) {
@@ -184,11 +204,30 @@ impl Job {
         DueTimes::new(self, ended.map(Summary::execution))
     }
 
-    /// The newest due time for which a process may have run. `None` if the history has dropped it.
+    /// The newest due time for which a process may have run. If that has not failed, but has not
+    /// started on a node on which the job last failed, then that failure. `None` if the history has
+    /// dropped it.
     pub fn last_result(&self) -> Option<DueTime<'_>> {
-        let last = self.ended_due_times().find(|due| due.verdict().is_some())?;
+        let mut results = self.ended_due_times().filter(|due| due.verdict().is_some());
+        let last = results.next()?;
         let has_original = last.skip.is_none() && last.trigger() != FireTrigger::Rerun;
-        (has_original || last.at >= self.past.as_ref()?.judged_due).then_some(last)
+        if !has_original && last.at < self.past.as_ref()?.judged_due {
+            return None;
+        }
+        if last.verdict() != Some(Status::Success) || self.counts().error_count == 0 {
+            return Some(last);
+        }
+        let mut unstarted = last.unstarted_nodes();
+        let mut older = results.take(OUTLASTED_MAX);
+        while !unstarted.is_empty()
+            && let Some(due) = older.next()
+        {
+            if due.has_failed_on(&unstarted) {
+                return Some(due);
+            }
+            unstarted = &unstarted & &due.unstarted_nodes();
+        }
+        Some(last)
     }
 
     /// Whether the history may have dropped a fire of `due`. Nobody then knows on which other nodes

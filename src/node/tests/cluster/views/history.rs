@@ -181,10 +181,27 @@ impl History {
     }
 
     /// How many due times have failed since the newest one that has not. Those on which nothing
-    /// has started say nothing about that.
+    /// has started say nothing about that, nor does a success without a node on which it fails.
     pub(super) fn failures_in_a_row(&self) -> u64 {
-        let started = self.due_times.iter().rev().filter(|due| due.has_started());
-        started.take_while(|due| due.parts.values().any(Part::has_failed)).count() as u64
+        let started: Vec<&DueTime> =
+            self.due_times.iter().rev().filter(|due| due.has_started()).collect();
+        let has_failed = |due: &DueTime| due.parts.values().any(Part::has_failed);
+        let lacks =
+            |due: &DueTime, node| due.parts.get(node).is_some_and(|it| !it.may_have_started());
+        let failed_nodes = |at: usize| started[at].parts.iter().filter(|(_, it)| it.has_failed());
+        let is_current = |at: &usize| {
+            failed_nodes(*at).any(|(node, _)| started[..*at].iter().all(|due| lacks(due, node)))
+        };
+        let Some(last) = (0..started.len()).find(is_current) else { return 0 };
+        let mut failures = 0;
+        for due in &started {
+            if has_failed(due) {
+                failures += 1;
+            } else if !failed_nodes(last).any(|(node, _)| lacks(due, node)) {
+                break;
+            }
+        }
+        failures
     }
 
     /// Whether the last word on any work is `word`.
