@@ -178,6 +178,10 @@ impl<'a> Call<'a> {
     ) -> Result<Option<Moment>, ApiError> {
         let end = self.moment(param, self.view.now.wall, direction)?;
         match (end, start) {
+            // In the past, the same time twice names one instant, not the time until tomorrow.
+            (Some(end), Some(start)) if direction == Direction::Past && end.at == start => {
+                Ok(Some(end))
+            }
             (Some(Moment { form: Form::TimeOfDay, .. }), Some(start)) => {
                 self.moment(param, start, Direction::Future)
             }

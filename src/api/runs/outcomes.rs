@@ -42,6 +42,10 @@ pub(crate) fn object(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option
     let outcome = if due.is_open() { None } else { due.outcome() };
     let is_measured = |end: FinalState| end.may_have_started() && end != FinalState::Lost;
     let measured = if outcome.is_some_and(is_measured) { due.worst() } else { None };
+    // An open rerun leaves the results of the other nodes.
+    let pending: BTreeSet<_> = runs_in(due, Role::Pending).map(|run| run.run.node).collect();
+    let others = runs_in(due, Role::Result).filter(|run| !pending.contains(&run.run.node));
+    let counted = runs_in(due, Role::Pending).chain(others);
     Some(DueTimeOutcome {
         scheduled_for: last_due_time(view, job, due).wall(),
         trigger: due.trigger().name().into(),
@@ -53,8 +57,8 @@ pub(crate) fn object(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option
         execution_id: id_of(view, &shown).into(),
         node_name: node_of(view, &shown).into(),
         attempt: shown.attempt(),
-        nodes: newest_runs(due).count(),
-        succeeded_nodes: newest_runs(due).filter(|run| has_succeeded(run)).count(),
+        nodes: pending.len().max(due.results().count()),
+        succeeded_nodes: counted.filter(|run| has_succeeded(run)).count(),
         reruns: due.reruns(),
         reason: reason_of(view, job, &shown).into(),
     })

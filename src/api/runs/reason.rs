@@ -43,25 +43,37 @@ pub struct Cause {
     spec: Rc<[u8]>,
     /// Whether the run had this definition.
     is_current: bool,
+    /// The end of the attempt before a retry that did not start, which is the real failure.
+    before: Option<Ending>,
 }
 
 impl Cause {
     /// The cause of `ending`, for a run of `job` that was claimed at the index `group`.
     pub fn new(job: &Job, group: Index, ending: Ending) -> Self {
-        Self { ending, spec: Rc::clone(&job.spec), is_current: job.version <= group.0 }
+        let is_current = job.version <= group.0;
+        Self { ending, spec: Rc::clone(&job.spec), is_current, before: None }
     }
 
     /// The cause of `ending`, for a node that does not have the job.
     pub fn without_job(ending: Ending) -> Self {
-        Self { ending, spec: Rc::default(), is_current: false }
+        Self { ending, spec: Rc::default(), is_current: false, before: None }
     }
 
     /// The cause of the end of `execution`; `None` while it is open.
     pub fn of(job: &Job, execution: &Execution) -> Option<Self> {
-        match execution.run.state {
-            RunState::Ended(ending) => Some(Self::new(job, execution.group, ending)),
-            RunState::Open | RunState::Queued(_) => None,
+        let RunState::Ended(ending) = execution.run.state else { return None };
+        let mut cause = Self::new(job, execution.group, ending);
+        if execution.run.is_retry() && !ending.end.may_have_started() {
+            let is_before = |it: &Execution| {
+                it.group == execution.group
+                    && it.run.retried
+                    && it.run.attempt + 1 == execution.run.attempt
+            };
+            let before = job.executions().filter(is_before);
+            let before = before.max_by_key(|it| it.run.node == execution.run.node);
+            cause.before = before.and_then(|it| it.run.outcome());
         }
+        Some(cause)
     }
 
     /// Whether [`Self::describe`] says more with the output than without it.
@@ -74,6 +86,9 @@ impl Cause {
     /// dropped, and empty if it was not read.
     pub fn describe(&self, output: Option<&[u8]>) -> String {
         let ending = &self.ending;
+        if let Some(before) = &self.before {
+            return format!("{}; its retry did not start: {}", clause(before), clause(ending));
+        }
         let tail = output.unwrap_or_default();
         let known = self.launcher_message(tail).or_else(|| self.request_failure(tail));
         let mut clauses = vec![known.unwrap_or_else(|| clause(ending).into_owned())];
@@ -347,7 +362,7 @@ mod tests {
 
     fn cause(keys: &str, ending: Ending) -> Cause {
         let spec = Spec::from_bytes(format!(r#"{{"name":"a"{keys}}}"#).as_bytes()).unwrap();
-        Cause { ending, spec: spec.to_bytes().into(), is_current: true }
+        Cause { ending, spec: spec.to_bytes().into(), is_current: true, before: None }
     }
 
     fn failed(exit_code: Option<i32>) -> Ending {

@@ -92,6 +92,19 @@ fn a_due_time_whose_retry_has_succeeded_is_a_success_in_every_view() {
 }
 
 #[test]
+fn a_retry_that_does_not_start_leaves_the_cause_of_the_failure() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","retries":1"#), "201")]);
+    let run = claim(&mut world, 1);
+    finish(&mut world, run, FinalState::TimedOut, None);
+    world.apply(Record::Retry(Retry { run, node: node(1), not_before: at(70) }));
+    finish(&mut world, RunId { attempt: 2, ..run }, Skipped, Some(Reason::Killed));
+    let wanted =
+        "200 | ~ its timeout, and was killed; its retry did not start: it was killed before";
+    world.talk(&[("GET /v1/jobs/a/outcomes", wanted), ("GET /v1/jobs/a?fields=states", wanted)]);
+}
+
+#[test]
 fn a_run_is_running_or_long_only_while_its_node_says_that_it_has_a_process() {
     let mut world = world();
     world.talk(&[(&hourly(r#","warn_after":"1m","start_deadline":"1h""#), "201")]);
@@ -204,10 +217,13 @@ fn a_rerun_uses_the_nodes_that_the_job_has_now() {
     world.talk(&[("GET /v1/jobs/a/rerun", r#"200 | ~ "without_node":1"#)]);
     let (group, nodes) = rerun(&mut world, "rerun?at=14:00");
     assert_eq!(nodes, [2]);
+    let open = r#"200 | ~ "outcome":"open" | ~ "nodes":3,"succeeded_nodes":1,"reruns":1"#;
+    world.talk(&[("GET /v1/jobs/a/outcomes", open)]);
     world.end(group, 2, Succeeded, b"");
     add_workers(&mut world, &[4]);
     world.talk(&[(&hourly(r#","tags":{"node":"n4"}"#), "201")]);
     assert_eq!(planned(&mut world, ""), [1, 2]);
+    assert_eq!(planned(&mut world, "?since=13:00&until=13:00"), [1]);
     let (group, nodes) = rerun(&mut world, "rerun?at=13:00");
     assert_eq!(nodes, [4]);
     world.end(group, 4, Succeeded, b"");
