@@ -198,7 +198,8 @@ fn a_success_on_other_nodes_does_not_end_the_failure_on_one() {
         fire(&mut world, hour, &ends);
         let job = world.body("GET /v1/jobs/a", 200);
         assert_eq!(job["failures_in_a_row"], failures, "{hour}");
-        assert_eq!(job["state"] == "failing", failures > 0, "{hour}");
+        let failing = world.body("GET /v1/jobs?state=failing", 200);
+        assert_eq!(failing[0]["name"] == "a", failures > 0, "{hour}");
         assert_eq!(job["status"] == "success", failures == 0, "{hour}");
     }
 }

@@ -101,9 +101,15 @@ pub(crate) const THIRD: Baseline = Baseline {
         let Some(at) = body.find(r#""id":"rerun""#) else { return body };
         let (before, job) = body.split_at(at);
         let corrected = r#""recent":"sf","failures_in_a_row":1"#;
-        assert!(job.contains(corrected), "{job}");
+        let released = r#""recent":"ffs","failures_in_a_row":0"#;
+        let is_released = std::env::var_os("GOLDEN_PROGRAM").is_some();
+        assert!(is_released || !job.contains(released), "{job}");
+        // A backup has no history from which the status could be corrected.
+        if !job.contains(corrected) {
+            return body;
+        }
         let job = job.replacen(r#""status":"failed""#, r#""status":"success""#, 1);
-        before.to_owned() + &job.replacen(corrected, r#""recent":"ffs","failures_in_a_row":0"#, 1)
+        before.to_owned() + &job.replacen(corrected, released, 1)
     },
     rewrite_reason: |reason| reason,
     rewrite_dkron: &[],
