@@ -60,8 +60,7 @@ pub use router::idempotency::{add_key, key_text};
 pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::output::{OutputRequest, output_head};
 pub use runs::reason::{
-    Cause, NODE_UNREACHABLE, is_failed_start, of_run as why_ended, of_skip as why_skipped,
-    of_start as why_not_started,
+    Cause, NODE_UNREACHABLE, is_failed_start, of_skip as why_skipped, of_start as why_not_started,
 };
 pub use runs::render::execution_object;
 

@@ -13,7 +13,7 @@ use crate::router::params::READER_ZONE;
 use crate::runs::render::HistoryEntry;
 use crate::runs::skipped;
 use crate::{ApiAction, ApiView, Call, Handled};
-use bellwether_base::time::Second;
+use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::format_local;
 use bellwether_core::cron::{JobTraits, Schedule, Zone};
 use bellwether_core::job::format::canonical::disabled_reason;
@@ -106,8 +106,12 @@ impl WhyQuestion<'_> {
                 let explained = question.of_latest(&due);
                 (question, explained)
             }
-            (obstacle, _) => {
-                let explained = obstacle.or_else(|| self.deleted()).unwrap_or_else(|| self.never());
+            (Some(mut explained), _) => {
+                explained.text += &self.last_miss().unwrap_or_default();
+                (self, explained)
+            }
+            (None, None) => {
+                let explained = self.deleted().unwrap_or_else(|| self.never());
                 (self, explained)
             }
         }
@@ -328,7 +332,8 @@ impl WhyQuestion<'_> {
             let until = one.until.second();
             if since < self.from && self.from <= until {
                 let from = self.show(since);
-                let to = self.show(until);
+                // A pause that ends by itself is kept up to its last millisecond.
+                let to = self.show(Wall(one.until.0 + 1).second());
                 let note = with(note);
                 let text = format!("The cluster was paused from {from} to {to}{note}.");
                 return Some(Explained::new("paused", text));

@@ -159,11 +159,6 @@ impl Cause {
     }
 }
 
-/// [`Cause::describe`] for callers that have the output at hand.
-pub fn of_run(job: &Job, group: Index, ending: &Ending, output: Option<&[u8]>) -> String {
-    Cause::new(job, group, *ending).describe(output)
-}
-
 /// Whether the program of the run was never executed.
 pub fn is_failed_start(ending: &Ending) -> bool {
     let Some(Reason::StartFailed(stage, errno)) = ending.reason else { return false };

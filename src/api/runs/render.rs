@@ -183,10 +183,10 @@ fn progress(
         RunState::Open | RunState::Queued(_) => reason::of_open(view, execution),
         // The list of open runs contains a finished run only if it was given up and is still alive.
         RunState::Ended(_) if style.contact => "it was abandoned, but is still running".into(),
-        RunState::Ended(ending) => {
+        RunState::Ended(_) => {
             let output =
                 if style.output_max == Some(0) { Some(output.unwrap_or_default()) } else { output };
-            reason::of_run(job, execution.group, &ending, output)
+            Cause::of(job, execution).map_or(String::new(), |cause| cause.describe(output))
         }
     };
     let shows_contact = style.contact && view.leads.is_some();
@@ -210,13 +210,11 @@ pub fn execution_object<'a>(
     output: Option<&'a [u8]>,
     output_max: usize,
 ) -> types::Execution<'a> {
-    let (name, reason) = match execution.run.state {
-        RunState::Open | RunState::Queued(_) => (ExecutionState::Running, String::new()),
-        RunState::Ended(ending) => (
-            ExecutionState::Ended(ending.end),
-            reason::of_run(job, execution.group, &ending, output),
-        ),
+    let name = match execution.run.state {
+        RunState::Open | RunState::Queued(_) => ExecutionState::Running,
+        RunState::Ended(ending) => ExecutionState::Ended(ending.end),
     };
+    let reason = Cause::of(job, execution).map_or(String::new(), |cause| cause.describe(output));
     let started_at = execution.recorded_start();
     let progress = RunProgress {
         state: name,

@@ -119,6 +119,50 @@ fn runs_are_explained_by_what_became_of_them() {
 }
 
 #[test]
+fn a_retry_that_did_not_start_names_the_failure_before_it() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","retries":1"#), "201")]);
+    let run = run(&mut world, 60, Some(ending(60, FinalState::Failed, 3)));
+    world.apply(Record::Retry(store::Retry { run, node: node(1), not_before: at(70) }));
+    let ending = Ending::decided(FinalState::Skipped, Reason::Killed, at(61));
+    let run = RunId { attempt: 2, ..run };
+    world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+    let wanted = "200 | ~ it exited with status 3; its retry did not start: it was killed before";
+    for path in [&format!("executions/{}-n1-2", run.group), "why", "outcomes"] {
+        world.talk(&[(&format!("GET /v1/jobs/a/{path}"), wanted)]);
+    }
+}
+
+#[test]
+fn a_pause_has_the_same_end_before_and_after_it() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    world.apply(Record::Operation(Operation::PauseUntil(String::new(), at(90).second())));
+    check(&mut world, "2026-06-01T13:00:00Z", "paused", &["ends at 2026-06-01 13:30."]);
+    pass(&mut world, 91);
+    world.apply(Record::Operation(Operation::Unpause));
+    check(&mut world, "13:00", "paused", &["to 2026-06-01 13:30."]);
+}
+
+#[test]
+fn a_disabled_job_still_shows_what_it_has_missed() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    skip(&mut world, (60, 60), SkipReason::NoNode);
+    world.talk(&[("POST /v1/jobs/a/disable", "200")]);
+    check(&mut world, "", "disabled", &["Before that, it was due at 2026-06-01 13:00. It was not"]);
+}
+
+#[test]
+fn a_miss_on_one_node_names_its_due_time() {
+    let mut world = world();
+    world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
+    world.talk(&[(&hourly(""), "201")]);
+    reruns::fire(&mut world, 1, &[FinalState::Succeeded, FinalState::Missed]);
+    check(&mut world, "", "too_late", &["It was due at 2026-06-01 13:00. It succeeded on one"]);
+}
+
+#[test]
 fn a_missed_run_is_explained_by_what_kept_the_cluster_from_deciding() {
     let cause = |cause| Some(Interruption { from: at(50), until: at(64), cause });
     for (reason, interruption, slug, part) in [

@@ -43,10 +43,8 @@ fn run_line(state: &State, run: &EndedRun) -> LogRecord {
         ("run", execution_id(state, execution.id())),
         ("node", node_name(state, execution.id()).into_owned()),
     ];
-    let cause = match state.job_or_deleted(*job) {
-        Some(job) => api::Cause::new(job, execution.group, *ending),
-        None => api::Cause::without_job(*ending),
-    };
+    let cause = state.job_or_deleted(*job).and_then(|job| api::Cause::of(job, execution));
+    let cause = cause.unwrap_or_else(|| api::Cause::without_job(*ending));
     fields.extend(cause_fields(&cause, tail));
     LogRecord { level, message, fields }
 }

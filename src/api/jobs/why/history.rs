@@ -65,10 +65,19 @@ impl<'a> WhyQuestion<'a> {
             let last = self.show(finished.second());
             let text = format!("It last succeeded at {last}. Before that, it was {what} at {at}. ");
             explained.text.insert_str(0, &text);
-        } else if due.verdict().is_none() && !due.is_open() {
+        } else if explained.slug != "ran" && !due.is_open() {
             explained.text.insert_str(0, &format!("It was {what} at {at}. "));
         }
         explained
+    }
+
+    /// The sentences about the newest due time that was missed or lost, and not rerun.
+    pub(super) fn last_miss(&self) -> Option<String> {
+        let due = self.job.due_times().find(|due| !outcomes::unaccounted(due).is_empty())?;
+        let due = DueTime { at: last_due_time(self.view, self.job, &due), ..due };
+        let explained = self.of_due_time(&due);
+        let end = if explained.pending.is_some() { "." } else { "" };
+        Some(format!(" Before that, it was due at {}. {}{end}", self.show(due.at), explained.text))
     }
 
     /// The due time of the question, or a manual run at that time, if it has runs.
@@ -129,7 +138,7 @@ impl<'a> WhyQuestion<'a> {
     }
 
     fn not_started(&self, all: &[Execution], run: &Execution, ending: &Ending) -> Explained {
-        let mut why = reason::of_run(self.job, run.group, ending, Some(&[]));
+        let mut why = outcomes::reason_of(self.view, self.job, &HistoryEntry::Run(*run));
         if matches!(ending.reason, Some(Reason::Lock(_))) {
             why += &self.former_holder(ending.finished);
         }
@@ -143,7 +152,7 @@ impl<'a> WhyQuestion<'a> {
         let node = node_name(self.view.state, run.id());
         let text = match all.iter().filter(|run| has_succeeded(run)).count() {
             _ if run.run.is_retry() => {
-                format!("It failed, and attempt {} did not start: {why}.", run.run.attempt)
+                format!("It failed at attempt {}: {why}.", run.run.attempt - 1)
             }
             0 => format!("It was claimed, but did not start: {why}."),
             1 => format!("It succeeded on one node, but did not start on {node}: {why}."),
