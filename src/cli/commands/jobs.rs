@@ -13,7 +13,7 @@ use bellwether_core::job::format::file;
 use super::edit::as_file;
 use super::lists::{STATE_FIELDS, job_row, last_outcome};
 use super::selection::{self, Selected};
-use super::silence::{Ending, change_job, until};
+use super::silence::{Ending, change_job, planned, until};
 use super::states::{Detail, clause};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
@@ -206,11 +206,7 @@ fn switch(
             until => until,
         };
         let name = &job.name;
-        let planned = if is_changed {
-            format!("{action} {name}{rest}")
-        } else {
-            format!("not change {name}")
-        };
+        let planned = planned(is_changed, action, name, &rest);
         cx.report(&format!("{name} is {action}d{rest}"), &planned)?;
     }
     Ok(ExitCode::SUCCESS)

@@ -48,6 +48,10 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let filters: String = cx.line.args.iter().map(filter).collect();
     let mut state = if cx.line.has("failing") { "status=failing&".into() } else { String::new() };
     if let Some(word) = cx.line.option("state") {
+        if JobStateName::from_word(word).is_none() {
+            let words: Vec<_> = JobStateName::WORDS.iter().map(|(_, word)| *word).collect();
+            return Err(Failure::usage(format!("--state must be one of {}", words.join(", "))));
+        }
         cx.client.require_feature(Feature::Outcomes, "--state")?;
         state += &format!("state={}&", in_path(word));
     }

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use bellwether_api::types::Job;
+use bellwether_api::types::{Job, JsonStr};
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil;
 
@@ -27,11 +27,7 @@ pub(in crate::cli) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let (job, is_changed) = change_job(cx, name, request(name))?;
         let until = until(cx, job.totals.silence.map(|silence| silence.until));
         let name = &job.name;
-        let planned = if is_changed {
-            format!("silence {name}{until}")
-        } else {
-            format!("not change {name}")
-        };
+        let planned = planned(is_changed, "silence", name, &until);
         cx.report(&format!("{name} is silenced{until}"), &planned)?;
     }
     Ok(ExitCode::SUCCESS)
@@ -55,6 +51,11 @@ pub(in crate::cli) fn unsilence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// What a dry run says that `action` would do to the job `name`.
+pub(super) fn planned(is_changed: bool, action: &str, name: &JsonStr<'_>, rest: &str) -> String {
+    if is_changed { format!("{action} {name}{rest}") } else { format!("not change {name}") }
 }
 
 /// Sends `request`. Returns its response, and whether it changes anything.

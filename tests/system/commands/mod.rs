@@ -76,6 +76,7 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
     check(&agent, &["jobs"], 0, &["NAME ", "hello  0 0 1 1 *", "failed"], &[]);
     check(&agent, &["runs", "--since", "1h"], 0, &["hello", "failed: it exited with"], &[]);
     check(&agent, &["runs", "hello", "--state", "lost"], 0, &[], &[]);
+    check(&agent, &["jobs", "--state", "nonsense"], 2, &[], &["failing"]);
     check(&agent, &["why", "hello"], 0, &["hello: It ran at ", "status 3.\n", "Next run: "], &[]);
     check(&agent, &["upcoming", "--for", "9000h"], 0, &["  hello  "], &[]);
     check(&agent, &["add", "often", "* * * * *", "--", "true"], 0, &[], &[]);
