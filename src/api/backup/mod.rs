@@ -24,6 +24,7 @@ use serde_json::{Map, Value};
 use super::change::Times;
 use super::error::{ApiError, ErrorCode, Remedy};
 use super::jobs::definition::{OldZones, context, invalid, launcher_warning};
+use super::jobs::suspension::Terms;
 use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::router::idempotency;
 use super::router::params::{PARTIAL, REPLACE};
@@ -475,6 +476,7 @@ impl Restore {
         let zones = OldZones { zones: view.zones, is_old: &is_old };
         // A backup, or an export of Dkron, means all nodes if it does not say anything else.
         let own = context(view);
+        let stays_disabled = self.plan.keep_suspension(view, &mut object);
         let mut draft = Draft::of(object);
         let name = draft.name(None)?.to_owned();
         editor.prepare(view, (&name, Mode::Replace), &mut draft)?;
@@ -499,7 +501,9 @@ impl Restore {
                 return Err(invalid(format!("\"{}\" appears twice", put.name)).in_field("name"));
             }
         };
-        let more = repaired.into_iter().chain(launcher_warning(view, job.spec()));
+        let suspension = if stays_disabled { Terms::of_job(job.spec()) } else { None };
+        let more = suspension.map(|terms| terms.warning("keeps")).into_iter().chain(repaired);
+        let more = more.chain(launcher_warning(view, job.spec()));
         let more = more.chain(super::jobs::recipients::notify_warnings(view, job.spec()));
         self.warn(&put, more.chain(job.warnings).collect());
         let created = kept.created_at;

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
+use serde_json::{Map, Value};
+
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::quoted;
 use bellwether_core::job::warnings::limited;
@@ -146,6 +148,32 @@ impl RestorePlan {
         let run_on = stored.and_then(|job| SpecReader::new(&job.spec).run_on().try_get());
         let is_on_all = run_on == Some(RunOn::All);
         self.set.is_some() || self.is_apply && !is_on_all
+    }
+
+    /// Gives a definition from a file that does not have the key `disabled` the suspension of the
+    /// stored job, if that ends by itself. Returns whether it did.
+    pub(super) fn keep_suspension(
+        &mut self,
+        view: &ApiView<'_>,
+        object: &mut Map<String, Value>,
+    ) -> bool {
+        let value = |wanted| object.iter().find(|(key, _)| key.eq_ignore_ascii_case(wanted));
+        if !self.is_apply || value("disabled").is_some() {
+            return false;
+        }
+        let name = value("name").and_then(|(_, name)| name.as_str());
+        let job = name.and_then(|name| view.state.job_named(name));
+        let Some(job) = job.filter(|job| self.editor.scope.contains(job)) else { return false };
+        // A suspension that begins or ends before the commit must not be undone.
+        self.depend_on(view, &job.name);
+        if job.disabled_until().is_none() {
+            return false;
+        }
+        let mut stored: Map<String, Value> = serde_json::from_slice(&job.spec).unwrap_or_default();
+        for key in ["disabled", "disabled_reason", "disabled_until"] {
+            object.insert(key.into(), stored.remove(key).unwrap_or_default());
+        }
+        true
     }
 
     /// Makes the job `name` one of the set, if there is one.

@@ -22,7 +22,7 @@ pub(crate) struct Terms<'a> {
 
 impl<'a> Terms<'a> {
     /// The terms on which `spec` is disabled; `None` if it is enabled.
-    pub(super) fn of_job(spec: &'a Spec) -> Option<Self> {
+    pub(crate) fn of_job(spec: &'a Spec) -> Option<Self> {
         let reason = &spec.disabled_reason;
         spec.disabled.then_some(Self { noun: "suspension", until: spec.disabled_until, reason })
     }
@@ -58,7 +58,8 @@ impl<'a> Terms<'a> {
         self.until.unwrap_or(Wall(i64::MAX))
     }
 
-    fn warning(self, verb: &str) -> String {
+    /// The warning about what a request does to these terms, such as "keeps".
+    pub(crate) fn warning(self, verb: &str) -> String {
         let mut about = match self.until {
             Some(until) => format!("until {}", format_utc(until)),
             None => "without an end".to_owned(),

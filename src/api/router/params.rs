@@ -240,8 +240,10 @@ pub(crate) const REPLACE: Param = flag("replace", "Delete all jobs that the body
 pub(crate) const SET: Param = text("set", "The set to which the jobs belong");
 pub(crate) const ADOPT: Param = flag("adopt", "Take over jobs that are not of the set");
 pub(crate) const PRUNE: Param = flag("prune", "Delete the jobs of the set that the body lacks");
-pub(crate) const APPLY: Param =
-    flag("apply", "Give new jobs the default-run-on of the leader, as POST /v1/jobs does");
+pub(crate) const APPLY: Param = flag(
+    "apply",
+    "Give new jobs the default-run-on of the leader, and keep a suspension that has an end",
+);
 pub(crate) const DELETE_UP_TO: Param =
     number("delete-up-to", "How many jobs prune may delete, even if they are most of the set");
 pub(crate) const PARTIAL: Param = flag("partial", "Skip invalid jobs, and restore the others");

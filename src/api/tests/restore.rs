@@ -35,6 +35,46 @@ fn restore(world: &mut World, target: &str, body: &str) -> Response {
 }
 
 #[test]
+fn only_an_apply_that_does_not_name_disabled_keeps_a_suspension_with_an_end() {
+    let timed = r#"{"for":"1h","reason":"disk"}"#;
+    for (suspension, query, keys, result, is_kept) in [
+        (timed, "?apply", "", "unchanged", true),
+        (timed, "?apply", r#","owner":"ann""#, "replaced", true),
+        (timed, "?apply&dry-run", r#","owner":"ann""#, "replaced", true),
+        (timed, "?apply", r#","Disabled":false"#, "replaced", false),
+        (timed, "", "", "replaced", false),
+        ("{}", "?apply", "", "replaced", false),
+    ] {
+        let mut world = why::world();
+        restore(&mut world, "/v1/restore?apply", &format!("[{}]", job("a")));
+        world.talk(&[(&format!("POST /v1/jobs/a/disable\n\n{suspension}"), "200")]);
+        let body = format!("[{}]", job("a").replace('}', &format!("{keys}}}")));
+        let text = body_text(&restore(&mut world, &format!("/v1/restore{query}"), &body));
+        assert!(text.contains(result), "{query} {keys}: {text}");
+        let warning = r#"keeps the earlier suspension (until 2026-06-01T13:00:00Z: \"disk\")"#;
+        let is_disabled = world.state.job_named("a").unwrap().facts.disabled;
+        assert_eq!((text.contains(warning), is_disabled), (is_kept, is_kept), "{query} {keys}");
+    }
+}
+
+#[test]
+fn an_apply_fails_if_its_job_is_disabled_before_the_commit() {
+    let mut world = why::world();
+    restore(&mut world, "/v1/restore?apply", &format!("[{}]", job("a")));
+    let request = request("POST /v1/restore?apply");
+    let ApiAction::Restore(mut apply) = handle(world.view(), &request, &world.peer) else {
+        panic!("it is no restore")
+    };
+    let bytes = format!("[{}]", job("a").replace("true", "false")).into_bytes();
+    apply.feed(&BodyPiece { bytes, is_last: true });
+    while let ReadStep::Item(part) = apply.next(&world.view(), 1).unwrap() {
+        assert!(apply.needs(&world.view(), &part).unwrap());
+    }
+    world.talk(&[("POST /v1/jobs/a/disable\n\n{\"for\":\"1h\"}", "200")]);
+    assert_eq!(apply.settle(&world.view()).unwrap_err().code, ErrorCode::Conflict);
+}
+
+#[test]
 fn a_restore_answers_with_the_warnings_about_each_job() {
     let mut world = World::new();
     let jobs = [

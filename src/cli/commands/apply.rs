@@ -6,15 +6,13 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
+use bellwether_api::ApiError;
 use bellwether_api::types::RestoredJob;
-use bellwether_api::{ApiError, ErrorCode};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
-use bellwether_core::json::rfc3339;
 
-use super::silence::until;
 use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
 use crate::cli::context::Context;
@@ -26,9 +24,6 @@ const STDIN: &str = "-";
 
 /// Jobs by name, each with the name of its file.
 type Jobs = BTreeMap<String, (String, FileJob)>;
-
-/// The keys that keep a job disabled for some time, by the name of the job.
-type Suspensions = BTreeMap<String, Map<String, Value>>;
 
 /// Stores the jobs of the files that `--file` names.
 pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -46,8 +41,8 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         cx.client.require_support("--set")?;
     }
     let mut target = cx.with_options("/v1/restore?apply");
+    let body = body(cx, &jobs);
     if cx.line.has("prune") && cx.must_confirm() {
-        let body = body(cx, &jobs, &kept_suspensions(cx, &jobs)?);
         let confirmed =
             confirm_removals(cx, Request::post(&target).json(&body)).map_err(located)?;
         // The set may have grown while the question was open.
@@ -57,8 +52,7 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             target += &format!("&delete-up-to={count}");
         }
     }
-    let kept = kept_suspensions(cx, &jobs)?;
-    let request = Request::post(&target).json(&body(cx, &jobs, &kept));
+    let request = Request::post(&target).json(&body);
     let response = cx.client.send(request).map_err(located)?;
     let mut report = Report::new(cx);
     each(response, &mut |result: RestoredJob<'_>| {
@@ -66,51 +60,21 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let place = place.map(|(file, job)| format!("{file}:{}", job.line));
         report.add(&result, place.as_deref())
     })?;
-    for (name, keys) in &kept {
-        let end = keys.get("disabled_until").and_then(|end| rfc3339::deserialize(end).ok());
-        log::info!("{name} stays disabled{}", until(cx, end));
-    }
     let is_changed = report.finish()?;
     Ok(if is_changed && cx.line.has("exit-code") { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 /// The definitions to store.
-fn body(cx: &Context<'_>, jobs: &Jobs, kept: &Suspensions) -> Value {
+fn body(cx: &Context<'_>, jobs: &Jobs) -> Value {
     let mut all = Vec::new();
-    for (name, (_, job)) in jobs {
+    for (_, job) in jobs.values() {
         let mut keys = job.keys.clone();
         if cx.line.has("disabled") {
             keys.insert("disabled".into(), true.into());
         }
-        keys.extend(kept.get(name).cloned().unwrap_or_default());
         all.push(keys);
     }
     all.into()
-}
-
-/// The suspensions with an end of those `jobs` for which `disabled` is not given.
-fn kept_suspensions(cx: &Context<'_>, jobs: &Jobs) -> Result<Suspensions, Failure> {
-    let mut kept = Suspensions::new();
-    if cx.line.has("disabled") {
-        return Ok(kept);
-    }
-    let fields = "name,disabled,disabled_reason,disabled_until";
-    let response =
-        match cx.client.open(&format!("/v1/jobs?consistent&disabled=true&fields={fields}")) {
-            // An older agent refuses a key that it does not have.
-            Err(failure) if failure.is(ErrorCode::BadQuery) => return Ok(kept),
-            response => response?,
-        };
-    each(response, &mut |mut keys: Map<String, Value>| {
-        if let Some(Value::String(name)) = keys.remove("name")
-            && keys.get("disabled_until").is_some_and(Value::is_string)
-            && jobs.get(&name).is_some_and(|(_, job)| !job.keys.contains_key("disabled"))
-        {
-            kept.insert(name, keys);
-        }
-        Ok(())
-    })?;
-    Ok(kept)
 }
 
 /// Reads the jobs at `path`.

@@ -139,7 +139,7 @@ fn a_deployment_leaves_other_suspensions_alone() {
     run("job disable a b --for 1h --dry-run", &["would disable a", "would not change b"], &kept);
     run("job disable b --for 1h --extend", &[], &kept);
     run("job disable --set shop --for 1h --reason deploy", &[], &kept);
-    let stays = ["a stays disabled until 20", "b stays disabled until 20"];
+    let stays = ["a: this keeps the earlier suspension (until 20", kept[0]];
     run(apply, &["2 unchanged"], &stays);
     write("owner = ann");
     run(&format!("{apply} --dry-run"), &["2 replaced"], &stays);
