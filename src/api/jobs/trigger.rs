@@ -87,7 +87,7 @@ pub fn runs_of_group(
 /// Where a due time is to be repeated.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rerun {
-    /// The nodes whose runs are repeated; `None` if the due time was skipped.
+    /// The nodes whose runs are repeated; `None` for all that the job has now.
     pub(crate) nodes: Option<BTreeSet<NodeId>>,
     /// The other nodes that have a result. They must not take over the run of another one. `None`
     /// if they are no longer known, so that no node may.
@@ -132,6 +132,25 @@ pub(crate) fn lacks_node(view: &ApiView<'_>, job: &Job, rerun: &Rerun) -> bool {
     let Ok(spec) = stored_spec(job) else { return false };
     let is_empty = |rerun| choose(view.state, job, &spec, rerun, &|_| true).targets.is_empty();
     is_empty(Some(rerun)) && !is_empty(None)
+}
+
+/// The nodes on which `rerun` is wanted but will not run, even if all nodes respond. `repeated` are
+/// those of the results that it repeats.
+pub(crate) fn left_out_nodes(
+    view: &ApiView<'_>,
+    job: &Job,
+    rerun: &Rerun,
+    mut repeated: BTreeSet<NodeId>,
+) -> BTreeSet<NodeId> {
+    let Ok(spec) = stored_spec(job) else { return BTreeSet::new() };
+    if rerun.nodes.is_none() && spec.runs_on_each() {
+        repeated.extend(view.state.members().filter(|it| fits(it, &spec.tags)).map(|it| it.id));
+    }
+    let targets = choose(view.state, job, &spec, Some(rerun), &|_| true).targets;
+    if targets.len() >= repeated.len() {
+        return BTreeSet::new();
+    }
+    &repeated - &targets.into_iter().collect()
 }
 
 fn check_not_paused(view: &ApiView<'_>, force: bool) -> Result<(), ApiError> {

@@ -85,6 +85,13 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
     Ok(ApiAction::Stream(Response::new(200, Body::Empty), Box::new(stream.single())))
 }
 
+/// The slug that says why the history of `job` has no result for the past due time `at`.
+pub(crate) fn why_absent(view: &ApiView<'_>, job: &Job, at: Second) -> &'static str {
+    let zone = moment::zone_of(view, &job.timing);
+    let question = WhyQuestion { view, job, zone, reader: None, from: at, until: at.plus(1) };
+    question.not_owed().unwrap_or_else(|| question.forgotten()).slug
+}
+
 impl WhyQuestion<'_> {
     /// The question about the same job and other seconds.
     fn about(&self, from: Second, seconds: i64) -> Self {
@@ -200,13 +207,18 @@ impl WhyQuestion<'_> {
 
     fn explanation(&self) -> Explained {
         self.ran()
-            .or_else(|| self.not_there())
-            .or_else(|| self.obstacle())
-            .or_else(|| self.without_due_times())
-            .or_else(|| self.not_due())
+            .or_else(|| self.not_owed())
             .or_else(|| self.skipped())
             .or_else(|| self.undecided())
             .unwrap_or_else(|| self.forgotten())
+    }
+
+    /// Why no run was to be expected.
+    fn not_owed(&self) -> Option<Explained> {
+        self.not_there()
+            .or_else(|| self.obstacle())
+            .or_else(|| self.without_due_times())
+            .or_else(|| self.not_due())
     }
 
     /// Why a job without any history has never run.

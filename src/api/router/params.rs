@@ -229,6 +229,8 @@ pub(crate) const FORCE: Param = flag("force", "Run the job even if the cluster i
 pub(crate) const FORCE_RERUN: Param =
     flag("force", "Rerun even if the cluster is paused, or a lost run may still be running");
 pub(crate) const DUE_AT: Param = time("at", "The due time to repeat, or its day");
+pub(crate) const ALL_DUE: Param =
+    flag("all", "Take each past due time of the schedule, whatever has become of it");
 pub(crate) const DUE_SINCE: Param = time("since", "Only due times then or later");
 pub(crate) const DUE_BEFORE: Param =
     time("until", "Only due times then or earlier; a date includes its day");

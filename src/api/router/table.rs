@@ -11,9 +11,9 @@ use bellwether_http::{Method, Request, Response};
 
 use super::openapi;
 use super::params::{
-    ADD, ADOPT, AFTER_ENTRY, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER, COUNT,
-    DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT, ENTRIES,
-    EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
+    ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER,
+    COUNT, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
+    ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
     JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT, NAME, NEW, NODE,
     NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE, REACHES, READER_ZONE,
     REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE,
@@ -32,7 +32,7 @@ use crate::status::{lanes, locks, metadata, summary, suspensions, timeline};
 use crate::types::{
     AllowedMethods, AttentionItem, AuditItem, DueTimeOutcome, Explanation, Health, HeldLock,
     Identity, JobVersion, JsonStr, Lanes, MetadataSummary, NodeStatus, NotifyResult, PauseState,
-    RerunPlan, RestoredJob, Summary, Suspension, Timeline, UpcomingJob, VoterList,
+    RerunPreview, RestoredJob, Summary, Suspension, Timeline, UpcomingJob, VoterList,
 };
 use crate::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 
@@ -246,13 +246,13 @@ fn control_routes() -> Vec<Route> {
         controls(Post, "/v1/jobs/{job}/rollback", Role::Write, ReplyBody::Job, versions::rollback)
             .does("Store an earlier version of a job again", Filtered)
             .with(BodyKind::Keys(&[VERSION])),
-        reads("/v1/jobs/{job}/rerun", json::<RerunPlan>("the due times"), rerun::plan)
-            .does("List the due times that lack a success, oldest first", Filtered)
+        reads("/v1/jobs/{job}/rerun", json::<RerunPreview>("the due times"), rerun::plan)
+            .does("List the due times that lack a success, or all; oldest first", Filtered)
             .served_by(Source::Copy)
-            .takes(&[DUE_SINCE, DUE_BEFORE, DUE_AT, LOCAL_ZONE]),
+            .takes(&[DUE_SINCE, DUE_BEFORE, DUE_AT, ALL_DUE, LOCAL_ZONE]),
         reruns("/v1/jobs/{job}/rerun", rerun::of_due_time)
-            .does("Repeat a due time that has not succeeded", Filtered)
-            .takes(&[DUE_AT, LOCAL_ZONE]),
+            .does("Repeat a due time that has not succeeded, or any past one", Filtered)
+            .takes(&[DUE_AT, ALL_DUE, LOCAL_ZONE]),
         reruns("/v1/jobs/{job}/executions/{id}/rerun", rerun::of_execution)
             .does("Repeat the due time of an execution", Filtered),
         controls(Post, "/v1/jobs/{job}/silence", Role::Write, ReplyBody::Job, silence::begin)

@@ -12,76 +12,85 @@ use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job};
 use bellwether_http::Response;
 
 use super::history::id_of;
-use super::outcomes::decisive;
+use super::outcomes::{decisive, node_of};
 use super::render::HistoryEntry;
-use super::skipped::not_rerun;
+use super::skipped::{not_rerun, scheduled};
 use super::{existing_job, find_named};
 use crate::error::{ApiError, ErrorCode, Remedy};
-use crate::jobs::trigger::{Rerun, claim_rerun, lacks_node};
+use crate::jobs::trigger::{Rerun, claim_rerun, lacks_node, left_out_nodes};
+use crate::jobs::why::why_absent;
 use crate::response::etag::check_version;
-use crate::router::params::{DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
-use crate::types::{ExecutionState, FailedDueTime, RerunPlan};
+use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
+use crate::types::{Backfill, ExecutionState, FailedDueTime, PastDueTime, RerunPreview};
 use crate::{ApiAction, ApiView, Call, Handled, conflict};
 
 /// Most open reruns of one job.
 pub(crate) const RERUNS_MAX: usize = 100;
 
+/// The end of a message that refuses what `all` allows.
+const USE_ALL: &str = "rerun --all (in the API: ?all) runs it anyway";
+
 /// Results of one due time.
 type Results<'a> = Vec<HistoryEntry<'a>>;
 
-/// Lists the due times that lack a success, oldest first; or the one that `at` names.
+/// The results that a rerun repeats, and whether it is to do the whole work of their due time.
+type Repeated<'r, 'a> = (&'r Results<'a>, bool);
+
+/// Lists the due times that lack a success or with `all` each one, oldest first; or the one that
+/// `at` names.
 pub(crate) fn plan(call: &Call<'_>) -> Handled {
     call.refuse_unknown_keys()?;
     let view = call.view;
     let job = existing_job(call, call.segment(0))?;
-    let mut plan = RerunPlan { limit: RERUNS_MAX, ..RerunPlan::default() };
+    let mut preview = RerunPreview::default();
+    preview.plan.limit = RERUNS_MAX;
     if call.has(&DUE_AT) {
         match named_due_time(call, job) {
-            Ok(due) => plan.due_times.extend(decisive(&due).map(|it| listed(view, due.at, &it))),
+            Ok(due) if call.has(&ALL_DUE) => {
+                preview.backfill.get_or_insert_default().until = due.at.wall();
+                add_past(view, job, &due, &mut preview);
+            }
+            Ok(due) => {
+                preview.plan.due_times.extend(decisive(&due).map(|it| listed(view, due.at, &it)));
+                add_left_out(view, job, &due, (&named_results(job, &due), false), &mut preview);
+            }
             Err(error) if error.code == ErrorCode::BadQuery => return Err(error),
             Err(_) => {}
         }
-        return Ok(ApiAction::Now(Response::json(200, plan.to_json())));
+        return Ok(ApiAction::Now(Response::json(200, preview.to_json())));
     }
     let since = call.time(&DUE_SINCE, Direction::Past)?;
-    let until = match call.end_moment(&DUE_BEFORE, Direction::Past, since)? {
-        Some(until) => last_second(until.at, until.form),
-        None => view.now.wall.second(),
-    };
-    let range = since.map_or(FIRST, Wall::second_rounded_up)..=until;
-    let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
-    let mut lacks = BTreeMap::new();
-    for due in due_times(view, job, &range, RERUNS_MAX + 1).values().filter(|due| !due.is_open()) {
-        let (lacking, doubtful) = unsuccessful(job, due);
-        let has =
-            |end| doubtful.iter().any(|shown| shown.state(view) == ExecutionState::Ended(end));
-        plan.lost += u64::from(has(FinalState::Lost));
-        plan.killed += u64::from(lacking.is_empty() && has(FinalState::Killed));
-        let Some(shown) = lacking.last() else { continue };
-        let rerun = rerun_of(job, due, &lacking);
-        if *lacks.entry(rerun).or_insert_with_key(|rerun| lacks_node(view, job, rerun)) {
-            plan.without_node += 1;
-        } else if plan.due_times.len() < room {
-            plan.due_times.push(listed(view, due.at, shown));
-        } else {
-            plan.more = true;
-        }
+    let now = view.now.wall.second();
+    let until = call.end_moment(&DUE_BEFORE, Direction::Past, since)?;
+    let until = until.map_or(now, |until| last_second(until.at, until.form));
+    if call.has(&ALL_DUE) {
+        let since = since.ok_or_else(|| ALL_DUE.invalid("needs since or at"))?;
+        add_backfill(view, job, &(since.second_rounded_up()..=until.min(now)), &mut preview);
+    } else {
+        add_lacking(
+            view,
+            job,
+            &(since.map_or(FIRST, Wall::second_rounded_up)..=until),
+            &mut preview,
+        );
+        preview.plan.complete_since = complete_since(view, job).filter(|&it| Some(it) > since);
     }
-    plan.complete_since = complete_since(view, job).filter(|&complete| Some(complete) > since);
-    Ok(ApiAction::Now(Response::json(200, plan.to_json())))
+    Ok(ApiAction::Now(Response::json(200, preview.to_json())))
 }
 
-/// Repeats the due time in the query where it has not succeeded.
+/// Repeats the due time in the query where it has not succeeded, or with `all` on all its nodes.
 pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
     let due = named_due_time(call, job)?;
-    let (lacking, doubtful) = unsuccessful(job, &due);
-    let repeated = if lacking.is_empty() { doubtful } else { lacking };
+    if call.has(&ALL_DUE) {
+        return start(call, job, &due, (&all_results(&due), true));
+    }
+    let repeated = named_results(job, &due);
     if repeated.is_empty() && !due.is_open() {
-        let message = format!("the due time {} has succeeded; rerun its run by id", shown(due.at));
+        let message = format!("the due time {} has succeeded; {USE_ALL}", shown(due.at));
         return Err(conflict(&message).of_job(&*job.name));
     }
-    start(call, job, &due, &repeated)
+    start(call, job, &due, (&repeated, false))
 }
 
 /// Repeats the due time of an execution: on its node, and wherever else it lacks a success.
@@ -100,12 +109,108 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
         }
         HistoryEntry::Skip(..) => due_times(call.view, job, &(at..=at), 1).remove(&at),
     };
-    let due = due.unwrap_or(DueTime { at, count: 1, skip: None, runs: Vec::new() });
+    let due = due.unwrap_or_else(|| absent(at));
     let (mut repeated, _) = unsuccessful(job, &due);
     if job.facts.per_node || repeated.is_empty() {
         repeated.push(original);
     }
-    start(call, job, &due, &repeated)
+    start(call, job, &due, (&repeated, false))
+}
+
+/// Lists the due times in `range` that lack a success.
+fn add_lacking(
+    view: &ApiView<'_>,
+    job: &Job,
+    range: &RangeInclusive<Second>,
+    preview: &mut RerunPreview,
+) {
+    let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
+    let mut lacks = BTreeMap::new();
+    for due in due_times(view, job, range, RERUNS_MAX + 1).values().filter(|due| !due.is_open()) {
+        let plan = &mut preview.plan;
+        let (lacking, doubtful) = unsuccessful(job, due);
+        let has =
+            |end| doubtful.iter().any(|shown| shown.state(view) == ExecutionState::Ended(end));
+        plan.lost += u64::from(has(FinalState::Lost));
+        plan.killed += u64::from(lacking.is_empty() && has(FinalState::Killed));
+        let Some(shown) = lacking.last() else { continue };
+        let rerun = rerun_of(job, due, (&lacking, false));
+        if *lacks.entry(rerun).or_insert_with_key(|rerun| lacks_node(view, job, rerun)) {
+            plan.without_node += 1;
+        } else if plan.due_times.len() < room {
+            plan.due_times.push(listed(view, due.at, shown));
+            add_left_out(view, job, due, (&lacking, false), preview);
+        } else {
+            plan.more = true;
+        }
+    }
+}
+
+/// Lists the due times of the schedule in `range`, which ends in the past.
+fn add_backfill(
+    view: &ApiView<'_>,
+    job: &Job,
+    range: &RangeInclusive<Second>,
+    preview: &mut RerunPreview,
+) {
+    let mut room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
+    let mut known = due_times(view, job, range, RERUNS_MAX + 1);
+    let mut backfill = Backfill { until: range.end().wall(), ..Backfill::default() };
+    let mut taken = Vec::new();
+    for at in scheduled(view, job, range) {
+        let due = known.remove(&at).unwrap_or_else(|| absent(at));
+        if at > job.decided_until {
+            backfill.undecided = Some(at.wall());
+            break;
+        } else if is_open(job, &due) {
+            backfill.open += 1;
+        } else if room > 0 {
+            room -= 1;
+            taken.push(due);
+        } else {
+            backfill.next = Some(at.wall());
+            break;
+        }
+    }
+    let other = known.into_keys().next().map(Second::wall);
+    backfill.unscheduled = other.filter(|&at| backfill.next.is_none_or(|next| at < next));
+    preview.plan.more = backfill.next.is_some();
+    preview.backfill = Some(backfill);
+    for due in &taken {
+        add_past(view, job, due, preview);
+    }
+}
+
+/// Adds a due time to the backfill.
+fn add_past(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, preview: &mut RerunPreview) {
+    let outcome = match due.outcome() {
+        _ if due.is_open() => "open",
+        Some(end) => end.name(),
+        None => why_absent(view, job, due.at),
+    };
+    let listed = PastDueTime { scheduled_for: due.at.wall(), outcome: outcome.into() };
+    preview.backfill.get_or_insert_default().due_times.push(listed);
+    add_left_out(view, job, due, (&all_results(due), true), preview);
+}
+
+fn add_left_out(
+    view: &ApiView<'_>,
+    job: &Job,
+    due: &DueTime<'_>,
+    repeated: Repeated<'_, '_>,
+    preview: &mut RerunPreview,
+) {
+    let nodes = repeated.0.iter().filter_map(HistoryEntry::node).collect();
+    for node in left_out_nodes(view, job, &rerun_of(job, due, repeated), nodes) {
+        // Only its runs still have the name of a removed node.
+        let name = match repeated.0.iter().find(|shown| shown.node() == Some(node)) {
+            Some(shown) => node_of(view, shown),
+            None => view.state.member(node).map(|it| it.name.to_string()).unwrap_or_default(),
+        };
+        if !preview.left_out_nodes.iter().any(|known| known.raw() == name) {
+            preview.left_out_nodes.push(name.into());
+        }
+    }
 }
 
 /// The due times in `range`, and of each range of skipped ones the first `max`. A manual run has
@@ -119,41 +224,70 @@ fn due_times<'a>(
 ) -> BTreeMap<Second, DueTime<'a>> {
     let all =
         job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || due.reruns() > 0);
-    let (ranges, mut single): (Vec<_>, Vec<_>) = all.partition(|due| due.range().is_some());
-    single.retain(|due| range.contains(&due.at));
+    let mut single: Vec<_> =
+        all.filter(|due| due.range().is_none() && range.contains(&due.at)).collect();
     single.sort_by_key(|due| (due.is_open(), !unsuccessful(job, due).0.is_empty()));
     let mut found = BTreeMap::new();
     for due in single {
         found.insert(due.at, due);
     }
-    for due in ranges {
-        let Some(skip) = due.range() else { continue };
+    // Not by the count of a range: that also shrinks by a backfill between its due times.
+    let mut skips: Vec<_> = job.skips().collect();
+    skips.sort_by_key(|(.., skip)| (skip.clock_era, skip.until));
+    for entry @ (.., skip) in skips.into_iter().rev() {
         let times = not_rerun(view, job, skip, range).filter(|at| !found.contains_key(at));
         for at in times.take(max).collect::<Vec<_>>() {
-            found.insert(at, DueTime { at, count: 1, ..due.clone() });
+            found.insert(at, DueTime { skip: Some(entry), ..absent(at) });
         }
     }
     found
 }
 
-/// The due time that the query names by its time, or by its day if that has only one.
+/// A due time of which the history has nothing.
+fn absent(at: Second) -> DueTime<'static> {
+    DueTime { at, count: 1, skip: None, runs: Vec::new() }
+}
+
+fn is_open(job: &Job, due: &DueTime<'_>) -> bool {
+    due.is_open() || job.open_reruns().any(|fire| fire.due == Some(due.at))
+}
+
+/// The due time that the query names by its time, or by its day if that has only one. With `all`,
+/// those of the schedule count, too.
 fn named_due_time<'a>(call: &Call<'_>, job: &'a Job) -> Result<DueTime<'a>, ApiError> {
-    let at = call.moment(&DUE_AT, call.view.now.wall, Direction::Past)?;
+    let view = call.view;
+    let at = call.moment(&DUE_AT, view.now.wall, Direction::Past)?;
     let at = at.ok_or_else(|| DUE_AT.invalid("is missing; give the due time to repeat"))?;
     let range = at.at.second()..=last_second(at.at, at.form);
-    let mut found = due_times(call.view, job, &range, 2);
-    // A date has always stood for its midnight.
-    if let Some(due) = found.remove(range.start()) {
-        return Ok(due);
+    let refused = |code, message: String| Err(ApiError::new(code, message).of_job(&*job.name));
+    let is_decided = |at: Second| at <= job.decided_until.min(view.now.wall.second());
+    let is_all = call.has(&ALL_DUE);
+    let mut found = due_times(view, job, &range, 2);
+    if is_all {
+        for at in scheduled(view, job, &range).take(2) {
+            found.entry(at).or_insert_with(|| absent(at));
+        }
     }
     let (code, problem) = match found.pop_first() {
-        Some((_, due)) if found.is_empty() => return Ok(due),
+        // A date has always stood for its midnight.
+        Some((at, due)) if at == *range.start() || found.is_empty() => {
+            if due != absent(at) || is_decided(at) {
+                return Ok(due);
+            }
+            let why = "it is in the future, or the job is still disabled or paused";
+            let message = format!("the due time {} is not decided yet: {why}", shown(at));
+            return refused(ErrorCode::Conflict, message);
+        }
         Some(_) => (ErrorCode::Conflict, "several due times in the day from"),
         None if range.start() < range.end() => (ErrorCode::NotFound, "no due time in the day from"),
         None => (ErrorCode::NotFound, "no due time"),
     };
-    let message = format!("the history of the job has {problem} {}", shown(*range.start()));
-    Err(ApiError::new(code, message).of_job(&*job.name))
+    let subject = if is_all { "the job" } else { "the history of the job" };
+    let mut message = format!("{subject} has {problem} {}", shown(*range.start()));
+    if code == ErrorCode::NotFound && scheduled(view, job, &range).next().is_some_and(is_decided) {
+        message += &format!("; {USE_ALL}");
+    }
+    refused(code, message)
 }
 
 /// The last second of a day, or else the second of `at`.
@@ -195,6 +329,16 @@ fn unsuccessful<'a>(job: &Job, due: &DueTime<'a>) -> (Results<'a>, Results<'a>) 
     (lacking, doubtful)
 }
 
+/// The results that are repeated if a user names `due`.
+fn named_results<'a>(job: &Job, due: &DueTime<'a>) -> Results<'a> {
+    let (lacking, doubtful) = unsuccessful(job, due);
+    if lacking.is_empty() { doubtful } else { lacking }
+}
+
+fn all_results<'a>(due: &DueTime<'a>) -> Results<'a> {
+    due.results().map(|(execution, _)| HistoryEntry::Run(*execution)).collect()
+}
+
 fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDueTime {
     let state = match shown {
         HistoryEntry::Run(execution) => execution.run.outcome().map(|ending| ending.end),
@@ -204,7 +348,11 @@ fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDue
     FailedDueTime { scheduled_for: at.wall(), state, execution_id: id_of(view, shown).into() }
 }
 
-fn rerun_of(job: &Job, due: &DueTime<'_>, repeated: &Results<'_>) -> Rerun {
+fn rerun_of(job: &Job, due: &DueTime<'_>, (repeated, is_whole): Repeated<'_, '_>) -> Rerun {
+    // A job that chooses its nodes keeps them, so that each result is replaced.
+    if is_whole && (job.facts.per_node || repeated.is_empty() || job.may_lack_runs_of(due)) {
+        return Rerun { nodes: None, settled: None };
+    }
     let nodes: Option<BTreeSet<_>> = repeated.iter().map(HistoryEntry::node).collect();
     let mut settled: BTreeSet<_> = due.results().map(|(execution, _)| execution.run.node).collect();
     settled.retain(|node| nodes.as_ref().is_some_and(|nodes| !nodes.contains(node)));
@@ -213,12 +361,12 @@ fn rerun_of(job: &Job, due: &DueTime<'_>, repeated: &Results<'_>) -> Rerun {
 }
 
 /// Claims a rerun that takes the place of the `repeated` executions.
-fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, repeated: &Results<'_>) -> Handled {
+fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, repeated: Repeated<'_, '_>) -> Handled {
     check_version(call, Some(job))?;
     let view = call.view;
     let force = call.has(&FORCE_RERUN);
     let refused = |message: String| ApiError::new(ErrorCode::Overlap, message).of_job(&*job.name);
-    if due.is_open() || job.open_reruns().any(|fire| fire.due == Some(due.at)) {
+    if is_open(job, due) {
         return Err(refused(format!("a run for the due time {} is still open", shown(due.at))));
     }
     if job.open_reruns().count() >= RERUNS_MAX {
@@ -228,7 +376,7 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, repeated: &Results<'_>) 
         HistoryEntry::Run(execution) => view.state.lost_run(execution.id()).is_some(),
         HistoryEntry::Skip(..) => false,
     };
-    if !force && let Some(lost) = repeated.iter().find(may_be_alive) {
+    if !force && let Some(lost) = repeated.0.iter().find(may_be_alive) {
         let message = format!("the run {} is lost, and may still be running", id_of(view, lost));
         return Err(refused(message).with_remedy(Remedy::Force));
     }

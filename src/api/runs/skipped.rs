@@ -1,4 +1,5 @@
-//! Finds the single due times in a range of skipped ones, which the history only counts.
+//! Finds the single due times in a range of skipped ones, which the history only counts, and in a
+//! period for which it has nothing.
 
 use std::ops::RangeInclusive;
 
@@ -76,6 +77,25 @@ fn skipped<'a>(
     let pauses: Vec<_> = pauses.filter(|it| *it.start() <= to && from <= *it.end()).collect();
     let is_owed = move |due: &Second| !pauses.iter().any(|pause| pause.contains(due));
     Box::new(times.flatten().take(SEARCHED_MAX).filter(is_owed))
+}
+
+/// The due times in `range` by the schedule that `job` has now, oldest first, whether or not the
+/// job existed and was enabled.
+pub(crate) fn scheduled<'a>(
+    view: &ApiView<'_>,
+    job: &'a Job,
+    range: &RangeInclusive<Second>,
+) -> impl Iterator<Item = Second> + use<'a> {
+    let JobTiming { starts, expires, .. } = *job.timing;
+    let first = starts.unwrap_or(*range.start()).max(*range.start());
+    let last = expires.unwrap_or(*range.end()).min(*range.end());
+    let schedule = if job.timing.parent.is_empty() { schedule(view, &job.timing) } else { None };
+    let next = move |&at: &Second| {
+        let (schedule, zone) = schedule.as_ref()?;
+        let traits = JobTraits { zone, name: &job.name, anchor: job.anchor };
+        schedule.next_after(at, &traits).filter(|&due| due <= last)
+    };
+    std::iter::successors(next(&first.plus(-1)), next)
 }
 
 /// The schedule of a job and its time zone; `None` if one of them can't be read on this node.

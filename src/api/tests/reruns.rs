@@ -227,3 +227,133 @@ fn the_summary_lists_what_was_missed_until_all_of_it_is_rerun() {
         }
     }
 }
+
+/// The due times that `all` selects, as hours after noon with their outcomes, and the other keys.
+fn backfill(world: &mut World, query: &str) -> (String, types::Backfill) {
+    let preview = world.body(&format!("GET /v1/jobs/a/rerun?all&{query}"), 200);
+    let backfill: types::Backfill = serde_json::from_value(preview["backfill"].clone()).unwrap();
+    let shown = |due: &types::PastDueTime| {
+        format!("{} {}", due.scheduled_for.ms_since(NOON) / 3_600_000, due.outcome)
+    };
+    (backfill.due_times.iter().map(shown).collect::<Vec<_>>().join(", "), backfill)
+}
+
+fn toggle(world: &mut World, minutes: i64, action: &str) {
+    pass(world, minutes);
+    world.talk(&[(&format!("POST /v1/jobs/a/{action}"), "200")]);
+}
+
+#[test]
+fn a_backfill_takes_each_decided_due_time_that_is_not_open() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    fire(&mut world, 1, &[Succeeded]);
+    toggle(&mut world, 90, "disable");
+    pass(&mut world, 130);
+    world.talk(&[("POST /v1/jobs/a/rerun?all&at=14:00", "409 | ~ not decided yet")]);
+    toggle(&mut world, 150, "enable");
+    miss(&mut world, 3, 3);
+    fire(&mut world, 4, &[Failed]);
+    fire(&mut world, 5, &[Succeeded]);
+    rerun(&mut world, "rerun?all&at=17:00");
+    pass(&mut world, 361);
+    let (listed, rest) = backfill(&mut world, "since=11:00&until=2027-01-01");
+    assert_eq!(
+        listed,
+        "-1 created_later, 0 created_later, 1 succeeded, 2 disabled, 3 missed, 4 failed"
+    );
+    assert_eq!((rest.open, rest.undecided, rest.until), (1, Some(at(360)), at(361)));
+    assert_eq!((rest.next, rest.unscheduled), (None, None));
+    assert_eq!(backfill(&mut world, "at=14:00").0, "2 disabled");
+    assert_eq!(planned(&mut world, "?since=11:00"), [3, 4]);
+    world.talk(&[
+        ("POST /v1/jobs/a/rerun?at=13:00", "409 | ~ has succeeded; rerun --all"),
+        ("POST /v1/jobs/a/rerun?at=14:00", "404 | ~ 14:00:00Z; rerun --all"),
+        ("POST /v1/jobs/a/rerun?all&at=14:30", "404 | ~ the job has no due time"),
+        ("POST /v1/jobs/a/rerun?all&at=17:00", "409 | ~ is still open"),
+        ("POST /v1/jobs/a/rerun?all&at=18:00", "409 | ~ not decided yet"),
+        ("POST /v1/jobs/a/rerun?all&at=2027-01-01T00:00:00Z", "409 | ~ not decided yet"),
+        ("POST /v1/jobs/a/rerun?all&at=2026-05-01", "200"),
+        ("GET /v1/jobs/a/rerun?all", "400 | ~ needs since or at"),
+        ("PATCH /v1/jobs/a\n\n{\"schedule\":\"30 * * * *\"}", "201"),
+    ]);
+    let (listed, rest) = backfill(&mut world, "since=13:00&until=14:00");
+    assert_eq!((&*listed, rest.unscheduled), ("1 changed", Some(at(60))));
+}
+
+#[test]
+fn a_long_backfill_continues_where_it_has_stopped() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    let time = bellwether_core::cron::civil::format_utc;
+    let (_, first) = backfill(&mut world, &format!("since={}", time(at(-60 * RERUNS_MAX as i64))));
+    assert_eq!((first.due_times.len(), first.next), (RERUNS_MAX, Some(NOON)));
+    for due in first.due_times {
+        let (group, _) = rerun(&mut world, &format!("rerun?all&at={}", time(due.scheduled_for)));
+        world.end(group, 1, Succeeded, b"");
+    }
+    fire(&mut world, 1, &[Succeeded]);
+    let query = format!("since={}&until={}", time(NOON), time(first.until));
+    assert_eq!(backfill(&mut world, &query).0, "0 created_later");
+}
+
+#[test]
+fn a_failed_backfill_is_shown_and_repeated_only_where_it_has_failed() {
+    let mut world = world();
+    world.apply(Record::Node(Member { server: false, schema: store::SCHEMA, ..member(2, "n2") }));
+    world.talk(&[(&hourly(""), "201")]);
+    fire(&mut world, 1, &[Succeeded]);
+    assert_eq!(rerun(&mut world, "rerun?all&at=13:00").1, [1, 2]);
+    for on in [1, 2] {
+        let group = world.state.job_named("a").unwrap().open_reruns().last().unwrap().group.0;
+        world.end(group, on, Succeeded, b"");
+    }
+    let (group, _) = rerun(&mut world, "rerun?all&at=10:00");
+    world.end(group, 1, Succeeded, b"");
+    world.end(group, 2, Failed, b"");
+    let due = r#"200 | ~ "scheduled_for":"2026-06-01T10:00:00Z""#;
+    world.talk(&[
+        ("GET /v1/jobs/a/why?at=10:00", "200 | ~ 10:00 was rerun. It succeeded on 1 of 2 nodes"),
+        ("GET /v1/jobs/a/outcomes", &format!(r#"{due},"trigger":"rerun","outcome":"failed""#)),
+        ("GET /v1/jobs/a/executions?state=failed", due),
+        ("GET /v1/jobs/a", r#"200 | ~ "status":"success""#),
+    ]);
+    assert_eq!(planned(&mut world, "?since=09:00"), [-2]);
+    let (group, nodes) = rerun(&mut world, "rerun?at=10:00");
+    assert_eq!(nodes, [2]);
+    world.end(group, 2, Succeeded, b"");
+    assert_eq!(planned(&mut world, "?since=09:00"), [0; 0]);
+    assert_eq!(backfill(&mut world, "at=10:00").0, "-2 succeeded");
+}
+
+#[test]
+fn a_backfill_between_missed_due_times_hides_none_of_them() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    miss(&mut world, 1, 1);
+    toggle(&mut world, 90, "disable");
+    toggle(&mut world, 150, "enable");
+    miss(&mut world, 3, 3);
+    rerun(&mut world, "rerun?at=13:00");
+    rerun(&mut world, "rerun?all&at=14:00");
+    assert_eq!(planned(&mut world, ""), [3]);
+}
+
+#[test]
+fn the_plan_names_the_nodes_that_a_rerun_leaves_out() {
+    let mut world = world();
+    world.apply(Record::Node(Member { server: false, schema: store::SCHEMA, ..member(2, "n2") }));
+    world.talk(&[(&hourly(""), "201")]);
+    fire(&mut world, 1, &[Failed, Failed]);
+    fire(&mut world, 2, &[Failed, Succeeded]);
+    assert!(world.body("GET /v1/jobs/a/rerun", 200)["left_out_nodes"].is_null());
+    for operation in [Operation::Drain(node(2), true), Operation::Remove(node(2))] {
+        world.apply(Record::Operation(operation));
+        for (query, is_named) in
+            [("", true), ("at=13:00", true), ("at=14:00", false), ("all&at=14:00", true)]
+        {
+            let preview = world.body(&format!("GET /v1/jobs/a/rerun?{query}"), 200);
+            assert_eq!(preview["left_out_nodes"][0] == "n2", is_named, "{query}: {preview}");
+        }
+    }
+}

@@ -13,6 +13,7 @@ mod error;
 mod jobs;
 mod keyword;
 mod outcomes;
+mod reruns;
 mod runs;
 mod status;
 
@@ -29,6 +30,7 @@ pub use error::{AllowedMethods, ErrorBody, NestedErrors};
 pub use jobs::{DeletedJob, Explanation, Job, NotifyResult, SchedulePreview};
 pub use keyword::Keyword;
 pub use outcomes::{DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName};
+pub use reruns::{Backfill, PastDueTime, RerunPreview};
 pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};
 pub use status::{
     AttentionItem, BlockedJob, DueSpan, Lane, Lanes, MetadataKey, MetadataSummary, MetadataValue,

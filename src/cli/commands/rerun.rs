@@ -1,14 +1,15 @@
-//! `bellwether rerun`: repeats a run, one due time, or all due times that have not succeeded.
+//! `bellwether rerun`: repeats a run, one due time, or the due times of a period.
 
 use std::process::ExitCode;
 
-use bellwether_api::ErrorCode;
-use bellwether_api::types::{FailedDueTime, RerunPlan};
+use bellwether_api::types::{Backfill, RerunPlan, RerunPreview};
+use bellwether_api::{ErrorCode, listed};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil;
 use bellwether_core::cron::moment::{self, Direction};
+use bellwether_core::job::Feature;
 
 use super::follow::{conclude_start, run_with_id, start};
 use super::lists::{foreign_zone, with_times};
@@ -21,11 +22,21 @@ pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let word = cx.line.arg(0);
     let has_time = cx.line.has("since") || cx.line.has("at");
     cx.client.require_upgrade("rerun")?;
+    if cx.line.has("all") {
+        if !has_time {
+            return Err(Failure::usage("--all needs a JOB with --since or --at"));
+        }
+        cx.client.require_feature(Feature::Outcomes, "--all")?;
+    }
     let code = match (run_with_id(cx, word)?, has_time) {
         (Some(_), true) => return Err(Failure::usage("--since and --at need a JOB, not a RUN")),
         (Some(run), false) => {
             let name = run.job_name.raw();
             warn_of(cx, name);
+            // The rerun itself says what is wrong, and an older agent does not know `at`.
+            if let Ok(preview) = cx.client.get(&due_path(name, run.scheduled_for)) {
+                warn_of_nodes(&preview);
+            }
             let due = shown(cx, run.scheduled_for);
             let target = format!("{}/executions/{}/rerun?", job_path(name), in_path(word));
             conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)?
@@ -68,55 +79,127 @@ fn warn_of(cx: &Context<'_>, name: &str) {
     }
 }
 
-/// Reruns the due time of `--at`, or each one in the range that lacks a success. Returns the exit
+/// Reruns the due time of `--at`, or those that the agent selects in the range. Returns the exit
 /// code.
 fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     warn_of(cx, name);
     let path = format!("{}/rerun", job_path(name));
-    let plan = match cx.client.get(&with_times(cx, &path)) {
+    let preview = match cx.client.get(&with_times(cx, &path)) {
         // An older agent does not list the due time of `at`.
         Err(failure) if failure.is(ErrorCode::BadQuery) && cx.line.has("at") => {
-            RerunPlan::default()
+            RerunPreview::default()
         }
         plan => plan.map_err(|failure| cx.client.or_unknown(name, failure))?,
     };
+    let RerunPreview { plan, backfill, .. } = &preview;
+    let mut due_times = Vec::new();
+    for due in &plan.due_times {
+        due_times.push((due.scheduled_for, due.state.to_string()));
+    }
+    for due in backfill.iter().flat_map(|backfill| &backfill.due_times) {
+        due_times.push((due.scheduled_for, due.outcome.to_string()));
+    }
     // The agent then says what is wrong with this time.
     if let Some(at) = cx.line.option("at")
-        && plan.due_times.is_empty()
+        && due_times.is_empty()
     {
         let response = request(cx, name, &(with_times(cx, &path) + "&"))?;
         return conclude_start(cx, (name, &format!(" for {}", escape_control(at))), response);
     }
-    warn_of_omissions(cx, &plan);
-    let RerunPlan { due_times, more, limit, .. } = plan;
-    if due_times.is_empty() && !more {
-        let nothing = format!("{} has no failed or missed due time to rerun", escape_control(name));
+    warn_of_omissions(cx, plan);
+    warn_of_nodes(&preview);
+    if let Some(backfill) = backfill {
+        warn_of_gaps(cx, backfill);
+    }
+    if due_times.is_empty() && !plan.more {
+        let what = match backfill {
+            Some(_) => "due time to rerun in that period",
+            None => "failed or missed due time to rerun; --all also takes the others",
+        };
+        let nothing = format!("{} has no {what}", escape_control(name));
         cx.report(&nothing, &format!("start nothing: {nothing}"))?;
     }
-    let mut code = 0;
+    let code = rerun_each(cx, name, &due_times, backfill.as_ref())?;
+    if plan.more {
+        let rest = backfill.as_ref().and_then(|it| Some(continuation(cx, name, it.next?, it)));
+        log::error!(
+            "further due times were left out, because at most {} reruns of a job may be open; \
+             when these have ended, {}",
+            plan.limit,
+            rest.as_deref().unwrap_or("repeat the command")
+        );
+    }
+    Ok(if code == 0 && plan.more { REFUSED } else { code })
+}
+
+/// Reruns `due_times`, each of which has its outcome so far. Returns the exit code.
+fn rerun_each(
+    cx: &Context<'_>,
+    name: &str,
+    due_times: &[(Wall, String)],
+    backfill: Option<&Backfill>,
+) -> Result<u8, Failure> {
+    let all = if backfill.is_some() { "all&" } else { "" };
     let mut started = Vec::new();
-    for FailedDueTime { scheduled_for, state, .. } in due_times {
-        let target = format!("{path}?at={}&", in_path(&civil::format_utc(scheduled_for)));
-        let due = format!(" for {} ({state})", shown(cx, scheduled_for));
-        let response = request(cx, name, &target)?;
+    for (index, (at, outcome)) in due_times.iter().enumerate() {
+        let due = format!(" for {} ({outcome})", shown(cx, *at));
+        let response = request(cx, name, &format!("{}&{all}", due_path(name, *at)));
+        if response.is_err()
+            && index > 0
+            && let Some(backfill) = backfill
+        {
+            log::warn!("stopped early; {}", continuation(cx, name, *at, backfill));
+        }
         // All are requested first, so that they also run if this command is interrupted.
         if cx.line.has("follow") {
-            started.push((due, response.buffered()?));
+            started.push((due, response?.buffered()?));
         } else {
-            conclude_start(cx, (name, &due), response)?;
+            conclude_start(cx, (name, &due), response?)?;
         }
     }
+    let mut code = 0;
     for (due, response) in started {
         let last = conclude_start(cx, (name, &due), response)?;
         code = if code == 0 { last } else { code };
     }
-    if more {
-        log::error!(
-            "further due times were left out, because at most {limit} reruns of a job may be \
-             open; repeat the command when these have ended"
+    Ok(code)
+}
+
+/// How to go on with a backfill from `next` on. The same command would repeat what is done, and one
+/// without an end also what has run since.
+fn continuation(cx: &Context<'_>, name: &str, next: Wall, backfill: &Backfill) -> String {
+    let name = escape_control(name);
+    let since = shown(cx, next);
+    let until = shown(cx, backfill.until);
+    format!("continue with: bellwether rerun {name} --all --since {since} --until {until}")
+}
+
+fn warn_of_gaps(cx: &Context<'_>, backfill: &Backfill) {
+    if backfill.open > 0 {
+        log::warn!("left out {} with an open run", counted(backfill.open, "due time"));
+    }
+    if let Some(first) = backfill.undecided {
+        log::warn!(
+            "left out the due times from {} on, which are not decided yet; a disabled job must \
+             be enabled first, and a pause must end",
+            shown(cx, first)
         );
     }
-    Ok(if code == 0 && more { REFUSED } else { code })
+    if let Some(first) = backfill.unscheduled {
+        log::warn!(
+            "left out due times that the schedule does not have now, the first at {}; --at \
+             repeats such a one",
+            shown(cx, first)
+        );
+    }
+}
+
+fn warn_of_nodes(preview: &RerunPreview) {
+    let names: Vec<&str> = preview.left_out_nodes.iter().map(|name| name.raw()).collect();
+    if !names.is_empty() {
+        let names = escape_control(&listed(&names));
+        log::warn!("not rerun on {names}: drained, or no longer a node of the job");
+    }
 }
 
 fn warn_of_omissions(cx: &Context<'_>, plan: &RerunPlan) {
@@ -143,6 +226,10 @@ fn request(cx: &Context<'_>, name: &str, target: &str) -> Result<ClientResponse,
     let target = format!("{target}{}", if cx.line.has("force") { "force" } else { "" });
     let started = start(cx, || Request::post(target.trim_end_matches(['?', '&'])));
     started.map_err(|failure| cx.client.or_unknown(name, failure).about(name))
+}
+
+fn due_path(name: &str, due: Wall) -> String {
+    format!("{}/rerun?at={}", job_path(name), in_path(&civil::format_utc(due)))
 }
 
 fn shown(cx: &Context<'_>, due: Wall) -> String {

@@ -214,6 +214,10 @@ the command, not the run.",
                 .help("Repeats each due time of JOB from TIME on that lacks a success."),
             Opt::value("until", "TIME").sent().requires("since").help("Only up to this due time."),
             Opt::value("at", "TIME").sent().excludes("since").help("Repeats this due time of JOB."),
+            Opt::flag("all").sent().help(
+                "Takes each past due time of the schedule, whatever has become of it, on all its \
+                 nodes.",
+            ),
             Opt::value("timezone", "ZONE")
                 .sent()
                 .help("The time zone of TIME. Default: that of this host"),
@@ -231,7 +235,9 @@ definition that the job has now:
 
 The reruns of a job run one after another, in the order of their requests. At most 100 may be open;
 if --since finds more due times, it starts the oldest ones and exits with 1. It leaves out due
-times that have succeeded since, were skipped or killed by a user, or are lost and not idempotent.",
+times that have succeeded since, were skipped or killed by a user, or are lost and not idempotent.
+With --all, it takes these too, and those while the job was disabled or before it existed. If they
+are too many, it prints the command with which to continue.",
         )
         .remote(rerun::rerun),
     changes("kill", "end a run, or all runs of a job")

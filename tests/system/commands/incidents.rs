@@ -93,6 +93,31 @@ fn each_failed_due_time_is_repeated_once_and_in_order() {
 }
 
 #[test]
+fn a_backfill_runs_each_due_time_before_the_job_existed_and_says_where_to_continue() {
+    let agent = Agent::start();
+    let witness = agent.home().join("witness");
+    let command = format!("echo $BELLWETHER_SCHEDULED_FOR >> {}", witness.display());
+    let report = json!({
+        "name": "report", "schedule": "@daily", "timezone": "UTC", "command": command,
+        "shell": true, "disabled": true,
+    });
+    agent.unix().post("/v1/jobs", report).expect(201);
+    let [dry_run, backfill] = recipe(INCIDENTS, "Backfill a period")[..] else {
+        panic!("the recipe has changed")
+    };
+    let period = "2020-01-01T00:00:00Z --until 2020-01-03T00:00:00Z";
+    follow(&agent, &dry_run.replace("3d", period), &["would run report for 20", "(created_later)"]);
+    follow(&agent, &backfill.replace("3d", period), &[]);
+    wait_until_idle(&agent);
+    let days = fs::read_to_string(&witness).expect("it was written");
+    assert_eq!(days, "2020-01-01T00:00:00Z\n2020-01-02T00:00:00Z\n2020-01-03T00:00:00Z\n");
+    let long = "rerun report --all --since 2020-01-01 --until 2020-12-31 --timezone UTC --dry-run";
+    let rest = "continue with: bellwether rerun report --all --since 2020-04-";
+    check(&agent, &long.split(' ').collect::<Vec<_>>(), 1, &["(succeeded)"], &[rest]);
+    check(&agent, &["rerun", "report", "--all"], 2, &[], &["--since or --at"]);
+}
+
+#[test]
 fn what_is_suspended_is_listed_and_resumes_after_a_restart() {
     let mut agent = Agent::start();
     check(&agent, &["add", "report", "* * * * * *", "--", "true"], 0, &[], &[]);

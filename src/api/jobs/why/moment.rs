@@ -60,7 +60,9 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
         let until = job.deletion().map_or(at, |deletion| deletion.until.second());
         job.created.second() <= last && at <= until
     };
-    let former = if last < newest.created.second() { deleted().find(existed) } else { None };
+    let was_rerun = || newest.due_times().any(|due| (at..=last).contains(&due.at));
+    let is_earlier = last < newest.created.second() && !was_rerun();
+    let former = if is_earlier { deleted().find(existed) } else { None };
     Ok((former.unwrap_or(newest), subject))
 }
 
