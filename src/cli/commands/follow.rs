@@ -264,7 +264,7 @@ impl Detach {
 }
 
 /// The runs that the start with the number `group` has caused.
-fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Execution>, Failure> {
+pub(super) fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Execution>, Failure> {
     let query = format!("state=all&output_size_limit=0&_end={RUNS_MAX}");
     let mut runs: Vec<Execution> = match cx.client.get(&format!("{path}/executions?{query}")) {
         // The job was deleted, as an ephemeral one is when it succeeds.

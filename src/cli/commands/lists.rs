@@ -1,5 +1,6 @@
 //! The commands that show lists and reasons: `jobs`, `runs`, `upcoming`, `nodes` and `why`.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
@@ -12,7 +13,7 @@ use bellwether_core::cron::{self, Zones};
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{Feature, Status};
 
-use super::follow::run_with_id;
+use super::follow::{run_with_id, runs_of};
 use super::states::{Detail, clause};
 use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
@@ -400,17 +401,42 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let why: Explanation<'_> = read_json(response)?;
     let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
     for (label, value) in [
+        ("Time", if cx.line.args.len() > 1 { understood(cx, &why) } else { String::new() }),
         ("Hint", why.advice.to_string()),
-        ("Schedule", why.schedule.unwrap_or_default().to_string()),
+        ("Schedule", why.schedule.clone().unwrap_or_default().to_string()),
         ("Next run", cx.time(why.next_run)),
     ] {
         if !value.is_empty() {
             lines += &cx.wrap(format!("  {label}: {value}"));
         }
     }
-    for run in why.executions {
+    for run in started(cx, &why) {
         lines += &format!("  Output: bellwether output {run}\n");
     }
     cx.print(lines.as_bytes())?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The time that `why` is about, in the zone in which the agent has read it.
+fn understood(cx: &Context<'_>, why: &Explanation<'_>) -> String {
+    let own = FileZones::system().zone(why.timezone.raw());
+    let zone = own.as_ref().unwrap_or(cx.zone());
+    format!("{} ({})", cron::civil::format_in(why.at.second(), zone), zone.name())
+}
+
+/// The ids of the runs in `why`, without those that are known not to have started.
+fn started(cx: &Context<'_>, why: &Explanation<'_>) -> Vec<String> {
+    let mut ids: Vec<String> = why.executions.iter().map(ToString::to_string).collect();
+    let groups: BTreeSet<u64> =
+        ids.iter().filter_map(|id| id.split('-').next()?.parse().ok()).collect();
+    let is_unstarted =
+        |state: ExecutionState| state.is_unstarted() || state == ExecutionState::Queued;
+    for group in groups {
+        for run in runs_of(cx, &job_path(why.job_name.raw()), group).unwrap_or_default() {
+            if run.state.known().is_some_and(is_unstarted) {
+                ids.retain(|id| *id != run.id.to_string());
+            }
+        }
+    }
+    ids
 }

@@ -118,6 +118,21 @@ fn a_backfill_runs_each_due_time_before_the_job_existed_and_says_where_to_contin
 }
 
 #[test]
+fn status_names_the_first_run_after_a_pause_and_why_the_time_that_it_has_read() {
+    let agent = Agent::start();
+    let report = json!({
+        "name": "report", "schedule": "@daily", "timezone": "Asia/Tokyo", "command": "true",
+    });
+    agent.unix().post("/v1/jobs", report).expect(201);
+    check(&agent, &["pause", "--for", "3d"], 0, &[], &[]);
+    let next = agent.unix().get("/v1/jobs?fields=next_run").json()[0]["next_run"].clone();
+    let line = format!("Next:    report at {}; the schedules", next.as_str().expect("a time"));
+    check(&agent, &["status"], 0, &[&line], &[]);
+    let time = "Time: 2020-01-02T03:00:00+09:00 (Asia/Tokyo)";
+    check(&agent, &["why", "report", "2020-01-02 03:00"], 0, &[time], &[]);
+}
+
+#[test]
 fn what_is_suspended_is_listed_and_resumes_after_a_restart() {
     let mut agent = Agent::start();
     check(&agent, &["add", "report", "* * * * * *", "--", "true"], 0, &[], &[]);
@@ -205,6 +220,12 @@ fn two_jobs_with_one_lock_run_one_after_the_other() {
     follow(&agent, locks, &["database", "full (", "incremental ("]);
     check(&agent, &["job", "disable", "incremental"], 0, &[], &["1 queued run will", "kill"]);
     follow(&agent, why, &["waits for the lock database, held by full"]);
+    for (name, has_output) in [("full", true), ("incremental", false)] {
+        let mut why = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        why.args(["why", name]).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+        let text = String::from_utf8(why.output().expect("it runs").stdout).expect("UTF-8");
+        assert_eq!(text.contains("Output:"), has_output, "{text}");
+    }
     fs::write(agent.home().join("gate"), "").expect("room");
     wait_until_idle(&agent);
     let witness = fs::read_to_string(agent.home().join("witness")).expect("it was written");
