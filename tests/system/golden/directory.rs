@@ -148,7 +148,10 @@ fn what_a_killed_node_had_begun_ends_as_it_would_have() {
                 client.get(&format!("/v1/jobs/{name}/executions?state=all")).expect(200).json();
             for run in entries(&runs) {
                 let [id, state, reason] = ["id", "state", "reason"].map(|key| &run[key]);
-                let reason = (baseline.rewrite_reason)(reason.as_str().expect("a text"));
+                let reason = reason.as_str().expect("a text");
+                // Released versions do not name the failure before a retry that did not start.
+                let failure = "it exited with status 1; its retry did not start: ";
+                let reason = (baseline.rewrite_reason)(reason.trim_start_matches(failure));
                 ends.push_str(&format!("{name} {id} {state} \"{reason}\"\n"));
             }
         }
