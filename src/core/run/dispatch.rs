@@ -83,6 +83,12 @@ struct Tracked {
     has_started: bool,
 }
 
+impl Tracked {
+    fn new(contact: RunContact, manual: bool, not_before: Mono, deadline: Mono) -> Self {
+        Self { contact, manual, not_before, deadline, is_ordered: false, has_started: false }
+    }
+}
+
 /// What a leader knows about the open runs, and about the nodes that run them.
 #[derive(Debug, Default)]
 pub struct Dispatch {
@@ -123,11 +129,7 @@ impl Dispatch {
             let contact = RunContact::Nothing;
             let not_before = not_before(state, job, run, now);
             let manual = is_manual(state, job, run);
-            let is_ordered = false;
-            new.track(
-                run,
-                Tracked { contact, manual, not_before, deadline, is_ordered, has_started: false },
-            );
+            new.track(run, Tracked::new(contact, manual, not_before, deadline));
             new.checks.arm(now.mono + LOST_GRACE, run);
             if state.lost_run(run).is_some() {
                 new.lost.insert(run);

@@ -150,11 +150,7 @@ impl Dispatch {
         let not_before = not_before(state, job, run, now);
         let manual = is_manual(state, job, run);
         let deadline = now.mono + left;
-        let is_ordered = false;
-        self.track(
-            run,
-            Tracked { contact, manual, not_before, deadline, is_ordered, has_started: false },
-        );
+        self.track(run, Tracked::new(contact, manual, not_before, deadline));
         self.order_when_possible(state, run, now);
     }
 }

@@ -91,11 +91,7 @@ impl Dispatch {
             let not_before = now.mono + launch::wait_left(kept, now.wall);
             let deadline = now.mono + left;
             let contact = RunContact::Unsent;
-            let is_ordered = false;
-            self.track(
-                run,
-                Tracked { contact, manual, not_before, deadline, is_ordered, has_started: false },
-            );
+            self.track(run, Tracked::new(contact, manual, not_before, deadline));
             if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
                 self.checks.arm(not_before, run);
             } else if self.sessions.contains(&run.node) {
