@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_core::job::warnings::TagLookup;
-use bellwether_core::job::{Kept, render, render_kept};
+use bellwether_core::job::{Counts, Kept, render, render_kept};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::json::pretty::Pretty;
 use bellwether_core::schedule::Budget;
@@ -363,7 +363,7 @@ impl BackupLines {
         };
         let step = backup.step(state, &mut |job| {
             let kept = Kept {
-                counts: job.counts(),
+                counts: Counts { status: job.status(), ..job.counts() },
                 created_at: Some(job.created),
                 updated_at: Some(job.updated),
                 anchor: Some(job.anchor),
