@@ -9,7 +9,7 @@ use bellwether_core::job::fields::recipient::recipients;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{JobHealth, RecentRuns, RunStarts, Scheduler, earliest_start};
 use bellwether_core::store::{
-    DueTime, FinalState, Job, Notification, NotifiedAlert, Silence, State,
+    FinalState, Job, Notification, NotifiedAlert, Silence, State, Status,
 };
 
 use super::subscribers::is_subscribed;
@@ -175,7 +175,7 @@ impl Examined<'_> {
         let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
         let health = JobHealth::of(self.scheduler, self.job, &self.recent, self.starts, after);
         let health = health.active(self.state.paused().is_some());
-        if let Some(since) = health.failing_since {
+        if let Some(since) = health.failing_since.and(self.recent.failing_since) {
             let wants_failure = wants(NotificationKind::Failure);
             if wants_failure && (!self.reports(rule) || self.last_failure_was_silenced()) {
                 return Some(Alert { kind: NotificationKind::Failure, since });
@@ -227,6 +227,13 @@ impl Examined<'_> {
         notified.kind == NotificationKind::Long
             && self.recent.long_run(self.job, self.starts).is_none()
             && self.may_be_long_from().is_some_and(|from| from <= notified.since.second())
+    }
+
+    /// Whether reruns have only left fewer failures than it takes to begin the alert.
+    fn is_still_failing(&self, notified: NotifiedAlert) -> bool {
+        notified.kind == NotificationKind::Failure
+            && self.recent.failures > 0
+            && self.job.updated <= notified.at
     }
 
     /// Whether the recipients of `rule` get a report of each run, instead of alerts of failures.
@@ -328,6 +335,7 @@ impl Examined<'_> {
                 _ => {}
             },
             (Some(notified), None) if self.is_still_open(notified) => {}
+            (Some(notified), None) if self.is_still_failing(notified) => {}
             (Some(notified), None) => self.end(recovers, to, notified),
             // Being late or long is new only for those who know of no alert.
             (Some(notified), Some(alert))
@@ -371,7 +379,12 @@ impl Examined<'_> {
     }
 
     fn has_succeeded_since(&self, notified: NotifiedAlert) -> bool {
-        self.recent.last_success.is_some_and(|at| at >= notified.since)
+        let Some(success) = self.recent.last_success else { return false };
+        match notified.kind {
+            // The order of the records tells this, not the clocks of the nodes.
+            NotificationKind::Failure | NotificationKind::Silent => self.recent.failures == 0,
+            _ => success >= notified.since,
+        }
     }
 
     /// Whether the newest due time that was to run has succeeded on all its nodes. For the health
@@ -414,9 +427,11 @@ impl Examined<'_> {
     /// How often the job has changed between failures and successes within a day.
     fn changes(&self) -> usize {
         let from = Wall(self.now.wall().0.saturating_sub(DAY.as_millis() as i64));
-        let last = self.job.last_result();
-        let result = |due: DueTime<'_>| Some((due.verdict_beside(last.as_ref())?, due.finished()?));
-        let results = self.job.due_times().filter_map(result);
+        let verdicts = self.job.verdicts().map(|(due, verdict)| (verdict, due.finished()));
+        let streak: Vec<_> = verdicts.take_while(|(it, _)| *it != Some(Status::Success)).collect();
+        let older = self.job.due_times().skip(streak.len());
+        let all = streak.into_iter().chain(older.map(|due| (due.verdict(), due.finished())));
+        let results = all.filter_map(|(verdict, finished)| verdict.zip(finished));
         let recent = results.take_while(|(_, finished)| *finished >= from);
         let outcomes: Vec<bool> = recent.map(|(verdict, _)| verdict.is_failure()).collect();
         outcomes.windows(2).filter(|pair| pair[0] != pair[1]).count()

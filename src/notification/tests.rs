@@ -802,6 +802,66 @@ fn a_new_leader_does_not_repeat_missed_due_times() {
     }
 }
 
+/// Each step claims a due time, or ends the claim with that number at the time of its node.
+#[test]
+fn a_failure_is_told_whenever_it_ends_and_only_a_later_success_ends_its_alert() {
+    for (after, steps, wanted) in [
+        (1, "due 01:00, due 02:00, ok 1 02:01, fail 0 02:02", "failure"),
+        (
+            1,
+            "due 01:00, due 02:00, ok 1 02:01, fail 0 02:02, due 03:00, ok 2 03:01",
+            "failure recovery",
+        ),
+        (1, "due 01:00, due 02:00, fail 0 02:02, ok 1 02:01", "failure recovery"),
+        (2, "due 01:00, fail 0 01:01, due 02:00, fail 1 02:01, rerun 01:00, ok 2 03:00", "failure"),
+        (
+            2,
+            "due 01:00, fail 0 01:01, due 02:00, fail 1 02:01, rerun 02:00, ok 2 03:00",
+            "failure recovery",
+        ),
+    ] {
+        let mut world = World::new();
+        let on = vec![NotificationKind::Failure, NotificationKind::Recovery];
+        let rule = NotificationRule { command: "tell".into(), on, after, ..Default::default() };
+        let job = world.job(Spec { notify: vec![rule], ..named("a") });
+        let mut groups = Vec::new();
+        let mut told = Vec::new();
+        for step in steps.split(", ") {
+            match step.split(' ').collect::<Vec<_>>()[..] {
+                [how, time] => {
+                    let trigger =
+                        if how == "due" { FireTrigger::Schedule } else { FireTrigger::Rerun };
+                    let claim = Claim {
+                        job,
+                        version: job.0,
+                        due: Some(at(time).second()),
+                        clock_era: world.state.clock_era(),
+                        trigger,
+                        targets: vec![node()],
+                        parent: None,
+                    };
+                    groups.push(world.apply(NOW, Record::Claim(claim)));
+                }
+                [how, claim, time] => {
+                    let group = groups[claim.parse::<usize>().expect("a number")];
+                    let end = if how == "ok" { FinalState::Succeeded } else { FinalState::Failed };
+                    let ending =
+                        Ending { reason: None, ..Ending::decided(end, Reason::Killed, at(time)) };
+                    let run = RunId { group, node: node(), attempt: 1 };
+                    world.apply(NOW, Record::Finished(Finished { run, ending, tail: Vec::new() }));
+                }
+                _ => panic!("{step}"),
+            }
+            let mut watch = Watch::new(&world.state, &[]);
+            let changes =
+                watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW));
+            told.extend(changes.decided.iter().map(|one| one.kind.name()));
+            world.apply(NOW, Record::Notifications(Box::new(changes)));
+        }
+        assert_eq!(told.join(" "), wanted, "{steps}");
+    }
+}
+
 /// The former leader has recorded the miss, but no notification.
 #[test]
 fn a_new_leader_tells_what_its_predecessor_has_missed_also_if_the_job_runs_at_once() {

@@ -151,10 +151,8 @@ fn failing(view: &ApiView<'_>, job: &Job, recent: &RecentRuns, since: Wall) -> J
             JobState { state: name.into(), reason, ..JobState::default() }
         }
     };
-    state.since = Some(recent.dropped_since.unwrap_or(since));
-    if recent.dropped_since.is_none() {
-        state.count = Some(recent.failures.into());
-    }
+    state.since = Some(since);
+    state.count = recent.exact_failures().map(u64::from);
     if let Some(last) = job.last_result() {
         state.nodes = last.results().count();
         state.failed_nodes = last.results().filter(|(_, ending)| ending.is_error()).count();

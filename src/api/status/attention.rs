@@ -50,14 +50,13 @@ impl JobAlerts {
         if health.times() == [None; 3] {
             return None;
         }
-        let failing_since = health.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
-        let is_counted = failing_since.is_some() && recent.dropped_since.is_none();
+        let failing_since = health.failing_since;
         let failure = failing_since.and(recent.last).map(|(run, _)| run);
         let long = health.long_from.and(recent.long_run(job, &|run| view.running_since(run)));
         let run = failure.or(long.map(|(_, run)| run));
         Some(Self {
             job_name: Rc::clone(&job.name),
-            failures: if is_counted { Some(recent.failures) } else { None },
+            failures: failing_since.and(recent.exact_failures()),
             failing_since: failing_since.map(Wall::second),
             late_since: health.late_from,
             long_since: health.long_from,
@@ -77,8 +76,7 @@ pub(crate) fn rank(
 ) -> Option<Rank> {
     budget.read_job(view.scheduler, job);
     let recent = RecentRuns::of(job);
-    let mut health = JobHealth::of(view.scheduler, job, &recent, &earliest_start, 1);
-    health.failing_since = health.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
+    let health = JobHealth::of(view.scheduler, job, &recent, &earliest_start, 1);
     let first = health.active(is_paused).times().into_iter().flatten().min()?;
     Some(Rank { number: first.0, text: job.name.clone() })
 }

@@ -49,7 +49,7 @@ pub struct RecentRuns {
     pub failures: u32,
     /// When the first of them failed.
     pub failing_since: Option<Wall>,
-    /// The run that says most about the newest due time for which a process may have run.
+    /// The run that says most about [`Job::last_result`].
     pub last: Option<(RunId, Ending)>,
     /// The number of the last successful runs, at most [`SUCCESSES`], and the longest of them.
     successes: usize,
@@ -59,7 +59,7 @@ pub struct RecentRuns {
     unsettled: Option<Second>,
     /// The last success, or the creation of the job, if the history no longer has all runs since
     /// then. The schedule must then tell the first due time after it.
-    pub dropped_since: Option<Wall>,
+    pub(super) dropped_since: Option<Wall>,
 }
 
 impl RecentRuns {
@@ -70,28 +70,30 @@ impl RecentRuns {
             recent.successes += 1;
             recent.longest = recent.longest.max(Duration::from_millis(duration_ms));
         }
-        let last = job.last_result();
-        recent.last = last.as_ref().and_then(DueTime::worst_started);
         let mut searched = 0;
         let mut unsettled = Vec::new();
         let mut is_rerun = false;
-        for due in job.due_times() {
-            let verdict = due.verdict_beside(last.as_ref());
-            // Only reruns of older due times are left of the history.
-            if searched >= SEARCHED_MAX || verdict.is_some() && last.is_none() {
+        for (due, verdict) in job.verdicts() {
+            if searched >= SEARCHED_MAX {
                 break;
             }
             searched += due.runs.iter().filter(|(_, role)| *role != Role::Pending).count();
+            if verdict.is_some() && recent.failures == 0 {
+                recent.last = due.worst_started();
+            }
             if verdict == Some(Status::Success) {
                 recent.last_success = due.finished();
                 is_rerun = due.reruns() > 0;
-                break;
+                continue;
             }
+            let is_overtaken = recent.last_success.is_some();
             if verdict.is_some() {
                 recent.failures += 1;
-                recent.failing_since = due.first_failure();
+                let failed = if is_overtaken { due.finished() } else { due.first_failure() };
+                recent.failing_since = recent.failing_since.into_iter().chain(failed).min();
             }
-            if !matches!(due.trigger(), FireTrigger::Manual | FireTrigger::Parent) {
+            if !is_overtaken && !matches!(due.trigger(), FireTrigger::Manual | FireTrigger::Parent)
+            {
                 unsettled.push(due);
             }
         }
@@ -103,6 +105,11 @@ impl RecentRuns {
         }
         recent.unsettled = recent.first_unsettled(&unsettled, is_rerun);
         recent
+    }
+
+    /// The number of failures, unless the history has dropped some.
+    pub fn exact_failures(&self) -> Option<u32> {
+        self.dropped_since.is_none().then_some(self.failures)
     }
 
     /// Takes from the counts what the history has dropped before its `oldest` due time.

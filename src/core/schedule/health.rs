@@ -9,7 +9,8 @@ use crate::store::Job;
 /// The problems that a job has, or will have unless a record changes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct JobHealth {
-    /// When the first fire after the last success failed.
+    /// When the first due time after the last success failed. If the history has dropped that one,
+    /// the time of the success.
     pub failing_since: Option<Wall>,
     /// The time from which a success is overdue.
     pub late_from: Option<Second>,
@@ -28,8 +29,9 @@ impl JobHealth {
         starts: RunStarts<'_>,
         after: u32,
     ) -> Self {
+        let failing_since = recent.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
         Self {
-            failing_since: if recent.failures >= after { recent.failing_since } else { None },
+            failing_since: if recent.failures >= after { failing_since } else { None },
             late_from: scheduler.overdue_from(job, recent, after),
             long_from: recent.long_run(job, starts).map(|(from, _)| from),
             is_disabled: job.facts.disabled,

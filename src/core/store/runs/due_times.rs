@@ -1,13 +1,12 @@
 //! What has become of each due time of a job, over all its nodes, attempts and reruns.
 //!
-//! This is the only place that draws a conclusion from the history. The API, the metrics and the
-//! notifications read a [`DueTime`]. A manual run and a run after a parent job count as due when
-//! they were claimed.
+//! This is the only place that decides an outcome. The API, the metrics and the notifications read
+//! a [`DueTime`]. A manual run and a run after a parent job count as due when they were claimed.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::iter::Peekable;
 
-use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::fires::{Execution, verdict_of};
@@ -16,9 +15,6 @@ use crate::job::Status;
 use crate::store::jobs::Job;
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
 use crate::store::rules;
-
-/// How many due times a failure outlasts on a node on which nothing starts.
-const OUTLASTED_MAX: usize = 100;
 
 /// An entry of the skips of a job: the index and the time of its record, and the range.
 pub type SkipEntry = (Index, Wall, Skip);
@@ -90,14 +86,6 @@ impl<'a> DueTime<'a> {
         verdict_of(self.results().map(|(_, ending)| ending))
     }
 
-    /// The verdict, as it counts for a job whose [`Job::last_result`] is `last`. A success on other
-    /// nodes says nothing about a node on which the job fails.
-    pub fn verdict_beside(&self, last: Option<&Self>) -> Option<Status> {
-        let verdict = self.verdict()?;
-        let is_silent = |last: &Self| last.has_failed_on(&self.unstarted_nodes());
-        (verdict.is_failure() || !last.is_some_and(is_silent)).then_some(verdict)
-    }
-
     /// When its outcome was reached.
     pub fn finished(&self) -> Option<Wall> {
         let of_runs = self.results().map(|(_, ending)| ending.finished).max();
@@ -130,27 +118,20 @@ impl<'a> DueTime<'a> {
         Self { at, count: 1, skip, runs: Vec::new() }
     }
 
-    fn unstarted_nodes(&self) -> BTreeSet<NodeId> {
-        let unstarted = self.results().filter(|(_, ending)| !ending.end.may_have_started());
-        unstarted.map(|(execution, _)| execution.run.node).collect()
-    }
-
-    fn has_failed_on(&self, nodes: &BTreeSet<NodeId>) -> bool {
-        self.results().any(|(it, ending)| ending.is_error() && nodes.contains(&it.run.node))
-    }
-
+    /// A run of `rerun` that has not started replaces no result.
     fn add_rerun(&mut self, mut rerun: FireRuns) {
-        let mut results = rerun.iter().filter(|(_, role)| *role == Role::Result);
-        let has_started = results.any(|(execution, _)| {
-            execution.run.outcome().is_some_and(|it| it.end.may_have_started())
-        });
-        if has_started {
-            self.supersede(&rerun);
-        } else if self.outcome().is_some() {
-            for (_, role) in rerun.iter_mut().filter(|(_, role)| *role == Role::Result) {
-                *role = Role::Superseded;
+        let has_started = |execution: &Execution| {
+            execution.run.outcome().is_some_and(|ending| ending.end.may_have_started())
+        };
+        let has_work = rerun.iter().any(|(it, role)| *role == Role::Result && has_started(it));
+        if self.worst().is_some() || self.skip.is_some() && !has_work {
+            for (execution, role) in &mut rerun {
+                if *role == Role::Result && !has_started(execution) {
+                    *role = Role::Superseded;
+                }
             }
         }
+        self.supersede(&rerun);
         self.runs.append(&mut rerun);
     }
 
@@ -204,32 +185,6 @@ impl Job {
         DueTimes::new(self, ended.map(Summary::execution))
     }
 
-    /// The newest due time for which a process may have run. If that has not failed, but has not
-    /// started on a node on which the job last failed, then that failure. `None` if the history has
-    /// dropped it.
-    pub fn last_result(&self) -> Option<DueTime<'_>> {
-        let mut results = self.ended_due_times().filter(|due| due.verdict().is_some());
-        let last = results.next()?;
-        let has_original = last.skip.is_none() && last.trigger() != FireTrigger::Rerun;
-        if !has_original && last.at < self.past.as_ref()?.judged_due {
-            return None;
-        }
-        if last.verdict() != Some(Status::Success) || self.counts().error_count == 0 {
-            return Some(last);
-        }
-        let mut unstarted = last.unstarted_nodes();
-        let mut older = results.take(OUTLASTED_MAX);
-        while !unstarted.is_empty()
-            && let Some(due) = older.next()
-        {
-            if due.has_failed_on(&unstarted) {
-                return Some(due);
-            }
-            unstarted = &unstarted & &due.unstarted_nodes();
-        }
-        Some(last)
-    }
-
     /// Whether the history may have dropped a fire of `due`. Nobody then knows on which other nodes
     /// it has succeeded.
     pub fn may_lack_runs_of(&self, due: &DueTime<'_>) -> bool {
@@ -245,16 +200,6 @@ impl Job {
     /// Whether the history has as many fires as it keeps, so that it may have dropped older ones.
     pub fn has_full_history(&self) -> bool {
         self.past.as_ref().is_some_and(|past| past.history.is_full(self.facts.keep.into()))
-    }
-
-    /// The verdict of [`Job::last_result`], even if the history has dropped that.
-    pub fn status(&self) -> Status {
-        self.last_result().and_then(|last| last.verdict()).unwrap_or(self.counts().status)
-    }
-
-    /// Whether the job is enabled, and its last result is a failure on some node.
-    pub fn is_failing(&self) -> bool {
-        !self.facts.disabled && self.status().is_failure()
     }
 }
 

@@ -1,8 +1,9 @@
 //! Applies the records that start, retry and end runs, and those that skip due times.
 //!
 //! The `history` of a job holds its open `fires`, and a `summary` of each ended run. `due_times`
-//! reads the outcomes from it. `admission` decides when a run may start, with the table of `locks`,
-//! and `lost` keeps the runs whose node could not be reached.
+//! reads the outcomes from it, and `verdicts` from those whether the job is failing. `admission`
+//! decides when a run may start, with the table of `locks`, and `lost` keeps the runs whose node
+//! could not be reached.
 
 mod admission;
 pub(super) mod due_times;
@@ -11,6 +12,7 @@ pub(super) mod history;
 pub(super) mod locks;
 pub(super) mod lost;
 pub(super) mod summary;
+mod verdicts;
 
 use std::rc::Rc;
 

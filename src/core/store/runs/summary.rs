@@ -31,9 +31,11 @@ pub(super) const SUMMARY_BYTES: usize = 64;
 const KIB: u64 = 1_024;
 /// The latest due time that fits, in seconds since 1970. The earliest is the negative of it.
 const DUE_MAX: i64 = (1 << 47) / 1_000 - 1;
-/// Offset of the duration, of the node id, which the attempt follows, and of the final state.
+/// Offset of the duration, of the node id, which the attempt follows, of the record, and of the
+/// final state.
 const DURATION_AT: usize = 26;
 const NODE_AT: usize = 46;
+const RECORD_AT: usize = 53;
 const STATE_AT: usize = 61;
 /// The type of the number: an exit code or a signal.
 const EXIT_CODE: u8 = 1;
@@ -94,6 +96,12 @@ impl Summary {
         let attempt = input.take(3) as u32;
         let Some(node) = NodeId::new(node) else { unreachable!("a summary has a node id") };
         RunId { group: self.group(), node, attempt }
+    }
+
+    /// Index of the record that ended the run, or of its claim. Decodes nothing else.
+    pub(super) fn record(&self) -> Index {
+        let behind = Reader { bytes: &self.0, at: RECORD_AT }.take(4);
+        Index(self.group().0.saturating_add(behind))
     }
 
     /// How long the run took, in milliseconds, if it has succeeded. Decodes nothing else.

@@ -1,6 +1,7 @@
 //! The outcome of each due time, and what `apply` says that it has ended.
 
 use super::*;
+use crate::schedule::RecentRuns;
 
 /// A cluster of one server with `schema`, and the job 3.
 fn world(schema: u16, script: &str) -> World {
@@ -128,6 +129,53 @@ fn a_due_time_has_one_outcome_over_its_attempts_nodes_and_reruns() {
             assert_eq!(outcomes(&state), wanted, "schema {schema}: {script}");
             assert_eq!(load(&chunks(&state)).as_ref(), Ok(&state), "{script}");
         }
+    }
+}
+
+#[test]
+fn a_failure_stands_until_a_newer_due_time_succeeds_after_it_on_its_node() {
+    let overtaken = "put a; claim 3 due=200; claim 3 due=300; end 5.1 succeeded";
+    let failed = format!("{overtaken}; end 4.1 failed");
+    let on_two = "put a each; claim 3 due=200 on=1,2; end 4.1 failed; end 4.2 failed";
+    let older = "put a; claim 3 due=150; end 4.1 failed; claim 3 due=200; end 6.1 failed; \
+                 claim 3 due=300; end 8.1 succeeded";
+    for (script, status, failures) in [
+        (failed.clone(), "Failed", 1),
+        (format!("{overtaken}; end 4.1 timed_out"), "Failed", 1),
+        (format!("{overtaken}; end 4.1 killed"), "Success", 0),
+        (format!("{overtaken}; end 4.1 lost"), "Success", 0),
+        (format!("{failed}; claim 3 due=400; end 8.1 succeeded"), "Success", 0),
+        (format!("{failed}; claim 3 due=400; end 8.1 failed"), "Failed", 2),
+        (format!("{failed}; claim 3 rerun due=200; end 8.1 succeeded"), "Success", 0),
+        (format!("{failed}; claim 3 rerun due=100; end 8.1 succeeded"), "Failed", 1),
+        (older.to_owned(), "Success", 0),
+        (format!("{older}; claim 3 rerun due=200; end 10.1 failed"), "Failed", 1),
+        // The due time ends with its last run.
+        (
+            "put a each; claim 3 due=200 on=1,2; end 4.1 failed; claim 3 due=300 on=1,2; \
+             end 6.1 succeeded; end 6.2 succeeded; end 4.2 succeeded"
+                .into(),
+            "PartiallyFailed",
+            1,
+        ),
+        (
+            format!("{on_two}; claim 3 due=300 on=1,2; end 7.1 succeeded; end 7.2 missed"),
+            "Failed",
+            1,
+        ),
+        (
+            format!("{on_two}; claim 3 rerun due=200 on=1,2; end 7.1 succeeded; end 7.2 missed"),
+            "PartiallyFailed",
+            1,
+        ),
+    ] {
+        let state = load(&chunks(&world(SCHEMA, &script).state)).unwrap();
+        let job = state.job(JobId(3)).unwrap();
+        let recent = RecentRuns::of(job);
+        let found = format!("{:?}", job.status());
+        assert_eq!((&*found, recent.failures), (status, failures), "{script}");
+        let last = job.last_result().and_then(|due| due.worst_started());
+        assert_eq!(recent.last, last, "{script}");
     }
 }
 

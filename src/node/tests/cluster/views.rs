@@ -29,11 +29,12 @@ use trial::Trial;
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 4;
 
-const STAGES: [fn(&mut Trial); 8] = [
+const STAGES: [fn(&mut Trial); 9] = [
     Trial::create_jobs,
     work_during_faults,
     Trial::calm_down,
     Trial::compare_on_each_server,
+    Trial::fail_old_reruns,
     Trial::make_up,
     Trial::show_a_long_run,
     Trial::restart_all,
@@ -42,7 +43,7 @@ const STAGES: [fn(&mut Trial); 8] = [
 
 /// The least that the usual seeds must have exercised: about a third of what they do. A single word
 /// is the event of a notification.
-const MINIMUMS: [(&str, u64); 26] = [
+const MINIMUMS: [(&str, u64); 27] = [
     ("due times", 600),
     ("failed due times", 40),
     ("lost due times", 10),
@@ -59,6 +60,7 @@ const MINIMUMS: [(&str, u64); 26] = [
     ("open runs on a silent node", 100),
     ("unknown or blocked jobs", 50),
     ("failing jobs", 3),
+    ("failures after a newer success", 5),
     ("missed jobs", 10),
     ("long jobs", 10),
     ("running jobs", 100),

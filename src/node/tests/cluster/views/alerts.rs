@@ -1,9 +1,8 @@
 //! Compares the notifications that the cluster has decided with what had happened by then.
 
-use bellwether_base::ident::RunId;
 use bellwether_core::store::Record;
 
-use super::history::{Fire, History, Part};
+use super::history::{Fire, History, Part, Run, id_of};
 use super::jobs::SHORT;
 use super::live::{NO_PROCESS_IS_NOT_LONG, is_long};
 use super::trial::{SKEW_MS, Trial};
@@ -14,7 +13,7 @@ const RECOVERY_IS_TRUE: &str = "a recovery follows a success of the failed due t
 const RESOLVED_IS_TRUE: &str = "no alert is resolved while its problem lasts";
 const UNSTABLE_IS_TRUE: &str = "only a job whose due times fail and succeed in turn is unstable";
 const MISS_IS_TRUE: &str = "a missed follows a miss or a loss";
-const ONE_MISSED: &str = "one missed is sent until the job has succeeded on all nodes";
+const ONE_MISSED: &str = "one missed is sent until a success on all nodes, or the end of an alert";
 const ONE_FAILURE: &str = "one failure is sent until the alert has ended";
 const ALL_IS_TOLD: &str = "the recipient knows of each problem, and of its end";
 
@@ -39,14 +38,13 @@ struct Case<'a> {
 impl Trial {
     pub(super) fn check_alerts(&mut self, histories: &[History]) {
         let entries: Vec<_> = self.world.watch.committed.iter().map(decode).collect();
-        let id = |run: RunId| format!("{}-n{}-{}", run.group, run.node.get(), run.attempt);
         for history in histories.iter().filter(|history| history.job.name != SHORT) {
             let job = self.world.watch.oracle.state.job_named(history.job.name).expect("a job").id;
             let mut all = Vec::new();
             for entry in &entries {
                 let Record::Notifications(changes) = &entry.record else { continue };
                 for decided in changes.decided.iter().filter(|decided| decided.job == job) {
-                    let run = decided.run.map(id);
+                    let run = decided.run.map(id_of);
                     all.push(Notification { event: decided.kind.name(), at: entry.wall.0, run });
                 }
             }
@@ -110,7 +108,8 @@ impl Trial {
             || alert.event == "late"
     }
 
-    /// Each lost run is reported, but a miss only if none was since a success on all nodes.
+    /// Each lost run is reported, but a miss only if none was since a success on all nodes. Whoever
+    /// has heard that the job has recovered must hear that it still misses due times.
     fn is_new_miss(&self, case: &Case<'_>) -> bool {
         let is_of_miss = |it: &&Notification| {
             let mut lost = case.history.runs.iter().filter(|run| run.state == "lost");
@@ -122,7 +121,9 @@ impl Trial {
         let is_end = |fire: &Fire| {
             fire.parts.values().all(|it| it.is("succeeded")) && fire.parts.values().any(is_later)
         };
+        let mut since = case.before.iter().rev().take_while(|it| !is_of_miss(it));
         !is_of_miss(&case.new)
+            || since.any(|it| it.event == "recovery")
             || case.ended_fires().any(is_end)
             || self.was_suspended_since(case, last)
     }
@@ -148,6 +149,14 @@ impl Trial {
         if has_missed && !self.was_suspended(job, i64::MIN, i64::MAX) {
             let is_told = |it: &Notification| ["missed", "failure"].contains(&it.event);
             self.check(ALL_IS_TOLD, all.iter().any(is_told), case);
+            let recovered = all.iter().rposition(|it| it.event == "recovery");
+            let since = &all[recovered.unwrap_or(0)..];
+            let is_later = |run: &Run| run.finished > since[0].at + SKEW_MS && run.attempt == 1;
+            if recovered.is_some()
+                && history.runs.iter().any(|run| run.state == "missed" && is_later(run))
+            {
+                self.check(ALL_IS_TOLD, since.iter().any(is_told), case);
+            }
         }
     }
 }

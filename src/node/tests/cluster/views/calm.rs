@@ -174,6 +174,7 @@ impl Trial {
         let failures = history.failures_in_a_row();
         let case = || format!("{object} after {failures} failures");
         self.count("failing jobs", failures > 0);
+        self.count("failures after a newer success", history.failures()[1] > 0);
         self.check(FAILING_IS_TRUE, object["failures_in_a_row"] == failures, case);
         let parts = || history.fires.iter().flat_map(|fire| fire.parts.values());
         let successes = parts().filter(|part| part.is("succeeded")).count();
@@ -262,6 +263,23 @@ impl Trial {
             let holds = job["failures_in_a_row"] == json!(shown);
             self.check(VIEWS_AGREE, holds, || format!("the metrics have {shown:?} for {job}"));
         }
+    }
+
+    /// Lets the oldest due time in each plan fail again, after newer ones have succeeded.
+    pub(super) fn fail_old_reruns(&mut self) {
+        for job in JOBS.into_iter().filter(|job| job.name != STEADY) {
+            self.edition += 1;
+            let broken = json!({ "env": env(self.edition, 100, (0, 100)) });
+            self.change(Method::Patch, &job.path(), &broken.to_string());
+            let asked = self.now();
+            let plan = self.get(0, &format!("{}/rerun", job.path()));
+            if let Some(&oldest) = self.note_plan(job, &plan, asked).first() {
+                let path = format!("{}/rerun?at={}", job.path(), time_of(oldest));
+                self.change(Method::Post, &path, "");
+            }
+        }
+        self.wait_until_idle();
+        self.compare_on_leader();
     }
 
     /// Repairs each job, and reruns what its plan has.

@@ -5,10 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_base::ident::RunId;
+use bellwether_core::store::{Finished, Record};
 use serde_json::Value;
 
 use super::jobs::{Job, SHORT};
 use super::trial::{Trial, items, ms_of, number, second_of, text};
+use crate::tests::disk::decode;
 use crate::tests::witness::{ProcessEnd, Witness};
 
 const RUN_IS_PROCESS: &str = "each execution says what its process has done";
@@ -24,6 +27,8 @@ pub(super) struct Run {
     pub(super) attempt: u64,
     pub(super) state: String,
     pub(super) finished: i64,
+    /// The place of its end in the journal. The clocks of the nodes differ.
+    ended: u64,
     due: i64,
     trigger: String,
 }
@@ -83,6 +88,7 @@ impl Trial {
             items(&list).iter().rev().partition(|item| item["node_name"] == "");
         self.compare_with_witnesses(job, &shown);
         let mut runs: Vec<Run> = shown.into_iter().map(Run::of).collect();
+        self.note_ends(&mut runs);
         runs.sort_by_key(|run| (run.group, run.attempt));
         let ranges = skips.into_iter().map(Range::of).collect();
         let mut history =
@@ -93,6 +99,22 @@ impl Trial {
         }
         history.due_times.sort_by_key(|due| (due.second, due.groups[0]));
         history
+    }
+
+    /// A run without a record of its own was ended by the one at its time.
+    fn note_ends(&self, runs: &mut [Run]) {
+        let mut own = BTreeMap::new();
+        let mut by_time = BTreeMap::new();
+        for entry in self.world.watch.committed.iter().map(decode) {
+            by_time.entry(entry.wall.0).or_insert(entry.index.0);
+            if let Record::Finished(Finished { run, ending, .. }) = entry.record {
+                own.entry((id_of(run), ending.finished.0)).or_insert(entry.index.0);
+            }
+        }
+        for run in runs.iter_mut().filter(|run| run.state != "lost") {
+            let ended = own.get(&(run.id.clone(), run.finished)).or(by_time.get(&run.finished));
+            run.ended = ended.copied().unwrap_or(0);
+        }
     }
 
     fn compare_with_witnesses(&mut self, job: Job, shown: &[&Value]) {
@@ -113,6 +135,10 @@ impl Trial {
         }
         self.check(PROCESS_IS_RUN, own.is_empty() || job.name == SHORT, || format!("{own:?}"));
     }
+}
+
+pub(super) fn id_of(run: RunId) -> String {
+    format!("{}-n{}-{}", run.group, run.node.get(), run.attempt)
 }
 
 /// Whether an execution is true. The cause of a signal is lost with the launcher that has sent it.
@@ -164,9 +190,7 @@ impl History {
         // Several fires after a parent job may share a second.
         if let Some(due) = same.max_by_key(|due| !due.missing(job).is_empty()) {
             due.groups.push(first.group);
-            if new.has_started() {
-                due.parts.extend(new.parts);
-            }
+            due.parts.extend(new.parts.into_iter().filter(|(_, part)| part.may_have_started()));
             return true;
         }
         let has_it = |range: &&mut Range| range.count > 0 && range.covers(first.due);
@@ -183,6 +207,11 @@ impl History {
     /// How many due times have failed since the newest one that has not. Those on which nothing
     /// has started say nothing about that, nor does a success without a node on which it fails.
     pub(super) fn failures_in_a_row(&self) -> u64 {
+        self.failures().iter().sum()
+    }
+
+    /// The failures of due times after that success, and those of older ones that ended later.
+    pub(super) fn failures(&self) -> [u64; 2] {
         let started: Vec<&DueTime> =
             self.due_times.iter().rev().filter(|due| due.has_started()).collect();
         let has_failed = |due: &DueTime| due.parts.values().any(Part::has_failed);
@@ -192,13 +221,18 @@ impl History {
         let is_current = |at: &usize| {
             failed_nodes(*at).any(|(node, _)| started[..*at].iter().all(|due| lacks(due, node)))
         };
-        let Some(last) = (0..started.len()).find(is_current) else { return 0 };
-        let mut failures = 0;
+        let last = (0..started.len()).find(is_current);
+        let ended = |due: &DueTime| due.parts.values().map(|part| part.run.ended).max();
+        let mut succeeded = None;
+        let mut failures = [0, 0];
         for due in &started {
+            let is_own = due.parts.values().any(|part| part.is("failed") || part.is("timed_out"));
+            let mut failing = last.into_iter().flat_map(failed_nodes);
             if has_failed(due) {
-                failures += 1;
-            } else if !failed_nodes(last).any(|(node, _)| lacks(due, node)) {
-                break;
+                failures[0] += u64::from(succeeded.is_none());
+                failures[1] += u64::from(succeeded.is_some() && is_own && ended(due) > succeeded);
+            } else if succeeded.is_some() || !failing.any(|(node, _)| lacks(due, node)) {
+                succeeded = succeeded.max(ended(due));
             }
         }
         failures
@@ -225,6 +259,7 @@ impl Run {
             attempt: number(shown, "attempt"),
             state: text(shown, "state").to_owned(),
             finished: ms_of(text(shown, "finished_at")),
+            ended: 0,
             due: second_of(text(shown, "scheduled_for")),
             trigger: text(shown, "trigger").to_owned(),
         }
