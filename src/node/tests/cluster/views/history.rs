@@ -9,7 +9,7 @@ use bellwether_base::ident::RunId;
 use bellwether_core::store::{Finished, Record};
 use serde_json::Value;
 
-use super::jobs::{Job, SHORT};
+use super::jobs::{CHILD, Job, SHORT};
 use super::trial::{Trial, items, ms_of, number, second_of, text};
 use crate::tests::disk::decode;
 use crate::tests::witness::{ProcessEnd, Witness};
@@ -197,7 +197,8 @@ impl History {
         let ranges = self.ranges.iter_mut().filter(has_it);
         let Some(range) = ranges.max_by_key(|range| range.state == "missed") else { return false };
         if new.has_started() {
-            range.count -= 1;
+            // The missed fires of a child have no times of their own, so one rerun is for all.
+            range.count = if job.name == CHILD { 0 } else { range.count - 1 };
             new.is_made_up = true;
             self.due_times.push(new);
         }

@@ -166,7 +166,11 @@ impl Trial {
     /// Repeats a change until it has succeeded.
     pub(super) fn change(&mut self, method: Method, path: &str, body: &str) {
         let mut refusal = None;
-        for _ in 0..30 {
+        for attempt in 0..60 {
+            // Some plans leave no majority until their end.
+            if attempt == 30 {
+                self.world.stop_faults();
+            }
             let who = self.send(method.clone(), path, body);
             if self.response_to(&who, 15 * SECOND).is_some_and(|status| status < 300) {
                 return;
