@@ -47,6 +47,14 @@ struct MissEvent {
     /// How many due times were missed.
     count: u32,
     run: Option<RunId>,
+    /// Whether it may include misses about which the former leader has decided.
+    is_continued: bool,
+}
+
+impl MissEvent {
+    fn new(at: Wall, count: u32, run: Option<RunId>) -> Self {
+        Self { at, count, run, is_continued: false }
+    }
 }
 
 /// The jobs that may need a notification.
@@ -97,7 +105,7 @@ impl Watch {
             self.note(state, job, None);
         }
         for run in state.ended() {
-            let event = MissEvent { at, count: 1, run: Some(run.execution.id()) };
+            let event = MissEvent::new(at, 1, Some(run.execution.id()));
             self.note(state, run.job, is_missed(&run.execution).then_some(event));
         }
         for SkippedTimes { skip, runs, .. } in state.skipped() {
@@ -105,7 +113,7 @@ impl Watch {
             self.note(
                 state,
                 skip.job,
-                is_notified(skip).then_some(MissEvent { at, count, run: None }),
+                is_notified(skip).then_some(MissEvent::new(at, count, None)),
             );
         }
     }
@@ -192,7 +200,13 @@ impl Watch {
             }
             for event in merge_misses(state, id, events) {
                 for notification in notifications_of(id, &rules, event, &new) {
-                    if is_new_to_recipient(state, &rules, &notification, &new, &mut forgotten) {
+                    if is_new_to_recipient(
+                        state,
+                        &rules,
+                        (&notification, event),
+                        &new,
+                        &mut forgotten,
+                    ) {
                         new.push(notification);
                     }
                 }
@@ -315,7 +329,10 @@ fn merge_misses(state: &State, job: JobId, events: Vec<MissEvent>) -> Vec<MissEv
     let mut merged: Vec<MissEvent> = Vec::new();
     for event in events {
         match merged.iter_mut().find(|first| is_miss(&event) && is_miss(first)) {
-            Some(first) => first.count = first.count.saturating_add(event.count),
+            Some(first) => {
+                first.count = first.count.saturating_add(event.count);
+                first.is_continued |= event.is_continued;
+            }
             None => merged.push(event),
         }
     }
@@ -328,7 +345,7 @@ fn merge_misses(state: &State, job: JobId, events: Vec<MissEvent>) -> Vec<MissEv
 fn is_new_to_recipient(
     state: &State,
     rules: &[NotificationRule],
-    notification: &Notification,
+    (notification, event): (&Notification, MissEvent),
     new: &[Notification],
     forgotten: &mut Vec<(JobId, RecipientId)>,
 ) -> bool {
@@ -358,7 +375,8 @@ fn is_new_to_recipient(
                 missed_since(job, since.min(notified.since))
             });
             let all = misses.iter().flatten().filter(|miss| !is_lost(state, job, miss.run));
-            all.map(|miss| u64::from(miss.count)).sum::<u64>() <= u64::from(count)
+            let all: u64 = all.map(|miss| u64::from(miss.count)).sum();
+            all <= u64::from(count) && !event.is_continued
         }
     }
 }
@@ -371,7 +389,7 @@ fn notifications_of(
     event: MissEvent,
     new: &[Notification],
 ) -> Vec<Notification> {
-    let MissEvent { at, count, run } = event;
+    let MissEvent { at, count, run, .. } = event;
     let kind = NotificationKind::Missed;
     let wanted = rules.iter().filter(|rule| rule.on.contains(&kind));
     let to = wanted.flat_map(|rule| recipients(rule).map(|recipient| recipient.id()));
@@ -396,15 +414,17 @@ fn notifications_of(
 
 /// What the history of `job` says about missed due times and lost runs after `since`.
 fn missed_since(job: &Job, since: Wall) -> Vec<MissEvent> {
-    let event = |at, count, run| MissEvent { at, count, run };
     let skips = job.skips().rev().take_while(|(_, wall, _)| *wall > since);
-    let missed = skips.filter(|(.., skip)| is_notified(skip));
-    let mut events: Vec<MissEvent> =
-        missed.map(|(_, wall, skip)| event(*wall, skip.count, None)).collect();
+    let mut events = Vec::new();
+    for (_, wall, skip) in skips.filter(|(.., skip)| is_notified(skip)) {
+        // Skips in a row share an entry, which has the time of the last one.
+        let is_continued = skip.count > 1 && skip.first.wall() <= since;
+        events.push(MissEvent { is_continued, ..MissEvent::new(*wall, skip.count, None) });
+    }
     // A run may have ended after those that began later.
     for execution in job.newest_executions().filter(is_missed) {
         if let Some(ending) = execution.run.outcome().filter(|ending| ending.finished > since) {
-            events.push(event(ending.finished, 1, Some(execution.id())));
+            events.push(MissEvent::new(ending.finished, 1, Some(execution.id())));
         }
     }
     events
