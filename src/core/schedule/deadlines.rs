@@ -71,6 +71,7 @@ impl RecentRuns {
             recent.longest = recent.longest.max(Duration::from_millis(duration_ms));
         }
         let mut searched = 0;
+        let mut counted = 0;
         let mut unsettled = Vec::new();
         let mut is_rerun = false;
         for (due, verdict) in job.verdicts() {
@@ -78,6 +79,7 @@ impl RecentRuns {
                 break;
             }
             searched += due.runs.iter().filter(|(_, role)| *role != Role::Pending).count();
+            counted += due.runs.iter().filter(|(execution, _)| is_counted(execution)).count();
             if verdict.is_some() && recent.failures == 0 {
                 recent.last = due.worst_started();
             }
@@ -98,7 +100,7 @@ impl RecentRuns {
             }
         }
         let counts = job.counts();
-        let is_cut = counts.success_count + counts.error_count > searched as u64;
+        let is_cut = counts.success_count + counts.error_count > counted as u64;
         if recent.last_success.is_none() && is_cut {
             let ran = unsettled.iter().filter(|due| due.skip.is_none() && !due.is_open());
             recent.add_dropped(job, ran.map(|due| due.at.wall()).min());
@@ -148,6 +150,12 @@ impl RecentRuns {
         let is_known = self.successes >= SUCCESSES_MIN;
         is_known.then(|| ((first + (3 * self.longest).max(SPARE_MIN)).second(), run))
     }
+}
+
+/// Whether the run is among the successes or errors of its job, as it is before its fire has ended.
+fn is_counted(execution: &Execution) -> bool {
+    let ending = execution.run.outcome().filter(|_| !execution.run.retried);
+    ending.is_some_and(|ending| ending.end == FinalState::Succeeded || ending.is_error())
 }
 
 /// How long a run of `job` usually takes: the median of its last successful runs. `None` if too few

@@ -179,6 +179,12 @@ fn a_failure_stands_until_a_newer_due_time_succeeds_after_it_on_its_node() {
     }
 }
 
+#[test]
+fn a_success_on_one_node_is_none_of_the_job_while_its_due_time_is_open() {
+    let state = world(SCHEMA, "put a each; claim 3 due=200 on=1,2; end 4.1 succeeded").state;
+    assert_eq!(RecentRuns::of(state.job(JobId(3)).unwrap()).last_success, None);
+}
+
 /// A rerun takes every due time between the ends of an entry for skipped.
 #[test]
 fn skips_share_an_entry_only_if_no_other_due_time_is_between_them() {
