@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_base::ident::{JobId, RecipientId};
+use bellwether_base::ident::{JobId, RecipientId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::fields::recipient::recipients;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{JobHealth, RecentRuns, RunStarts, Scheduler, earliest_start};
 use bellwether_core::store::{
-    FinalState, Job, Notification, NotifiedAlert, Silence, State, Status,
+    FinalState, FireTrigger, Job, Notification, NotifiedAlert, Silence, State, Status,
 };
 
 use super::subscribers::is_subscribed;
@@ -402,12 +402,14 @@ impl Examined<'_> {
         since: Wall,
         notified: Option<NotifiedAlert>,
     ) {
+        let last = self.recent.last.map(|(run, _)| run);
         let run = match kind {
             NotificationKind::Long => {
                 self.recent.long_run(self.job, self.starts).map(|(_, run)| run)
             }
             NotificationKind::Late => None,
-            _ => self.recent.last.map(|(run, _)| run),
+            NotificationKind::Recovery => self.last_rerun().or(last),
+            _ => last,
         };
         self.findings.notifications.push(Notification {
             job: self.job.id,
@@ -422,6 +424,13 @@ impl Examined<'_> {
                 .filter(|notified| notified.kind != NotificationKind::Silent)
                 .map(|notified| notified.first),
         });
+    }
+
+    /// The newest success if it is a rerun, which may be that of an older due time.
+    fn last_rerun(&self) -> Option<RunId> {
+        let mut ends = self.job.newest_executions().filter_map(|it| Some((it, it.run.outcome()?)));
+        let (success, _) = ends.find(|(_, ending)| ending.end == FinalState::Succeeded)?;
+        (success.trigger == FireTrigger::Rerun).then(|| success.id())
     }
 
     /// How often the job has changed between failures and successes within a day.

@@ -16,7 +16,7 @@ use bellwether_core::run::blocked::{Blockage, advice};
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
-    Ending, Execution, FinalState, InterruptionCause, Job, JobTiming, Notification, Reason,
+    Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, JobTiming, Notification, Reason,
     RunState, Skip, SkipReason, State, subject_node,
 };
 
@@ -227,10 +227,10 @@ impl<'a> NotificationFacts<'a> {
                     _ => String::new(),
                 };
                 let took = self.took();
-                format!("{name} failed{on} at {at}{tries}{took}{}.", self.reason())
+                format!("{name} failed{on} at {at}{}{tries}{took}{}.", self.rerun(), self.reason())
             }
             NotificationKind::Recovery => {
-                format!("{name} recovered at {at}, {}.", self.ended_alert())
+                format!("{name} recovered at {at}{}, {}.", self.rerun(), self.ended_alert())
             }
             NotificationKind::Missed if self.is_lost() => {
                 format!("A run of {name}{on} was lost at {at}{}.", self.reason())
@@ -335,6 +335,14 @@ impl<'a> NotificationFacts<'a> {
         match escape_control(&cause.describe(output)) {
             reason if reason.is_empty() => reason,
             reason => format!(": {}", shortened(&reason, REASON_MAX_BYTES)),
+        }
+    }
+
+    /// Which due time the run repeats, after a comma; empty if it is no rerun.
+    fn rerun(&self) -> String {
+        match self.execution.filter(|execution| execution.trigger == FireTrigger::Rerun) {
+            Some(run) => format!(", in a rerun for {}", self.clock.show_with_zone(run.scheduled_for())),
+            None => String::new(),
         }
     }
 

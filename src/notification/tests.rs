@@ -805,20 +805,15 @@ fn a_new_leader_does_not_repeat_missed_due_times() {
 /// Each step claims a due time, or ends the claim with that number at the time of its node.
 #[test]
 fn a_failure_is_told_whenever_it_ends_and_only_a_later_success_ends_its_alert() {
+    let overtaken = "due 01:00, due 02:00, ok 1 02:01, fail 0 02:02";
+    let twice = "due 01:00, fail 0 01:01, due 02:00, fail 1 02:01";
     for (after, steps, wanted) in [
-        (1, "due 01:00, due 02:00, ok 1 02:01, fail 0 02:02", "failure"),
-        (
-            1,
-            "due 01:00, due 02:00, ok 1 02:01, fail 0 02:02, due 03:00, ok 2 03:01",
-            "failure recovery",
-        ),
-        (1, "due 01:00, due 02:00, fail 0 02:02, ok 1 02:01", "failure recovery"),
-        (2, "due 01:00, fail 0 01:01, due 02:00, fail 1 02:01, rerun 01:00, ok 2 03:00", "failure"),
-        (
-            2,
-            "due 01:00, fail 0 01:01, due 02:00, fail 1 02:01, rerun 02:00, ok 2 03:00",
-            "failure recovery",
-        ),
+        (1, overtaken.to_owned(), "failure 0"),
+        (1, format!("{overtaken}, due 03:00, ok 2 03:01"), "failure 0, recovery 2"),
+        (1, format!("{overtaken}, rerun 01:00, ok 2 03:01"), "failure 0, recovery 2 rerun"),
+        (1, "due 01:00, due 02:00, fail 0 02:02, ok 1 02:01".into(), "failure 0, recovery 1"),
+        (2, format!("{twice}, rerun 01:00, ok 2 03:00"), "failure 1"),
+        (2, format!("{twice}, rerun 02:00, ok 2 03:00"), "failure 1, recovery 2"),
     ] {
         let mut world = World::new();
         let on = vec![NotificationKind::Failure, NotificationKind::Recovery];
@@ -855,10 +850,15 @@ fn a_failure_is_told_whenever_it_ends_and_only_a_later_success_ends_its_alert() 
             let mut watch = Watch::new(&world.state, &[]);
             let changes =
                 watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW));
-            told.extend(changes.decided.iter().map(|one| one.kind.name()));
+            for one in &changes.decided {
+                let claim = groups.iter().position(|it| Some(*it) == one.run.map(|run| run.group));
+                let text = world.json(std::slice::from_ref(one), 0)["text"].to_string();
+                let of = if text.contains(", in a rerun for 01:00") { " rerun" } else { "" };
+                told.push(format!("{} {}{of}", one.kind.name(), claim.expect("it has a run")));
+            }
             world.apply(NOW, Record::Notifications(Box::new(changes)));
         }
-        assert_eq!(told.join(" "), wanted, "{steps}");
+        assert_eq!(told.join(", "), wanted, "{steps}");
     }
 }
 
