@@ -16,8 +16,8 @@ use bellwether_core::run::blocked::{Blockage, advice};
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
-    Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, JobTiming, Notification, Reason,
-    RunState, Skip, SkipReason, State, subject_node,
+    Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, JobTiming, Notification,
+    Reason, RunState, Skip, SkipReason, State, subject_node,
 };
 
 use super::context::MessageContext;
@@ -341,7 +341,9 @@ impl<'a> NotificationFacts<'a> {
     /// Which due time the run repeats, after a comma; empty if it is no rerun.
     fn rerun(&self) -> String {
         match self.execution.filter(|execution| execution.trigger == FireTrigger::Rerun) {
-            Some(run) => format!(", in a rerun for {}", self.clock.show_with_zone(run.scheduled_for())),
+            Some(run) => {
+                format!(", in a rerun for {}", self.clock.show_with_zone(run.scheduled_for()))
+            }
             None => String::new(),
         }
     }

@@ -5,9 +5,10 @@
 
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::format::canonical::disabled_reason;
-use bellwether_core::schedule::{JobHealth, RecentRuns, replaced_in_a_row};
-use bellwether_core::store::{Execution, FinalState, Fire, Job};
+use bellwether_core::schedule::{JobHealth, RecentRuns, fits, replaced_in_a_row};
+use bellwether_core::store::{Execution, FinalState, Fire, Job, SkipReason};
 
+use super::stored::stored_spec;
 use crate::ApiView;
 use crate::runs::contact::unknown_since;
 use crate::runs::history::id_of;
@@ -87,6 +88,13 @@ pub(crate) fn unaccounted_since(view: &ApiView<'_>) -> Wall {
     Wall(view.now.wall.0.saturating_sub(UNACCOUNTED_MS))
 }
 
+/// The name of a node that could run `job` if it were not drained.
+pub(crate) fn drained_node<'a>(view: &ApiView<'a>, job: &Job) -> Option<&'a str> {
+    let tags = stored_spec(job).ok()?.tags;
+    let mut drained = view.state.members().filter(|member| view.state.is_drained(member.id));
+    drained.find(|member| fits(member, &tags)).map(|member| &*member.name)
+}
+
 /// The state `name`, of which one execution is the example.
 fn about(view: &ApiView<'_>, job: &Job, name: JobStateName, shown: &HistoryEntry<'_>) -> JobState {
     JobState {
@@ -154,6 +162,8 @@ fn failing(view: &ApiView<'_>, job: &Job, recent: &RecentRuns, since: Wall) -> J
     state.since = Some(since);
     state.count = recent.exact_failures().map(u64::from);
     if let Some(last) = job.last_result() {
+        let newest = job.ended_due_times().find(|due| due.verdict().is_some());
+        state.overtaken = newest.is_some_and(|newest| newest != last);
         state.nodes = last.results().count();
         state.failed_nodes = last.results().filter(|(_, ending)| ending.is_error()).count();
     }
@@ -173,7 +183,13 @@ fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -
         count += u64::from(due.count);
         if state.is_none() {
             let at = last_due_time(view, job, &due);
-            let shown = JobState { since: shown.finished_at(), ..about(view, job, name, &shown) };
+            let mut shown =
+                JobState { since: shown.finished_at(), ..about(view, job, name, &shown) };
+            if due.range().is_some_and(|skip| skip.reason == SkipReason::NoNode)
+                && let Some(node) = drained_node(view, job)
+            {
+                shown.reason = format!("{}; {node} is drained", shown.reason.raw()).into();
+            }
             state = Some(JobState { scheduled_for: Some(at.wall()), ..shown });
         }
     }

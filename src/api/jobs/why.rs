@@ -114,7 +114,7 @@ impl WhyQuestion<'_> {
                 (question, explained)
             }
             (Some(mut explained), _) => {
-                explained.text += &self.last_miss().unwrap_or_default();
+                explained.text += &self.last_problem().unwrap_or_default();
                 (self, explained)
             }
             (None, None) => {

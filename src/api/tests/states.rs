@@ -66,6 +66,22 @@ fn claim(world: &mut World, hour: i64) -> RunId {
 }
 
 #[test]
+fn a_failure_after_the_success_of_a_newer_due_time_names_its_own() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    let older = claim(&mut world, 1);
+    let newer = claim(&mut world, 2);
+    finish(&mut world, newer, Succeeded, None);
+    finish(&mut world, older, Failed, None);
+    check(&mut world, "failing");
+    let wanted = r#"200 | ~ "overtaken":true | ~ "scheduled_for":"2026-06-01T13:00:00"#;
+    world.talk(&[("GET /v1/jobs/a?fields=states", wanted)]);
+    let next = claim(&mut world, 3);
+    finish(&mut world, next, Failed, None);
+    world.talk(&[("GET /v1/jobs/a?fields=states", r#"200 | ! overtaken | ~ "count":2"#)]);
+}
+
+#[test]
 fn a_due_time_whose_retry_has_succeeded_is_a_success_in_every_view() {
     let mut world = world();
     world.talk(&[(&hourly(r#","retries":2"#), "201")]);

@@ -154,6 +154,27 @@ fn a_disabled_job_still_shows_what_it_has_missed() {
 }
 
 #[test]
+fn a_job_that_is_no_longer_due_still_shows_its_failure() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","expires_at":"2026-06-01T13:30:00Z""#), "201")]);
+    run(&mut world, 60, Some(ending(60, FinalState::Failed, 3)));
+    pass(&mut world, 120);
+    check(&mut world, "", "expired", &["due at 2026-06-01 13:00. It ran", "with status 3"]);
+}
+
+#[test]
+fn a_miss_for_lack_of_a_node_names_one_that_is_drained() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    skip(&mut world, (60, 60), SkipReason::NoNode);
+    for (is_drained, sign) in [(true, '~'), (false, '!')] {
+        world.apply(Record::Operation(Operation::Drain(node(1), is_drained)));
+        let wanted = format!("200 | {sign} n1 is drained");
+        world.talk(&[("GET /v1/jobs/a/why", &wanted), ("GET /v1/jobs/a?fields=states", &wanted)]);
+    }
+}
+
+#[test]
 fn a_miss_on_one_node_names_its_due_time() {
     let mut world = world();
     world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));

@@ -109,6 +109,9 @@ json_struct! {
         /// On how many nodes it was to run.
         #[serde(skip_serializing_if = "is_default")]
         pub nodes: usize,
+        /// Whether a newer due time has succeeded without ending the failure.
+        #[serde(skip_serializing_if = "is_default")]
+        pub overtaken: bool,
         /// The execution that shows it.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub execution_id: JsonStr<'static>,

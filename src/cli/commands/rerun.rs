@@ -72,8 +72,8 @@ fn warn_of(cx: &Context<'_>, name: &str) {
     }
     if job.concurrency != "allow" && job.totals.next.is_some() {
         log::warn!(
-            "with concurrency = {}, a due time may be skipped while reruns are open; rerun it \
-             with --at",
+            "with concurrency = {}, a due time may be skipped while reruns are open; --since \
+             does not find a skipped one, but --at does",
             job.concurrency
         );
     }

@@ -37,13 +37,17 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
         Some(JobStateName::Failing) if detail != Detail::LastLine => {
             let count = state.count.filter(|count| *count > 1);
             let times = count.map_or(String::new(), |count| format!(", {count} in a row"));
-            return format!("failed{}{times}: {}", place(state), cause(cx, name, state, detail));
+            return format!(
+                "failed{}{times}: {}",
+                place(cx, state),
+                cause(cx, name, state, detail)
+            );
         }
         Some(JobStateName::Failing) => {
             let times = if state.count.is_some() { times } else { " at least once".into() };
             return format!(
                 "failed{times}{since}{}: {}",
-                place(state),
+                place(cx, state),
                 cause(cx, name, state, detail)
             );
         }
@@ -69,13 +73,18 @@ fn at(cx: &Context<'_>, time: Option<Wall>) -> String {
     if cx.is_terminal { cx.time(time) } else { format!("at {}", cx.time(time)) }
 }
 
-/// Where a job has failed, if it has several nodes.
-fn place(JobState { node_name, failed_nodes, nodes, .. }: &JobState) -> String {
-    match (nodes, failed_nodes) {
+/// Where a job has failed, if it has several nodes, and for which due time, unless it is the last.
+fn place(cx: &Context<'_>, state: &JobState) -> String {
+    let JobState { node_name, failed_nodes, nodes, .. } = state;
+    let mut place = match (nodes, failed_nodes) {
         (..=1, _) => String::new(),
         (_, ..=1) => format!(" on {node_name} (1 of {nodes} nodes)"),
         _ => format!(" on {node_name} and others ({failed_nodes} of {nodes} nodes)"),
+    };
+    if state.overtaken {
+        place += &format!(" for the older due time {}", at(cx, state.scheduled_for));
     }
+    place
 }
 
 /// Why the run of `state` has failed. A list is still useful if the request for its output fails.

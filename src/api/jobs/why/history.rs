@@ -16,6 +16,7 @@ use bellwether_core::store::{
 
 use super::reply::with_cause;
 use super::{Explained, WhyQuestion};
+use crate::jobs::state;
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
 use crate::runs::reason::{self, Cause};
 use crate::runs::render::HistoryEntry;
@@ -71,9 +72,12 @@ impl<'a> WhyQuestion<'a> {
         explained
     }
 
-    /// The sentences about the newest due time that was missed or lost, and not rerun.
-    pub(super) fn last_miss(&self) -> Option<String> {
-        let due = self.job.due_times().find(|due| !outcomes::unaccounted(due).is_empty())?;
+    /// The sentences about the failure that stands, or else about the newest due time that was
+    /// missed or lost, and not rerun.
+    pub(super) fn last_problem(&self) -> Option<String> {
+        let failure = self.job.last_result().filter(|_| self.job.status().is_failure());
+        let miss = || self.job.due_times().find(|due| !outcomes::unaccounted(due).is_empty());
+        let due = failure.or_else(miss)?;
         let due = DueTime { at: last_due_time(self.view, self.job, &due), ..due };
         let explained = self.of_due_time(&due);
         let end = if explained.pending.is_some() { "." } else { "" };
@@ -267,6 +271,10 @@ impl<'a> WhyQuestion<'a> {
         let advice = match skip.reason {
             SkipReason::WindowPassed => self.catchup_advice(due, wall),
             SkipReason::Overlap => "With concurrency = queue, it would have waited.".into(),
+            SkipReason::NoNode => match state::drained_node(self.view, self.job) {
+                Some(node) => format!("{node} is drained: bellwether node undrain {node}"),
+                None => String::new(),
+            },
             _ => String::new(),
         };
         Explained { decided: Some(wall), advice, ..Explained::new(slug, text) }
