@@ -862,6 +862,40 @@ fn a_failure_is_told_whenever_it_ends_and_only_a_later_success_ends_its_alert() 
     }
 }
 
+#[test]
+fn a_lost_run_is_told_unless_it_is_the_failure_that_is_told() {
+    use NotificationKind::{Failure, Missed};
+    for (other, wanted) in [
+        (FinalState::Failed, &[Failure, Missed][..]),
+        (FinalState::Missed, &[Failure, Missed]),
+        (FinalState::Succeeded, &[Failure]),
+    ] {
+        let mut world = World::new();
+        let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
+        let job = world.job(Spec { notify: vec![rule], ..named("a") });
+        let targets = vec![node(), NodeId::new(2).expect("it is not 0")];
+        let claim = Claim {
+            job,
+            version: job.0,
+            due: None,
+            clock_era: world.state.clock_era(),
+            trigger: FireTrigger::Manual,
+            targets: targets.clone(),
+            parent: None,
+        };
+        let group = world.apply(NOW, Record::Claim(claim));
+        for (node, end) in targets.into_iter().zip([other, FinalState::Lost]) {
+            let run = RunId { group, node, attempt: 1 };
+            let ending = Ending::decided(end, Reason::LauncherGone, at(NOW));
+            world.apply(NOW, Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        }
+        let mut watch = Watch::new(&world.state, &[]);
+        let changes = watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW));
+        let kinds: Vec<_> = changes.decided.iter().map(|one| one.kind).collect();
+        assert_eq!(kinds, wanted, "{other:?}");
+    }
+}
+
 /// The former leader has recorded the miss, but no notification.
 #[test]
 fn a_new_leader_tells_what_its_predecessor_has_missed_also_if_the_job_runs_at_once() {

@@ -381,8 +381,7 @@ fn is_new_to_recipient(
     }
 }
 
-/// The notifications about an event. Whoever is notified that the job has failed does not need
-/// them.
+/// The notifications about an event. Whoever hears that its run has failed does not need them.
 fn notifications_of(
     job: JobId,
     rules: &[NotificationRule],
@@ -394,7 +393,9 @@ fn notifications_of(
     let wanted = rules.iter().filter(|rule| rule.on.contains(&kind));
     let to = wanted.flat_map(|rule| recipients(rule).map(|recipient| recipient.id()));
     let knows = |recipient| {
-        let says_so = |new: &Notification| new.kind == NotificationKind::Failure && run.is_some();
+        let says_so = |new: &Notification| {
+            new.kind == NotificationKind::Failure && run.is_some() && new.run == run
+        };
         new.iter().any(|new| new.recipient == recipient && says_so(new))
     };
     let notification = |recipient| Notification {
