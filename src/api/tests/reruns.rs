@@ -111,26 +111,30 @@ fn a_missed_due_time_is_not_planned_again_when_the_history_has_dropped_its_rerun
     world.talk(&[("GET /v1/jobs/a/rerun", "200 | ~ \"complete_since\":\"2026-06-01T18:00:00Z\"")]);
 }
 
-/// Skips in a row share one entry, whatever has happened between them.
+/// With the older schema, skips in a row share one entry, whatever has happened between them.
 #[test]
 fn the_due_times_of_a_skip_are_those_that_the_job_had() {
-    let mut world = world();
-    world.talk(&[(&hourly(""), "201")]);
-    miss(&mut world, 1, 2);
-    for (minutes, request) in [(150, "jobs/a/disable"), (210, "jobs/a/enable"), (270, "pause")] {
-        pass(&mut world, minutes);
-        world.talk(&[(&format!("POST /v1/{request}"), "200")]);
-        if request.ends_with("enable") {
-            miss(&mut world, 4, 4);
+    for (schema, entries) in [(8, 1), (store::SCHEMA, 3)] {
+        let mut world = World::new();
+        world.apply(Record::Node(Member { schema, ..member(1, "n1") }));
+        world.talk(&[(&hourly(""), "201")]);
+        miss(&mut world, 1, 2);
+        for (minutes, request) in [(150, "jobs/a/disable"), (210, "jobs/a/enable"), (270, "pause")]
+        {
+            pass(&mut world, minutes);
+            world.talk(&[(&format!("POST /v1/{request}"), "200")]);
+            if request.ends_with("enable") {
+                miss(&mut world, 4, 4);
+            }
         }
+        pass(&mut world, 330);
+        world.apply(Record::Operation(Operation::Unpause));
+        pass(&mut world, 345);
+        world.talk(&[("PATCH /v1/jobs/a\n\n{\"schedule\":\"0 */2 * * *\"}", "201")]);
+        miss(&mut world, 6, 10);
+        assert_eq!(world.state.job_named("a").unwrap().skips().count(), entries);
+        assert_eq!(planned(&mut world, ""), [1, 2, 4, 6, 8, 10]);
     }
-    pass(&mut world, 330);
-    world.apply(Record::Operation(Operation::Unpause));
-    pass(&mut world, 345);
-    world.talk(&[("PATCH /v1/jobs/a\n\n{\"schedule\":\"0 */2 * * *\"}", "201")]);
-    miss(&mut world, 6, 10);
-    assert_eq!(world.state.job_named("a").unwrap().skips().count(), 1);
-    assert_eq!(planned(&mut world, ""), [1, 2, 4, 6, 8, 10]);
 }
 
 #[test]
@@ -316,7 +320,7 @@ fn a_failed_backfill_is_shown_and_repeated_only_where_it_has_failed() {
         ("GET /v1/jobs/a/why?at=10:00", "200 | ~ 10:00 was rerun. It succeeded on 1 of 2 nodes"),
         ("GET /v1/jobs/a/outcomes", &format!(r#"{due},"trigger":"rerun","outcome":"failed""#)),
         ("GET /v1/jobs/a/executions?state=failed", due),
-        ("GET /v1/jobs/a", r#"200 | ~ "status":"success""#),
+        ("GET /v1/jobs/a", r#"200 | ~ "status":"partially_failed""#),
     ]);
     assert_eq!(planned(&mut world, "?since=09:00"), [-2]);
     let (group, nodes) = rerun(&mut world, "rerun?at=10:00");

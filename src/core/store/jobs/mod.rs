@@ -294,6 +294,10 @@ impl JobPast {
         last.until < skip.first
             && self.judged_due <= last.until
             && !fires.any(is_between)
+            && !self
+                .revisions
+                .iter()
+                .any(|it| (last.until..skip.first).contains(&it.until.second()))
             && !ended.take_while(|at| *at > last.until).any(is_between)
             && !self.skips.iter().any(|(.., other)| is_between(other.until))
     }

@@ -226,14 +226,13 @@ impl<'a, R: Iterator<Item = Execution>> Iterator for DueTimes<'a, R> {
                 let fire = self.fire_of(run);
                 self.reruns.entry(run.due_second()).or_default().push(fire);
             }
-            if let Some(entry) = self.next_skip() {
-                self.read_skip(entry);
-            } else if let Some(run) = self.runs.next() {
-                return Some(self.read_fire(run));
-            } else {
-                // The history has dropped the originals of these.
-                let at = *self.reruns.last_key_value()?.0;
+            if let Some(at) = self.next_without_original() {
                 return Some(self.with_reruns(DueTime::new(at, None)));
+            } else if let Some(entry) = self.next_skip() {
+                self.read_skip(entry);
+            } else {
+                let run = self.runs.next()?;
+                return Some(self.read_fire(run));
             }
         }
         self.ready.pop_front()
@@ -249,13 +248,22 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         Self { job, runs, skips, reruns: BTreeMap::new(), originals: None, ready: VecDeque::new() }
     }
 
+    /// The next due time, if it has only reruns: the history has dropped its original, or it never
+    /// had one.
+    fn next_without_original(&mut self) -> Option<Second> {
+        let at = *self.reruns.last_key_value()?.0;
+        if self.skips.iter().any(|(.., skip)| skip.until >= at) {
+            return None;
+        }
+        let Some(fire) = self.runs.peek() else { return Some(at) };
+        (fire.due_second() < at && self.originals_at(at).is_empty()).then_some(at)
+    }
+
     /// The next skip, unless a fire is newer.
     fn next_skip(&mut self) -> Option<&'a SkipEntry> {
         let fire = self.runs.peek().map(|run| (run.group, run.due_second()));
-        let rerun = self.reruns.last_key_value().map(|(at, _)| *at);
-        self.skips.pop_if(|(index, _, skip)| match fire {
-            Some((group, at)) => *index > group && skip.until >= at,
-            None => Some(skip.until) >= rerun,
+        self.skips.pop_if(|(index, _, skip)| {
+            fire.is_none_or(|(group, at)| *index > group && skip.until >= at)
         })
     }
 

@@ -149,6 +149,10 @@ fn a_failure_stands_until_a_newer_due_time_succeeds_after_it_on_its_node() {
         (format!("{failed}; claim 3 rerun due=200; end 8.1 succeeded"), "Success", 0),
         (format!("{failed}; claim 3 rerun due=100; end 8.1 succeeded"), "Failed", 1),
         (older.to_owned(), "Success", 0),
+        // These were never due, because the job was disabled.
+        (format!("{older}; claim 3 rerun due=400; end 10.1 failed"), "Failed", 1),
+        (format!("put a; {TWO_FAILED}; claim 3 rerun due=400; end 8.1 succeeded"), "Success", 0),
+        (format!("put a; {TWO_FAILED}; claim 3 rerun due=250; end 8.1 succeeded"), "Failed", 1),
         (format!("{older}; claim 3 rerun due=200; end 10.1 failed"), "Failed", 1),
         // The due time ends with its last run.
         (
@@ -199,6 +203,10 @@ fn skips_share_an_entry_only_if_no_other_due_time_is_between_them() {
         let state = world(SCHEMA, &format!("{three}; {}", ends.join("; "))).state;
         assert_eq!(outcomes(&state), wanted, "{ends:?}");
     }
+    // The due times while a job was disabled may be rerun, too.
+    let disabled = "put a mark=0; skip 3 after=0 until=1; put a off; put a mark=150";
+    let state = world(SCHEMA, &format!("{disabled}; skip 3 after=150 until=151")).state;
+    assert_eq!(outcomes(&state), "Untriggered, 151 missed, 1 missed");
 }
 
 #[test]
