@@ -294,9 +294,9 @@ impl WhyQuestion<'_> {
             let note = Some(&valid.note).filter(|note| !note.is_empty());
             let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
             let mut explained = Explained::new("disabled", format!("{since}{note}."));
-            if valid.ended.is_none()
-                && let Some(until) = self.job.disabled_until()
-            {
+            if let Some(at) = self.enabled_again() {
+                explained.text += &format!(" It was enabled again at {}.", self.show(at));
+            } else if let Some(until) = self.job.disabled_until() {
                 explained.text += &format!(" It is enabled again at {}.", self.show(until));
             } else {
                 explained.advice = "Enable the job.".into();
@@ -312,6 +312,18 @@ impl WhyQuestion<'_> {
             return Some(Explained::new("expired", text));
         }
         self.paused()
+    }
+
+    /// When the job, which was disabled at the time of the question, was next enabled.
+    fn enabled_again(&self) -> Option<Second> {
+        let later = self.job.revisions().iter().filter(|it| self.from <= it.until.second());
+        let mut later = later.peekable();
+        while let Some(revision) = later.next() {
+            if !later.peek().map_or(self.job.facts.disabled, |next| next.disabled) {
+                return Some(revision.until.second());
+            }
+        }
+        None
     }
 
     fn paused(&self) -> Option<Explained> {

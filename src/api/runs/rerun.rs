@@ -8,7 +8,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::{FIRST, format_utc};
 use bellwether_core::cron::moment::{Direction, Form};
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job};
+use bellwether_core::store::{DueTime, Ending, FinalState, FireTrigger, Job};
 use bellwether_http::Response;
 
 use super::history::id_of;
@@ -129,10 +129,10 @@ fn add_lacking(
     for due in due_times(view, job, range, RERUNS_MAX + 1).values().filter(|due| !due.is_open()) {
         let plan = &mut preview.plan;
         let (lacking, doubtful) = unsuccessful(job, due);
-        let has =
-            |end| doubtful.iter().any(|shown| shown.state(view) == ExecutionState::Ended(end));
-        plan.lost += u64::from(has(FinalState::Lost));
-        plan.killed += u64::from(lacking.is_empty() && has(FinalState::Killed));
+        let lost = ExecutionState::Ended(FinalState::Lost);
+        plan.lost += u64::from(doubtful.iter().any(|shown| shown.state(view) == lost));
+        let is_by_user = |it: Ending| it.end == FinalState::Killed && !it.is_replaced();
+        plan.killed += u64::from(lacking.is_empty() && due.results().any(|(_, it)| is_by_user(it)));
         let Some(shown) = lacking.last() else { continue };
         let rerun = rerun_of(job, due, (&lacking, false));
         if *lacks.entry(rerun).or_insert_with_key(|rerun| lacks_node(view, job, rerun)) {

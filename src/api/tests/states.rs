@@ -82,6 +82,18 @@ fn a_failure_after_the_success_of_a_newer_due_time_names_its_own() {
 }
 
 #[test]
+fn a_replaced_run_was_not_killed_by_a_user() {
+    for (reason, killed) in [(None, Some(1)), (Some(Reason::Replaced), None)] {
+        let mut world = world();
+        world.talk(&[(&hourly(""), "201")]);
+        let run = claim(&mut world, 1);
+        finish(&mut world, run, Killed, reason);
+        let plan = world.body("GET /v1/jobs/a/rerun", 200);
+        assert_eq!(plan["killed"].as_u64().filter(|count| *count > 0), killed, "{plan}");
+    }
+}
+
+#[test]
 fn a_due_time_whose_retry_has_succeeded_is_a_success_in_every_view() {
     let mut world = world();
     world.talk(&[(&hourly(r#","retries":2"#), "201")]);

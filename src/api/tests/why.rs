@@ -154,6 +154,17 @@ fn a_disabled_job_still_shows_what_it_has_missed() {
 }
 
 #[test]
+fn a_suspension_that_is_over_has_its_end_and_no_advice() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201"), ("POST /v1/jobs/a/disable", "200")]);
+    pass(&mut world, 70);
+    world.talk(&[("GET /v1/jobs/a/why?at=13:00", "200 | ~ Enable the job")]);
+    world.talk(&[("POST /v1/jobs/a/enable", "200")]);
+    let wanted = "200 | ~ It was enabled again at 2026-06-01 13:10. | ! Enable the job";
+    world.talk(&[("GET /v1/jobs/a/why?at=13:00", wanted)]);
+}
+
+#[test]
 fn a_job_that_is_no_longer_due_still_shows_its_failure() {
     let mut world = world();
     world.talk(&[(&hourly(r#","expires_at":"2026-06-01T13:30:00Z""#), "201")]);
