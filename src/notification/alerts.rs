@@ -233,7 +233,7 @@ impl Examined<'_> {
     fn is_still_failing(&self, notified: NotifiedAlert) -> bool {
         notified.kind == NotificationKind::Failure
             && self.recent.failures > 0
-            && self.job.updated <= notified.at
+            && self.job.updated < notified.at
     }
 
     /// Whether the recipients of `rule` get a report of each run, instead of alerts of failures.
