@@ -82,6 +82,16 @@ fn a_failure_after_the_success_of_a_newer_due_time_names_its_own() {
 }
 
 #[test]
+fn a_backfill_makes_no_job_late() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    let (group, _) = rerun(&mut world, "rerun?all&at=09:00");
+    check(&mut world, "queued");
+    finish(&mut world, RunId { group: Index(group), node: node(1), attempt: 1 }, Failed, None);
+    check(&mut world, "failing");
+}
+
+#[test]
 fn a_replaced_run_was_not_killed_by_a_user() {
     for (reason, killed) in [(None, Some(1)), (Some(Reason::Replaced), None)] {
         let mut world = world();

@@ -94,8 +94,9 @@ impl RecentRuns {
                 let failed = if is_overtaken { due.finished() } else { due.first_failure() };
                 recent.failing_since = recent.failing_since.into_iter().chain(failed).min();
             }
-            if !is_overtaken && !matches!(due.trigger(), FireTrigger::Manual | FireTrigger::Parent)
-            {
+            // One that has only reruns may be a backfill, which nobody has expected in time.
+            let is_expected = !due.trigger().is_requested() && due.trigger() != FireTrigger::Parent;
+            if !is_overtaken && is_expected {
                 unsettled.push(due);
             }
         }
