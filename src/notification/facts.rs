@@ -222,7 +222,10 @@ impl<'a> NotificationFacts<'a> {
             | NotificationKind::Reminder
             | NotificationKind::Output
             | NotificationKind::Silent => {
-                let tries = match self.execution.map(|execution| execution.run.attempt) {
+                // A retry that did not start is no attempt.
+                let unstarted = self.ending().is_some_and(|it| !it.end.may_have_started());
+                let attempt = self.execution.map(|execution| execution.run.attempt);
+                let tries = match attempt.map(|last| last.saturating_sub(unstarted.into())) {
                     Some(attempt @ 2..) => format!(", at attempt {attempt}"),
                     _ => String::new(),
                 };

@@ -85,6 +85,11 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
     Ok(ApiAction::Stream(Response::new(200, Body::Empty), Box::new(stream.single())))
 }
 
+/// When a suspension has ended. One that ends by itself is kept up to its last millisecond.
+fn end_of(until: Wall) -> Second {
+    Wall(until.0.saturating_add(1)).second()
+}
+
 /// The slug that says why the history of `job` has no result for the past due time `at`.
 pub(crate) fn why_absent(view: &ApiView<'_>, job: &Job, at: Second) -> &'static str {
     let zone = moment::zone_of(view, &job.timing);
@@ -320,7 +325,7 @@ impl WhyQuestion<'_> {
         let mut later = later.peekable();
         while let Some(revision) = later.next() {
             if !later.peek().map_or(self.job.facts.disabled, |next| next.disabled) {
-                return Some(revision.until.second());
+                return Some(end_of(revision.until));
             }
         }
         None
@@ -356,8 +361,7 @@ impl WhyQuestion<'_> {
             let until = one.until.second();
             if since < self.from && self.from <= until {
                 let from = self.show(since);
-                // A pause that ends by itself is kept up to its last millisecond.
-                let to = self.show(Wall(one.until.0 + 1).second());
+                let to = self.show(end_of(one.until));
                 let note = with(note);
                 let text = format!("The cluster was paused from {from} to {to}{note}.");
                 return Some(Explained::new("paused", text));

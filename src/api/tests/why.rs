@@ -186,6 +186,15 @@ fn a_miss_for_lack_of_a_node_names_one_that_is_drained() {
 }
 
 #[test]
+fn a_failure_does_not_hide_a_lost_run_on_another_node() {
+    let mut world = world();
+    world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
+    world.talk(&[(&hourly(""), "201")]);
+    reruns::fire(&mut world, 1, &[FinalState::Failed, FinalState::Lost]);
+    check(&mut world, "", "ran", &["Its run on n2 was lost. It ran at", "on n1 and failed"]);
+}
+
+#[test]
 fn a_miss_on_one_node_names_its_due_time() {
     let mut world = world();
     world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));

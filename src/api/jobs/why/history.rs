@@ -230,6 +230,14 @@ impl<'a> WhyQuestion<'a> {
             let all = counted(runs.len(), "node");
             text = format!("It succeeded on {succeeded} of {all}. {text}");
         }
+        let is_lost =
+            |run: &&Execution| run.run.outcome().is_some_and(|it| it.end == FinalState::Lost);
+        if ending.end != FinalState::Lost
+            && let Some(lost) = runs.iter().find(is_lost)
+        {
+            let node = node_name(self.view.state, lost.id());
+            text = format!("Its run on {node} was lost. {text}");
+        }
         let cause = Cause::new(self.job, last.group, *ending);
         if cause.needs_output() && last.may_have_output() {
             Explained { pending: Some((cause, last.run.record)), ..Explained::new("ran", text) }
