@@ -896,6 +896,36 @@ fn a_lost_run_is_told_unless_it_is_the_failure_that_is_told() {
     }
 }
 
+#[test]
+fn a_new_leader_tells_of_misses_during_a_failure_unless_they_go_on_from_decided_ones() {
+    for (first, wanted) in [("04:00", &[][..]), ("06:00", &[NotificationKind::Missed])] {
+        let mut world = World::new();
+        let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
+        let job = world.job(Spec { notify: vec![rule], ..named("a") });
+        world.run(job, "03:00", Some((FinalState::Failed, b"")));
+        let decide = |world: &World| {
+            let mut watch = Watch::new(&world.state, &[]);
+            watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW))
+        };
+        let changes = NotificationChanges { until: at("05:00"), ..decide(&world) };
+        world.apply(NOW, Record::Notifications(Box::new(changes)));
+        let skip = Skip {
+            job,
+            clock_era: 0,
+            after: world.state.job(job).expect("it exists").decided_until,
+            until: at("11:00").second(),
+            first: at(first).second(),
+            count: 5,
+            more: false,
+            reason: SkipReason::WindowPassed,
+            parent: None,
+        };
+        world.apply(NOW, Record::Skip(skip));
+        let kinds: Vec<_> = decide(&world).decided.iter().map(|one| one.kind).collect();
+        assert_eq!(kinds, wanted, "{first}");
+    }
+}
+
 /// The former leader has recorded the miss, but no notification.
 #[test]
 fn a_new_leader_tells_what_its_predecessor_has_missed_also_if_the_job_runs_at_once() {

@@ -47,13 +47,14 @@ struct MissEvent {
     /// How many due times were missed.
     count: u32,
     run: Option<RunId>,
-    /// Whether it may include misses about which the former leader has decided.
-    is_continued: bool,
+    /// The first due time, if it was found in an entry of the history that several skips share.
+    /// The former leader may have decided about some of them.
+    shared_from: Option<Wall>,
 }
 
 impl MissEvent {
     fn new(at: Wall, count: u32, run: Option<RunId>) -> Self {
-        Self { at, count, run, is_continued: false }
+        Self { at, count, run, shared_from: None }
     }
 }
 
@@ -331,7 +332,7 @@ fn merge_misses(state: &State, job: JobId, events: Vec<MissEvent>) -> Vec<MissEv
         match merged.iter_mut().find(|first| is_miss(&event) && is_miss(first)) {
             Some(first) => {
                 first.count = first.count.saturating_add(event.count);
-                first.is_continued |= event.is_continued;
+                first.shared_from = first.shared_from.into_iter().chain(event.shared_from).min();
             }
             None => merged.push(event),
         }
@@ -376,7 +377,8 @@ fn is_new_to_recipient(
             });
             let all = misses.iter().flatten().filter(|miss| !is_lost(state, job, miss.run));
             let all: u64 = all.map(|miss| u64::from(miss.count)).sum();
-            all <= u64::from(count) && !event.is_continued
+            let decided = state.notifications().until();
+            all <= u64::from(count) && event.shared_from.is_none_or(|first| first > decided)
         }
     }
 }
@@ -418,9 +420,8 @@ fn missed_since(job: &Job, since: Wall) -> Vec<MissEvent> {
     let skips = job.skips().rev().take_while(|(_, wall, _)| *wall > since);
     let mut events = Vec::new();
     for (_, wall, skip) in skips.filter(|(.., skip)| is_notified(skip)) {
-        // Skips in a row share an entry, which has the time of the last one.
-        let is_continued = skip.count > 1 && skip.first.wall() <= since;
-        events.push(MissEvent { is_continued, ..MissEvent::new(*wall, skip.count, None) });
+        let shared_from = (skip.count > 1).then(|| skip.first.wall());
+        events.push(MissEvent { shared_from, ..MissEvent::new(*wall, skip.count, None) });
     }
     // A run may have ended after those that began later.
     for execution in job.newest_executions().filter(is_missed) {
