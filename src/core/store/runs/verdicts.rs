@@ -20,14 +20,14 @@ impl Job {
     /// have ended after it; newest first. Each has its verdict, unless that says nothing about the
     /// job.
     pub fn verdicts(&self) -> impl Iterator<Item = (DueTime<'_>, Option<Status>)> {
-        self.verdicts_of(self.due_times())
+        Verdicts::new(self, self.due_times())
     }
 
     /// The newest failure that stands, or else the last success. `None` if the history has dropped
     /// it.
     pub fn last_result(&self) -> Option<DueTime<'_>> {
         let mut success = None;
-        for (due, verdict) in self.verdicts_of(self.ended_due_times()) {
+        for (due, verdict) in Verdicts::new(self, self.ended_due_times()) {
             match verdict {
                 Some(Status::Success) => success = Some(due),
                 Some(_) => return Some(due),
@@ -45,47 +45,6 @@ impl Job {
     /// Whether the job is enabled, and its last result is a failure on some node.
     pub fn is_failing(&self) -> bool {
         !self.facts.disabled && self.status().is_failure()
-    }
-
-    fn verdicts_of<'a>(
-        &'a self,
-        mut due_times: impl Iterator<Item = DueTime<'a>>,
-    ) -> impl Iterator<Item = (DueTime<'a>, Option<Status>)> {
-        let mut has_result = false;
-        let mut failing = None;
-        // The last record that has ended a success, once one counts.
-        let mut succeeded: Option<Index> = None;
-        let mut left: usize = 0;
-        std::iter::from_fn(move || {
-            while let Some(record) = succeeded.as_mut() {
-                left = left.checked_sub(1)?;
-                let due = due_times.next()?;
-                match due.verdict() {
-                    Some(Status::Success) => *record = due.last_record().max(*record),
-                    verdict if due.has_failed_after(*record) => return Some((due, verdict)),
-                    _ => {}
-                }
-            }
-            let due = due_times.next()?;
-            let mut verdict = due.verdict();
-            if verdict.is_some() && !has_result && self.has_dropped_newer_than(&due) {
-                return None;
-            }
-            has_result |= verdict.is_some();
-            if verdict == Some(Status::Success) {
-                let unstarted = due.unstarted_nodes();
-                let counts = unstarted.is_empty()
-                    || self.counts().error_count == 0
-                    || unstarted.is_disjoint(failing.get_or_insert_with(|| self.failing_nodes()));
-                if counts {
-                    succeeded = Some(due.last_record());
-                    left = if self.may_have_overtaken(&due) { SEARCHED_MAX } else { 0 };
-                } else {
-                    verdict = None;
-                }
-            }
-            Some((due, verdict))
-        })
     }
 
     /// Whether `due` is only the rerun of a due time before the last result.
@@ -124,6 +83,75 @@ impl Job {
         let claim = success.runs.last().map(|(execution, _)| execution.group);
         let mut later = past.history.summaries().filter(|run| run.record() > record);
         later.any(|run| Some(run.group()) < claim || run.execution().trigger == FireTrigger::Rerun)
+    }
+}
+
+/// See [`Job::verdicts`].
+struct Verdicts<'a, D> {
+    job: &'a Job,
+    due_times: D,
+    has_result: bool,
+    /// [`Job::failing_nodes`], which only a success on some of the nodes needs.
+    failing_nodes: Option<BTreeSet<NodeId>>,
+    /// The last record that has ended a success, once one counts.
+    succeeded: Option<Index>,
+    /// How many due times before that success are still to be searched.
+    left: usize,
+}
+
+impl<'a, D: Iterator<Item = DueTime<'a>>> Iterator for Verdicts<'a, D> {
+    type Item = (DueTime<'a>, Option<Status>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.succeeded.is_some() {
+            return self.next_overtaken();
+        }
+        let due = self.due_times.next()?;
+        let Some(verdict) = due.verdict() else { return Some((due, None)) };
+        if !self.has_result && self.job.has_dropped_newer_than(&due) {
+            return None;
+        }
+        self.has_result = true;
+        if verdict == Status::Success {
+            if self.lacks_failing_node(&due) {
+                return Some((due, None));
+            }
+            self.succeeded = Some(due.last_record());
+            if self.job.may_have_overtaken(&due) {
+                self.left = SEARCHED_MAX;
+            }
+        }
+        Some((due, Some(verdict)))
+    }
+}
+
+impl<'a, D: Iterator<Item = DueTime<'a>>> Verdicts<'a, D> {
+    fn new(job: &'a Job, due_times: D) -> Self {
+        Self { job, due_times, has_result: false, failing_nodes: None, succeeded: None, left: 0 }
+    }
+
+    /// The next failure that has ended after all newer successes.
+    fn next_overtaken(&mut self) -> Option<(DueTime<'a>, Option<Status>)> {
+        while self.left > 0 {
+            self.left -= 1;
+            let due = self.due_times.next()?;
+            let verdict = due.verdict();
+            if verdict == Some(Status::Success) {
+                self.succeeded = self.succeeded.max(Some(due.last_record()));
+            } else if self.succeeded.is_some_and(|record| due.has_failed_after(record)) {
+                return Some((due, verdict));
+            }
+        }
+        None
+    }
+
+    fn lacks_failing_node(&mut self, success: &DueTime<'_>) -> bool {
+        let unstarted = success.unstarted_nodes();
+        if unstarted.is_empty() || self.job.counts().error_count == 0 {
+            return false;
+        }
+        let failing = self.failing_nodes.get_or_insert_with(|| self.job.failing_nodes());
+        !unstarted.is_disjoint(failing)
     }
 }
 
