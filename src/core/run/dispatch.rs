@@ -328,7 +328,13 @@ impl Dispatch {
         let Some(tracked) = tracked.filter(|own| own.contact != RunContact::Concluding) else {
             return;
         };
-        tracked.has_started |= matches!(report, RunReport::Running(_) | RunReport::Ended(..));
+        tracked.has_started |= match &report {
+            RunReport::Running(_) => true,
+            RunReport::Ended(ending, _) => {
+                ending.end.may_have_started() && ending.end != FinalState::Lost
+            }
+            _ => false,
+        };
         let not_before = tracked.not_before;
         let deadline = tracked.deadline;
         match report {
