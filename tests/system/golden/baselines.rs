@@ -53,6 +53,14 @@ pub(crate) const SECOND: Baseline = Baseline {
     commit: "035225a",
     // The reason of a failed HTTP request began with the exit code of curl.
     rewrite_body: |body| {
+        // `why` advised to enable a job that was enabled again.
+        let end = " It was enabled again at 2026-01-03 18:37:13.";
+        let advice = r#""advice":"Enable the job.""#;
+        let body = if body.contains(end) {
+            body.replace(end, "").replace(r#""advice":"""#, advice)
+        } else {
+            body
+        };
         let before = r#""reason":"it exited with status 22; the response"#;
         body.replace(r#""reason":"the response"#, before)
     },
@@ -104,8 +112,10 @@ pub(crate) const THIRD: Baseline = Baseline {
         let released = r#""recent":"ffs","failures_in_a_row":0"#;
         let is_released = std::env::var_os("GOLDEN_PROGRAM").is_some();
         assert!(is_released || !job.contains(released), "{job}");
-        // A backup has no history from which the status could be corrected.
-        if !job.contains(corrected) {
+        // A backup has the corrected status too. A restored job has the one that was recorded.
+        let line = job.lines().next().unwrap_or_default();
+        let is_in_backup = line.contains("decided_until") && line.contains(r#""status":"failed""#);
+        if !job.contains(corrected) && !is_in_backup {
             return body;
         }
         let job = job.replacen(r#""status":"failed""#, r#""status":"success""#, 1);
