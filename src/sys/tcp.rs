@@ -237,6 +237,9 @@ mod tests {
         let local = server.local_addr().unwrap();
         let peer = server.peer_addr().unwrap();
         drop(client);
+        // A process that another test has forked keeps the socket open until it executes.
+        server.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        assert_eq!(server.peek(&mut [0]).unwrap(), 0);
         assert_eq!(owner_of_peer(local, peer).unwrap(), SocketOwner::NotFound);
         drop(server);
         assert_eq!(owner_of_peer(local, peer).unwrap(), SocketOwner::NotFound);
