@@ -352,8 +352,7 @@ impl<'a> NotificationFacts<'a> {
     }
 
     fn took(&self) -> String {
-        let is_measured = |it: &Ending| it.end.may_have_started() && it.end != FinalState::Lost;
-        let took = self.ending().filter(is_measured);
+        let took = self.ending().filter(|ending| ending.end.is_measured());
         took.map_or_else(String::new, |ending| {
             format!(", after {}", spoken(Duration::from_millis(ending.duration_ms)))
         })

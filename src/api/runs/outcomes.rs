@@ -40,8 +40,7 @@ pub(crate) fn has_succeeded(execution: &Execution) -> bool {
 pub(crate) fn object(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option<DueTimeOutcome> {
     let shown = decisive(due)?;
     let outcome = if due.is_open() { None } else { due.outcome() };
-    let is_measured = |end: FinalState| end.may_have_started() && end != FinalState::Lost;
-    let measured = if outcome.is_some_and(is_measured) { due.worst() } else { None };
+    let measured = if outcome.is_some_and(FinalState::is_measured) { due.worst() } else { None };
     // An open rerun leaves the results of the other nodes.
     let pending: BTreeSet<_> = runs_in(due, Role::Pending).map(|run| run.run.node).collect();
     let others = runs_in(due, Role::Result).filter(|run| !pending.contains(&run.run.node));

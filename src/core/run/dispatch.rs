@@ -330,9 +330,7 @@ impl Dispatch {
         };
         tracked.has_started |= match &report {
             RunReport::Running(_) => true,
-            RunReport::Ended(ending, _) => {
-                ending.end.may_have_started() && ending.end != FinalState::Lost
-            }
+            RunReport::Ended(ending, _) => ending.end.is_measured(),
             _ => false,
         };
         let not_before = tracked.not_before;

@@ -561,6 +561,11 @@ impl Ending {
 }
 
 impl FinalState {
+    /// Whether a node has seen the run end, and so has measured it.
+    pub fn is_measured(self) -> bool {
+        self.may_have_started() && self != Self::Lost
+    }
+
     /// Whether the run may have started a process.
     pub fn may_have_started(self) -> bool {
         match self {
