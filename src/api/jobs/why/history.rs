@@ -75,7 +75,7 @@ impl<'a> WhyQuestion<'a> {
     /// The sentences about the failure that stands, or else about the newest due time that was
     /// missed or lost, and not rerun.
     pub(super) fn last_problem(&self) -> Option<String> {
-        let failure = self.job.last_result().filter(|_| self.job.status().is_failure());
+        let failure = self.job.last_result().filter(|last| last.verdict() != Some(Status::Success));
         let miss = || self.job.due_times().find(|due| !outcomes::unaccounted(due).is_empty());
         let due = failure.or_else(miss)?;
         let due = DueTime { at: last_due_time(self.view, self.job, &due), ..due };
