@@ -165,20 +165,28 @@ impl Trial {
 
     /// Repeats a change until it has succeeded.
     pub(super) fn change(&mut self, method: Method, path: &str, body: &str) {
+        if let Err(refusal) = self.try_change(method.clone(), path, body) {
+            panic!("{} {path} is refused: {refusal:?}", method.name());
+        }
+    }
+
+    /// The same, but gives up with the last refusal.
+    pub(super) fn try_change(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: &str,
+    ) -> Result<(), Option<String>> {
         let mut refusal = None;
-        for attempt in 0..60 {
-            // Some plans leave no majority until their end.
-            if attempt == 30 {
-                self.world.stop_faults();
-            }
+        for _ in 0..30 {
             let who = self.send(method.clone(), path, body);
             if self.response_to(&who, 15 * SECOND).is_some_and(|status| status < 300) {
-                return;
+                return Ok(());
             }
             refusal = self.world.uploads.complete.remove(&who);
             self.world.pass(SECOND);
         }
-        panic!("{} {path} is refused: {refusal:?}", method.name());
+        Err(refusal)
     }
 
     /// Waits for the whole response, and returns its status.

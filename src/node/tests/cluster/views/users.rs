@@ -16,7 +16,12 @@ impl Trial {
         let mid = std::mem::take(&mut self.world.plan.mid);
         self.world.pass(5 * SECOND);
         for job in JOBS {
-            self.change(Method::Post, "/v1/jobs", &job.definition().to_string());
+            let definition = job.definition().to_string();
+            // Partitions may leave no majority until the faults end.
+            if self.try_change(Method::Post, "/v1/jobs", &definition).is_err() {
+                self.world.stop_faults();
+                self.change(Method::Post, "/v1/jobs", &definition);
+            }
         }
         self.world.plan.mid = mid;
     }
