@@ -185,6 +185,17 @@ impl Job {
         DueTimes::new(self, ended.map(Summary::execution))
     }
 
+    /// Whether a fire after the parent job has run at `at` without success. A rerun is then for
+    /// that one, and not for a skipped one of the same second.
+    pub(super) fn has_unsuccessful_child_fire(&self, at: Second) -> bool {
+        self.ended_due_times().any(|due| {
+            due.at == at
+                && due.skip.is_none()
+                && due.trigger() == FireTrigger::Parent
+                && due.outcome() != Some(FinalState::Succeeded)
+        })
+    }
+
     /// Whether the history may have dropped a fire of `due`. Nobody then knows on which other nodes
     /// it has succeeded.
     pub fn may_lack_runs_of(&self, due: &DueTime<'_>) -> bool {

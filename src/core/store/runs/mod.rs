@@ -46,6 +46,7 @@ impl State {
                 debug_assert!(due > job.decided_until, "invariant: a due time is decided once");
                 job.decided_until = due;
             }
+            (None, Some(due)) if has_outcomes && job.has_unsuccessful_child_fire(due) => {}
             (None, Some(due)) => job.note_rerun(due),
             (None, None) => {}
         }

@@ -112,6 +112,12 @@ fn each_view_tells_what_the_processes_have_done() {
     }
 }
 
+/// In this simulation, one fire of the child fails and another one of that second is missed.
+#[test]
+fn the_rerun_of_a_failed_child_leaves_a_missed_fire_of_the_same_second() {
+    assert!(!breaks(169, OUTCOME_IS_TRUE));
+}
+
 /// Whether the simulation of `seed` breaks `rule`.
 pub(super) fn breaks(seed: u64, rule: &str) -> bool {
     let mut trial = Trial::new(seed);

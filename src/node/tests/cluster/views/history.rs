@@ -190,10 +190,6 @@ impl History {
         // Several fires after a parent job may share a second.
         if let Some(due) = same.max_by_key(|due| !due.missing(job).is_empty()) {
             due.groups.push(first.group);
-            // Its rerun is also that of a missed fire in the same second.
-            for range in self.ranges.iter_mut().filter(|range| range.last == first.due) {
-                range.count = if job.name == CHILD { 0 } else { range.count };
-            }
             due.parts.extend(new.parts.into_iter().filter(|(_, part)| part.may_have_started()));
             return true;
         }
