@@ -75,7 +75,7 @@ pub(crate) fn node_of(view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> String {
 pub(crate) fn reason_of(view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>) -> String {
     match shown {
         HistoryEntry::Skip(_, _, skip) => reason::of_skip(skip.reason).to_owned(),
-        HistoryEntry::Run(execution) => match Cause::of(job, execution) {
+        HistoryEntry::Run(execution) => match Cause::of_result(job, execution) {
             Some(cause) => cause.describe(Some(&[])),
             None => reason::of_open(view, execution),
         },

@@ -45,25 +45,27 @@ pub struct Cause {
     is_current: bool,
     /// The end of the attempt before a retry that did not start, which is the real failure.
     before: Option<Ending>,
+    /// The end of the retry that did not start after this run.
+    retry: Option<Ending>,
 }
 
 impl Cause {
     /// The cause of `ending`, for a run of `job` that was claimed at the index `group`.
     pub fn new(job: &Job, group: Index, ending: Ending) -> Self {
         let is_current = job.version <= group.0;
-        Self { ending, spec: Rc::clone(&job.spec), is_current, before: None }
+        Self { ending, spec: Rc::clone(&job.spec), is_current, before: None, retry: None }
     }
 
     /// The cause of `ending`, for a node that does not have the job.
     pub fn without_job(ending: Ending) -> Self {
-        Self { ending, spec: Rc::default(), is_current: false, before: None }
+        Self { ending, spec: Rc::default(), is_current: false, before: None, retry: None }
     }
 
     /// The cause of the end of `execution`; `None` while it is open.
     pub fn of(job: &Job, execution: &Execution) -> Option<Self> {
         let RunState::Ended(ending) = execution.run.state else { return None };
         let mut cause = Self::new(job, execution.group, ending);
-        if execution.run.is_retry() && !ending.end.may_have_started() {
+        if execution.run.is_unstarted_retry() {
             let is_before = |it: &Execution| {
                 it.group == execution.group
                     && it.run.retried
@@ -72,6 +74,22 @@ impl Cause {
             let before = job.executions().filter(is_before);
             let before = before.max_by_key(|it| it.run.node == execution.run.node);
             cause.before = before.and_then(|it| it.run.outcome());
+        }
+        Some(cause)
+    }
+
+    /// The same for the result of a due time, which may be an attempt whose retry did not start.
+    pub(crate) fn of_result(job: &Job, execution: &Execution) -> Option<Self> {
+        let mut cause = Self::of(job, execution)?;
+        if execution.run.retried {
+            let is_next = |it: &Execution| {
+                it.group == execution.group && it.run.attempt == execution.run.attempt + 1
+            };
+            let next = job.newest_executions().filter(is_next);
+            let next = next
+                .max_by_key(|it| (it.run.node == execution.run.node, it.run.is_unstarted_retry()));
+            cause.retry =
+                next.filter(|it| it.run.is_unstarted_retry()).and_then(|it| it.run.outcome());
         }
         Some(cause)
     }
@@ -98,6 +116,9 @@ impl Cause {
         if self.has_failed() && self.is_current {
             clauses.extend(self.limit());
             clauses.extend(lasting(&self.spec, &|_| true).into_iter().next());
+        }
+        if let Some(retry) = &self.retry {
+            clauses.push(format!("its retry did not start: {}", clause(retry)));
         }
         clauses.retain(|clause| !clause.is_empty());
         clauses.join("; ")
@@ -357,7 +378,7 @@ mod tests {
 
     fn cause(keys: &str, ending: Ending) -> Cause {
         let spec = Spec::from_bytes(format!(r#"{{"name":"a"{keys}}}"#).as_bytes()).unwrap();
-        Cause { ending, spec: spec.to_bytes().into(), is_current: true, before: None }
+        Cause { ending, spec: spec.to_bytes().into(), is_current: true, before: None, retry: None }
     }
 
     fn failed(exit_code: Option<i32>) -> Ending {

@@ -130,16 +130,31 @@ fn a_due_time_whose_retry_has_succeeded_is_a_success_in_every_view() {
 }
 
 #[test]
-fn a_retry_that_does_not_start_leaves_the_cause_of_the_failure() {
-    let mut world = world();
-    world.talk(&[(&hourly(r#","retries":1"#), "201")]);
-    let run = claim(&mut world, 1);
-    finish(&mut world, run, FinalState::TimedOut, None);
-    world.apply(Record::Retry(Retry { run, node: node(1), not_before: at(70) }));
-    finish(&mut world, RunId { attempt: 2, ..run }, Skipped, Some(Reason::Killed));
-    let wanted =
-        "200 | ~ its timeout, and was killed; its retry did not start: it was killed before";
-    world.talk(&[("GET /v1/jobs/a/outcomes", wanted), ("GET /v1/jobs/a?fields=states", wanted)]);
+fn a_retry_that_does_not_start_leaves_the_result_of_the_attempt_before_it() {
+    for (end, on, cause) in [
+        (FinalState::TimedOut, 1, "its timeout, and was killed"),
+        (Lost, 1, "so nobody knows how it ended"),
+        (FinalState::TimedOut, 2, "its timeout, and was killed"),
+    ] {
+        let mut world = world();
+        let worker = Member { server: false, schema: store::SCHEMA, ..member(2, "n2") };
+        world.apply(Record::Node(worker));
+        world.talk(&[(&hourly(r#","retries":1,"idempotent":true,"run_on":"any""#), "201")]);
+        let run = claim(&mut world, 1);
+        finish(&mut world, run, end, (end == Lost).then_some(Reason::LauncherGone));
+        world.apply(Record::Retry(Retry { run, node: node(on), not_before: at(70) }));
+        let retry = RunId { node: node(on), attempt: 2, ..run };
+        finish(&mut world, retry, Skipped, Some(Reason::Killed));
+        let reason = format!("200 | ~ {cause}; its retry did not start: it was killed before");
+        let state = end.name();
+        let result = format!(r#"{reason} | ~ "outcome":"{state}" | ~ "n1","attempt":1"#);
+        world.talk(&[
+            ("GET /v1/jobs/a/outcomes", &result),
+            ("GET /v1/jobs/a/why", &result),
+            ("GET /v1/jobs/a?fields=states", &reason),
+        ]);
+        assert_eq!(planned(&mut world, ""), [1]);
+    }
 }
 
 #[test]

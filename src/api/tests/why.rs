@@ -35,7 +35,7 @@ fn check(world: &mut World, time: &str, slug: &str, parts: &[&str]) {
 }
 
 /// The request that stores a job with these keys.
-fn define(name: &str, keys: &str) -> String {
+pub(super) fn define(name: &str, keys: &str) -> String {
     format!("POST /v1/jobs\n\n{{\"name\":\"{name}\",\"command\":\"true\",{keys}}}")
 }
 
@@ -150,7 +150,7 @@ fn a_disabled_job_still_shows_what_it_has_missed() {
     world.talk(&[(&hourly(""), "201")]);
     skip(&mut world, (60, 60), SkipReason::NoNode);
     world.talk(&[("POST /v1/jobs/a/disable", "200")]);
-    check(&mut world, "", "disabled", &["Before that, it was due at 2026-06-01 13:00. It was not"]);
+    check(&mut world, "", "disabled", &["It was due at 2026-06-01 13:00. It was not"]);
 }
 
 #[test]

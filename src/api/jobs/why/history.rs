@@ -44,6 +44,10 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
     })
 }
 
+fn cause_text(due: &DueTime<'_>) -> &'static str {
+    if due.trigger() == FireTrigger::Manual { "requested" } else { "due" }
+}
+
 impl<'a> WhyQuestion<'a> {
     /// The newest due time in `range` that has not succeeded, or else the newest one.
     pub(super) fn newest(&self, range: impl RangeBounds<Second>) -> Option<DueTime<'a>> {
@@ -58,7 +62,7 @@ impl<'a> WhyQuestion<'a> {
     /// Explains a due time that the question did not name, so the text must.
     pub(super) fn of_latest(&self, due: &DueTime<'_>) -> Explained {
         let mut explained = self.of_due_time(due);
-        let what = if due.trigger() == FireTrigger::Manual { "requested" } else { "due" };
+        let what = cause_text(due);
         let at = self.show(due.at);
         let newest = self.job.last_result().filter(|last| last.at > due.at);
         let success = newest.filter(|last| last.verdict() == Some(Status::Success));
@@ -81,7 +85,8 @@ impl<'a> WhyQuestion<'a> {
         let due = DueTime { at: last_due_time(self.view, self.job, &due), ..due };
         let explained = self.of_due_time(&due);
         let end = if explained.pending.is_some() { "." } else { "" };
-        Some(format!(" Before that, it was due at {}. {}{end}", self.show(due.at), explained.text))
+        let at = self.show(due.at);
+        Some(format!(" It was {} at {at}. {}{end}", cause_text(&due), explained.text))
     }
 
     /// The due time of the question, or a manual run at that time, if it has runs.
@@ -238,7 +243,7 @@ impl<'a> WhyQuestion<'a> {
             let node = node_name(self.view.state, lost.id());
             text = format!("Its run on {node} was lost. {text}");
         }
-        let cause = Cause::new(self.job, last.group, *ending);
+        let Some(cause) = Cause::of_result(self.job, last) else { unreachable!("it has ended") };
         if cause.needs_output() && last.may_have_output() {
             Explained { pending: Some((cause, last.run.record)), ..Explained::new("ran", text) }
         } else {

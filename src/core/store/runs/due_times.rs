@@ -37,7 +37,7 @@ pub struct DueTime<'a> {
 pub enum Role {
     /// It is the result for one of the nodes.
     Result,
-    /// A retry or a rerun has taken its place, or it is a rerun that never started.
+    /// A retry or a rerun has taken its place, or it is one that never started.
     Superseded,
     /// Its fire is still open.
     Pending,
@@ -53,6 +53,15 @@ impl<'a> DueTime<'a> {
     pub fn results(&self) -> impl Iterator<Item = (&Execution, Ending)> + Clone {
         let results = self.runs.iter().filter(|(_, role)| *role == Role::Result);
         results.filter_map(|(execution, _)| Some((execution, execution.run.outcome()?)))
+    }
+
+    /// The results, and the retries that did not start after them.
+    pub(super) fn last_attempts(&self) -> impl Iterator<Item = (&Execution, Ending)> {
+        let retries = self
+            .runs
+            .iter()
+            .filter(|(it, role)| *role == Role::Superseded && it.run.is_unstarted_retry());
+        self.results().chain(retries.filter_map(|(it, _)| Some((it, it.run.outcome()?))))
     }
 
     /// The result that says most: a failure, else a run that did not start, else a success.
@@ -88,7 +97,7 @@ impl<'a> DueTime<'a> {
 
     /// When its outcome was reached.
     pub fn finished(&self) -> Option<Wall> {
-        let of_runs = self.results().map(|(_, ending)| ending.finished).max();
+        let of_runs = self.last_attempts().map(|(_, ending)| ending.finished).max();
         of_runs.or(self.skip.map(|(_, wall, _)| *wall))
     }
 
@@ -171,6 +180,22 @@ fn severity(ending: &Ending) -> u8 {
 
 /// The runs of one fire, in order of node and attempt; at least one.
 type FireRuns = Vec<(Execution, Role)>;
+
+/// The position of the attempt that the retry at `retry` follows: the one on its own node, or else
+/// one that has no next attempt on its node.
+fn attempt_before(runs: &FireRuns, retry: usize) -> Option<usize> {
+    let attempt = runs[retry].0.run.attempt;
+    let is_continued = |at: usize| {
+        let next = RunId { attempt, ..runs[at].0.id() };
+        runs.get(at + 1).is_some_and(|(it, _)| it.id() == next)
+    };
+    let is_earlier = |at: &usize| {
+        let (execution, role) = &runs[*at];
+        *role == Role::Superseded && execution.run.retried && execution.run.attempt + 1 == attempt
+    };
+    let own = retry.checked_sub(1).filter(|at| is_earlier(at) && is_continued(*at));
+    own.or_else(|| (0..runs.len()).filter(is_earlier).find(|at| !is_continued(*at)))
+}
 
 impl Job {
     /// The due times in the history, newest first. A rerun belongs to the due time that it repeats,
@@ -295,6 +320,15 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
             runs.push(with_role(run));
         }
         runs.reverse();
+        for at in 0..runs.len() {
+            if runs[at].1 == Role::Result
+                && runs[at].0.run.is_unstarted_retry()
+                && let Some(before) = attempt_before(&runs, at)
+            {
+                runs[before].1 = Role::Result;
+                runs[at].1 = Role::Superseded;
+            }
+        }
         runs
     }
 

@@ -130,6 +130,11 @@ impl Run {
         self.attempt > 1
     }
 
+    /// Whether the run is a retry that has ended without a process.
+    pub fn is_unstarted_retry(&self) -> bool {
+        matches!(self.state, RunState::Ended(it) if self.is_retry() && !it.end.may_have_started())
+    }
+
     /// Adds the late `report` of a node to a run that was given up. The final state and the
     /// reason stay those of a lost run.
     pub(super) fn reported_late(self, report: Ending, record: Index) -> Self {
@@ -155,7 +160,7 @@ impl Run {
     pub fn outcome(&self) -> Option<Ending> {
         match self.state {
             RunState::Open | RunState::Queued(_) => None,
-            RunState::Ended(ending) if self.is_retry() && !ending.end.may_have_started() => {
+            RunState::Ended(ending) if self.is_unstarted_retry() => {
                 Some(Ending { end: FinalState::Failed, ..ending })
             }
             RunState::Ended(ending) => Some(ending),

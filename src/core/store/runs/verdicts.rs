@@ -169,7 +169,7 @@ impl DueTime<'_> {
     /// The record that has ended its last run. The clocks of the nodes can't tell the order. That
     /// of a lost run may be a late report.
     fn last_record(&self) -> Index {
-        let known = self.results().filter(|(_, ending)| ending.end != FinalState::Lost);
+        let known = self.last_attempts().filter(|(_, ending)| ending.end != FinalState::Lost);
         known.map(|(execution, _)| execution.run.record).max().unwrap_or(Index(0))
     }
 

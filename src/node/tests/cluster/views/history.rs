@@ -168,13 +168,13 @@ impl History {
         let mut parts = BTreeMap::<String, Part>::new();
         for run in runs {
             let key = if is_per_node { run.node.clone() } else { String::new() };
-            let words = match parts.get(&key) {
+            let run = match parts.get(&key) {
                 Some(before) if !run.may_have_started() => {
-                    vec!["failed".to_owned(), before.run.state.clone()]
+                    Run { finished: run.finished, ended: run.ended, ..before.run.clone() }
                 }
-                Some(_) | None => vec![run.state.clone()],
+                Some(_) | None => run.clone(),
             };
-            parts.insert(key, Part { run: run.clone(), words });
+            parts.insert(key, Part { words: vec![run.state.clone()], run });
         }
         self.fires.push(Fire { due: first.due, parts: parts.clone() });
         let is_manual = first.trigger == "manual";
