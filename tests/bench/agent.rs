@@ -5,7 +5,7 @@
 //! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
 //! [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
-//! [tls] [handshakes] [audit] [locks]]`
+//! [tls] [handshakes] [audit] [locks] [versions]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
@@ -26,6 +26,7 @@ mod reads;
 mod stalls;
 mod strangers;
 mod tls;
+mod versions;
 
 use std::path::Path;
 
@@ -67,6 +68,7 @@ fn main() {
         ("tls", &|| tls::beside_nginx(runs)),
         ("handshakes", &|| tls::stalled(&tools, runs)),
         ("locks", &|| locks::measure(&tools, runs)),
+        ("versions", &|| versions::measure(runs)),
     ];
     let is_named = |name: &str| args.iter().any(|arg| arg == name);
     let any = all.iter().any(|(name, _)| is_named(name));

@@ -401,7 +401,7 @@ pub(crate) fn put_of(spec: Spec) -> Record {
 }
 
 /// Stores a job and gives its number.
-fn put(state: &mut State, number: u64) -> JobId {
+pub(crate) fn put(state: &mut State, number: u64) -> JobId {
     JobId(apply(state, put_of(spec_of(number))).0)
 }
 
