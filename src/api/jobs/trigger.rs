@@ -11,7 +11,9 @@ use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
     NODES_WITHIN, NodeReach, TargetChoice, choose_targets, fits, why_no_node,
 };
-use bellwether_core::store::{Claim, FireTrigger, Job, Overlap, Reason, RunState, State};
+use bellwether_core::store::{
+    Claim, FireTrigger, Job, Overlap, Reason, RunState, State, TARGETS_MAX,
+};
 use bellwether_http::{Body, Response};
 
 use super::stored::stored_spec;
@@ -87,8 +89,10 @@ pub fn runs_of_group(
 /// Where a due time is to be repeated.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rerun {
-    /// The nodes whose runs are repeated; `None` for all that the job has now.
-    pub(crate) nodes: Option<BTreeSet<NodeId>>,
+    /// The nodes whose runs are repeated.
+    pub(crate) nodes: BTreeSet<NodeId>,
+    /// Whether it is wanted on as many nodes as the job has now, however few runs it repeats.
+    pub(crate) is_whole: bool,
     /// The other nodes that have a result. They must not take over the run of another one. `None`
     /// if they are no longer known, so that no node may.
     pub(crate) settled: Option<BTreeSet<NodeId>>,
@@ -123,7 +127,18 @@ pub(crate) fn claim_rerun(
     rerun: &Rerun,
 ) -> Result<Claim, ApiError> {
     let claim = check_not_paused(view, force).and_then(|()| claim(view, job, Some(rerun)));
-    let claim = claim.map_err(|error| error.of_job(&*job.name))?;
+    let mut claim = claim.map_err(|error| error.of_job(&*job.name))?;
+    if view.state.may_target_drained(job, claim.trigger) {
+        let tags = stored_spec(job)?.tags;
+        let is_owed = |node| {
+            rerun.nodes.contains(&node) && view.state.is_drained(node)
+                || rerun.is_whole && view.state.is_drained_after(node, due)
+        };
+        let drained = view.state.members().filter(|it| is_owed(it.id) && fits(it, &tags));
+        let room = TARGETS_MAX - claim.targets.len();
+        claim.targets.extend(drained.map(|it| it.id).take(room));
+        claim.targets.sort_unstable();
+    }
     Ok(Claim { due: Some(due), ..claim })
 }
 
@@ -134,16 +149,11 @@ pub(crate) fn lacks_node(view: &ApiView<'_>, job: &Job, rerun: &Rerun) -> bool {
     is_empty(Some(rerun)) && !is_empty(None)
 }
 
-/// The nodes on which `rerun` is wanted but will not run, even if all nodes respond. `repeated` are
-/// those of the results that it repeats.
-pub(crate) fn left_out_nodes(
-    view: &ApiView<'_>,
-    job: &Job,
-    rerun: &Rerun,
-    mut repeated: BTreeSet<NodeId>,
-) -> BTreeSet<NodeId> {
+/// The nodes on which `rerun` is wanted but will not run, even if all nodes respond.
+pub(crate) fn left_out_nodes(view: &ApiView<'_>, job: &Job, rerun: &Rerun) -> BTreeSet<NodeId> {
     let Ok(spec) = stored_spec(job) else { return BTreeSet::new() };
-    if rerun.nodes.is_none() && spec.runs_on_each() {
+    let mut repeated = rerun.nodes.clone();
+    if rerun.is_whole && spec.runs_on_each() {
         repeated.extend(view.state.members().filter(|it| fits(it, &spec.tags)).map(|it| it.id));
     }
     let targets = choose(view.state, job, &spec, Some(rerun), &|_| true).targets;
@@ -227,7 +237,7 @@ fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<N
     }
     let message = if !why.is_empty() {
         format!("no node can run this job: {why}")
-    } else if rerun.is_some_and(|rerun| rerun.nodes.is_some()) {
+    } else if rerun.is_some_and(|rerun| !rerun.is_whole) {
         "the job no longer has the node of that run, and its other nodes may have a result".into()
     } else {
         "no registered node may run this job: see its tags and run_on".into()
@@ -246,7 +256,7 @@ fn choose(
 ) -> TargetChoice {
     let salt = state.applied().0 as i64;
     let all = choose_targets(state, spec, job.id, salt, is_reachable);
-    let Some(Rerun { nodes: Some(nodes), settled }) = rerun else { return all };
+    let Some(Rerun { nodes, is_whole, settled }) = rerun else { return all };
     let among = |is_wanted: &dyn Fn(NodeId) -> bool| {
         let is_candidate = |node| is_reachable(node) && is_wanted(node);
         let mut targets = choose_targets(state, spec, job.id, salt, &is_candidate).targets;
@@ -254,11 +264,14 @@ fn choose(
         targets
     };
     let mut targets = among(&|node| nodes.contains(&node));
-    let mut wanted = nodes.len().min(all.targets.len() + all.missing);
-    if spec.runs_on_each() {
+    let wanted = if *is_whole {
+        all.targets.len() + all.missing
+    } else if spec.runs_on_each() {
         let is_kept = |node: NodeId| state.member(node).is_some_and(|it| fits(it, &spec.tags));
-        wanted = targets.len() + nodes.iter().filter(|node| !is_kept(**node)).count();
-    }
+        targets.len() + nodes.iter().filter(|node| !is_kept(**node)).count()
+    } else {
+        nodes.len().min(all.targets.len() + all.missing)
+    };
     if let Some(settled) = settled {
         targets.extend(among(&|node| !nodes.contains(&node) && !settled.contains(&node)));
     }

@@ -259,6 +259,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         }
         Some(Reason::Untraceable) => "its records are inconsistent".into(),
         Some(Reason::Unreachable) => "the node could not be reached in time".into(),
+        Some(Reason::Drained) => "its node was drained".into(),
         Some(Reason::JobDeleted) => "the job was deleted before it could start".into(),
         Some(Reason::Killed) => "it was killed before it was started".into(),
         Some(Reason::Forgotten) if ending.end == FinalState::Missed => {

@@ -126,7 +126,11 @@ fn add_lacking(
 ) {
     let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
     let mut lacks = BTreeMap::new();
-    for due in due_times(view, job, range, RERUNS_MAX + 1).values().filter(|due| !due.is_open()) {
+    for due in due_times(view, job, range, RERUNS_MAX + 1).values() {
+        if due.is_open() {
+            preview.open += u64::from(due.reruns() > 0);
+            continue;
+        }
         let plan = &mut preview.plan;
         let (lacking, doubtful) = unsuccessful(job, due);
         let lost = ExecutionState::Ended(FinalState::Lost);
@@ -163,7 +167,7 @@ fn add_backfill(
             backfill.undecided = Some(at.wall());
             break;
         } else if is_open(job, &due) {
-            backfill.open += 1;
+            preview.open += 1;
         } else if room > 0 {
             room -= 1;
             taken.push(due);
@@ -200,8 +204,7 @@ fn add_left_out(
     repeated: Repeated<'_, '_>,
     preview: &mut RerunPreview,
 ) {
-    let nodes = repeated.0.iter().filter_map(HistoryEntry::node).collect();
-    for node in left_out_nodes(view, job, &rerun_of(job, due, repeated), nodes) {
+    for node in left_out_nodes(view, job, &rerun_of(job, due, repeated)) {
         // Only its runs still have the name of a removed node.
         let name = match repeated.0.iter().find(|shown| shown.node() == Some(node)) {
             Some(shown) => node_of(view, shown),
@@ -349,15 +352,13 @@ fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDue
 }
 
 fn rerun_of(job: &Job, due: &DueTime<'_>, (repeated, is_whole): Repeated<'_, '_>) -> Rerun {
-    // A job that chooses its nodes keeps them, so that each result is replaced.
-    if is_whole && (job.facts.per_node || repeated.is_empty() || job.may_lack_runs_of(due)) {
-        return Rerun { nodes: None, settled: None };
+    let nodes: BTreeSet<_> = repeated.iter().filter_map(HistoryEntry::node).collect();
+    if is_whole || repeated.iter().any(|shown| shown.node().is_none()) {
+        return Rerun { nodes, is_whole: true, settled: Some(BTreeSet::new()) };
     }
-    let nodes: Option<BTreeSet<_>> = repeated.iter().map(HistoryEntry::node).collect();
-    let mut settled: BTreeSet<_> = due.results().map(|(execution, _)| execution.run.node).collect();
-    settled.retain(|node| nodes.as_ref().is_some_and(|nodes| !nodes.contains(node)));
-    let settled = if job.may_lack_runs_of(due) { None } else { Some(settled) };
-    Rerun { nodes, settled }
+    let others = due.results().map(|(it, _)| it.run.node).filter(|node| !nodes.contains(node));
+    let settled = if job.may_lack_runs_of(due) { None } else { Some(others.collect()) };
+    Rerun { nodes, is_whole, settled }
 }
 
 /// Claims a rerun that takes the place of the `repeated` executions.

@@ -1,6 +1,6 @@
 //! Tests of reruns: which due times they repeat, and on which nodes.
 
-use super::why::{at, hourly, pass, world};
+use super::why::{at, define, hourly, pass, world};
 use super::*;
 use crate::runs::rerun::RERUNS_MAX;
 use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
@@ -266,7 +266,10 @@ fn a_backfill_takes_each_decided_due_time_that_is_not_open() {
         listed,
         "-1 created_later, 0 created_later, 1 succeeded, 2 disabled, 3 missed, 4 failed"
     );
-    assert_eq!((rest.open, rest.undecided, rest.until), (1, Some(at(360)), at(361)));
+    assert_eq!((rest.undecided, rest.until), (Some(at(360)), at(361)));
+    for query in ["all&since=11:00", "since=11:00"] {
+        assert_eq!(world.body(&format!("GET /v1/jobs/a/rerun?{query}"), 200)["open"], 1);
+    }
     assert_eq!((rest.next, rest.unscheduled), (None, None));
     assert_eq!(backfill(&mut world, "at=14:00").0, "2 disabled");
     assert_eq!(planned(&mut world, "?since=11:00"), [3, 4]);
@@ -360,4 +363,64 @@ fn the_plan_names_the_nodes_that_a_rerun_leaves_out() {
             assert_eq!(preview["left_out_nodes"][0] == "n2", is_named, "{query}: {preview}");
         }
     }
+}
+
+#[test]
+fn a_due_time_is_owed_to_a_node_that_was_drained_after_it() {
+    let failed: fn(&mut World) = |world| fire(world, 1, &[Failed, Failed]);
+    let missed: fn(&mut World) = |world| miss(world, 1, 1);
+    for (what, keep, is_drained_before, target, outcome) in [
+        (missed, 100, false, "rerun?at=13:00", "missed"),
+        (missed, 100, false, "rerun?all&at=13:00", "missed"),
+        (missed, 100, true, "rerun?at=13:00", "succeeded"),
+        (failed, 100, false, "rerun?at=13:00", "failed"),
+        // The next due time takes the place of the original in the history.
+        (failed, 1, false, "rerun?at=13:00", "missed"),
+    ] {
+        let mut world = world();
+        let worker = Member { server: false, schema: store::SCHEMA, ..member(2, "n2") };
+        world.apply(Record::Node(worker));
+        world.talk(&[
+            (&hourly(&format!(r#","keep":{keep}"#)), "201"),
+            (&define("child", r#""parent_job":"a""#), "201"),
+        ]);
+        let drain = |is_drained| Record::Operation(Operation::Drain(node(2), is_drained));
+        world.apply(drain(is_drained_before));
+        what(&mut world);
+        world.apply(drain(true));
+        let (group, _) = rerun(&mut world, target);
+        world.end(group, 1, Succeeded, b"");
+        assert_eq!(world.state.open_runs().count(), 0, "a drained node gets no run");
+        assert_eq!(world.state.chained().count(), usize::from(is_drained_before), "{target}");
+        fire(&mut world, 2, &[Killed]);
+        let found = world.body("GET /v1/jobs/a/why?at=13:00", 200);
+        assert_eq!(found["outcome"]["outcome"], outcome, "{target}: {found}");
+        world.apply(drain(false));
+        if !is_drained_before {
+            assert_eq!(planned(&mut world, ""), [1]);
+            let (group, nodes) = rerun(&mut world, "rerun?at=13:00");
+            assert_eq!(nodes, [2], "{target}");
+            world.end(group, 2, Succeeded, b"");
+        }
+        assert_eq!(world.state.chained().count(), 1, "{target}");
+        assert_eq!(planned(&mut world, ""), [0; 0]);
+    }
+}
+
+#[test]
+fn a_repeated_backfill_stays_on_the_node_that_a_job_has_chosen() {
+    let mut world = world();
+    for id in 2..=5 {
+        let worker = Member { server: false, ..member(id, &format!("n{id}")) };
+        world.apply(Record::Node(Member { schema: store::SCHEMA, ..worker }));
+    }
+    world.talk(&[(&hourly(r#","run_on":"any""#), "201")]);
+    let mut used = Vec::new();
+    for _ in 0..6 {
+        let (group, nodes) = rerun(&mut world, "rerun?all&at=11:00");
+        world.end(group, nodes[0], Succeeded, b"");
+        used.extend(nodes);
+    }
+    assert_eq!(used, [used[0]; 6]);
+    world.talk(&[("GET /v1/jobs/a/outcomes", r#"200 | ~ "nodes":1,"succeeded_nodes":1"#)]);
 }

@@ -12,6 +12,8 @@ json_struct! {
         #[serde(flatten)]
         /// The due times that lack a success, unless `all` is given.
         pub plan: RerunPlan,
+        /// How many are left out because they have an open rerun, or with `all` any open run.
+        pub open: u64,
         /// The nodes that some of the reruns leave out, because they are drained or the job no
         /// longer has them.
         #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -31,8 +33,6 @@ json_struct! {
         /// The end of the period, which is not later than now.
         #[serde(with = "rfc3339")]
         pub until: Wall,
-        /// How many before `next` are left out because they have an open run.
-        pub open: u64,
         /// The first one that is left out because it is not decided, as are all after it.
         #[serde(with = "rfc3339")]
         pub undecided: Option<Wall>,

@@ -87,10 +87,11 @@ pub(super) fn conclude_start(
         return follow_group(cx, &path, &job, group.unwrap_or(0));
     }
     // The run is claimed, so the command has succeeded even if this request fails.
-    let runs = match group {
+    let mut runs = match group {
         Some(group) if !cx.line.is_dry_run() => runs_of(cx, &path, group).unwrap_or_default(),
         _ => Vec::new(),
     };
+    runs.retain(|run| !run.state.known().is_some_and(ExecutionState::is_unstarted));
     let is_queued = |run: &Execution| run.state.is(ExecutionState::Queued);
     let done = match runs.first() {
         Some(run) if runs.iter().all(is_queued) => {

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::types::{Backfill, RerunPlan, RerunPreview};
+use bellwether_api::types::{Backfill, PauseState, RerunPlan, RerunPreview};
 use bellwether_api::{ErrorCode, listed};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
@@ -70,6 +70,12 @@ fn warn_of(cx: &Context<'_>, name: &str) {
              --timezone {zone}"
         );
     }
+    if cx.line.has("force")
+        && !job.totals.dependent_jobs.is_empty()
+        && cx.client.get("/v1/pause").is_ok_and(|pause: PauseState<'_>| pause.paused)
+    {
+        log::warn!("the jobs that run after {name} do not start while the cluster is paused");
+    }
     if job.concurrency != "allow" && job.totals.next.is_some() {
         log::warn!(
             "with concurrency = {}, a due time may be skipped while reruns are open; --since \
@@ -108,6 +114,9 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     }
     warn_of_omissions(cx, plan);
     warn_of_nodes(&preview);
+    if preview.open > 0 {
+        log::warn!("left out {} with an open run", counted(preview.open, "due time"));
+    }
     if let Some(backfill) = backfill {
         warn_of_gaps(cx, backfill);
     }
@@ -175,9 +184,6 @@ fn continuation(cx: &Context<'_>, name: &str, next: Wall, backfill: &Backfill) -
 }
 
 fn warn_of_gaps(cx: &Context<'_>, backfill: &Backfill) {
-    if backfill.open > 0 {
-        log::warn!("left out {} with an open run", counted(backfill.open, "due time"));
-    }
     if let Some(first) = backfill.undecided {
         log::warn!(
             "left out the due times from {} on, which are not decided yet; a disabled job must \

@@ -98,6 +98,8 @@ pub struct State {
     former: FormerNames,
     /// Registered nodes that get no new runs.
     drained: BTreeSet<NodeId>,
+    /// When they were drained, if all servers had `Feature::Outcomes` then.
+    drain_times: BTreeMap<NodeId, Second>,
     paused: Option<Paused>,
     jobs: BTreeMap<JobId, Box<Job>>,
     names: BTreeMap<Rc<str>, JobId>,

@@ -9,7 +9,8 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::interruptions::Paused;
-use super::record::{FinalState, Operation, Reason};
+use super::jobs::Job;
+use super::record::{FinalState, FireTrigger, Operation, Reason};
 use super::runs::fires::{Fire, Killed, RunState};
 use super::{State, StateChange, rules};
 use crate::job::Feature;
@@ -28,6 +29,17 @@ impl State {
     /// Whether the node gets no new runs.
     pub fn is_drained(&self, node: NodeId) -> bool {
         self.drained.contains(&node)
+    }
+
+    /// Whether the node has been drained since the due time `due`, so that it still owes that work.
+    pub fn is_drained_after(&self, node: NodeId, due: Second) -> bool {
+        self.drain_times.get(&node).is_some_and(|&drained| drained >= due)
+    }
+
+    /// Whether a fire of `job` may have drained nodes as targets. Its runs there are missed, so
+    /// that no other node's success passes for that of the due time.
+    pub fn may_target_drained(&self, job: &Job, trigger: FireTrigger) -> bool {
+        trigger == FireTrigger::Rerun && job.facts.per_node && self.supports(Feature::Outcomes)
     }
 
     /// Whether an operator asked to end the run and it may still be alive.
@@ -50,16 +62,18 @@ impl State {
                 if let Some(member) = self.members.remove(&node) {
                     self.keep_name(node, member.name, index);
                 }
-                self.drained.remove(&node);
+                self.undrain(node);
                 self.lose_runs(node, Reason::NodeRemoved, index, wall);
                 StateChange::Members
             }
             Operation::Drain(node, true) if self.members.contains_key(&node) => {
-                self.drained.insert(node);
+                if self.drained.insert(node) && self.supports(Feature::Outcomes) {
+                    self.drain_times.insert(node, wall.second());
+                }
                 StateChange::Members
             }
             Operation::Drain(node, _) => {
-                self.drained.remove(&node);
+                self.undrain(node);
                 StateChange::Members
             }
             Operation::Pause(note) => self.pause(note, None, wall),
@@ -69,6 +83,11 @@ impl State {
             Operation::Unsilence(job) => self.unsilence(job, wall),
             Operation::ClearVersions(jobs) => self.clear_versions(&jobs),
         }
+    }
+
+    fn undrain(&mut self, node: NodeId) {
+        self.drained.remove(&node);
+        self.drain_times.remove(&node);
     }
 
     fn pause(&mut self, note: String, until: Option<Second>, wall: Wall) -> StateChange {

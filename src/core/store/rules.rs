@@ -20,7 +20,8 @@ impl State {
         let is_due = claim.decides().is_none_or(|due| due > job.decided_until);
         let is_owed = claim.parent.is_none_or(|end| self.chains.owes(claim.job, end));
         let is_paused = claim.decides().is_some_and(|due| self.owed_until(due) < due);
-        let is_drained = claim.targets.iter().any(|&node| self.is_drained(node));
+        let is_drained = claim.targets.iter().any(|&node| self.is_drained(node))
+            && !self.may_target_drained(job, claim.trigger);
         is_current && is_due && is_owed && !is_paused && !is_drained
     }
 

@@ -154,6 +154,7 @@ impl<'a> WhyQuestion<'a> {
         let slug = match ending.reason {
             Some(Reason::Overlap) => "overlap",
             Some(Reason::Unreachable | Reason::NodeRemoved | Reason::Forgotten) => "unreachable",
+            Some(Reason::Drained) => "no_node",
             Some(Reason::Killed) => "killed",
             Some(Reason::Lock(_)) => "lock",
             _ => "too_late",

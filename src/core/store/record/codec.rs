@@ -326,6 +326,7 @@ variants!(Reason "reason" {
     MemoryLimit = 13 "memory_limit",
     OutOfMemory = 14 "out_of_memory",
     Lock = 15 "lock" (miss as "lock"),
+    Drained = 16 "drained",
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });

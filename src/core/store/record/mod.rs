@@ -435,6 +435,8 @@ pub enum Reason {
     OutOfMemory,
     /// The run did not get its lock. In the journal, this has no effect on a run that has got it.
     Lock(LockMiss),
+    /// A rerun was wanted on a node that is drained. Only the state has this reason.
+    Drained,
 }
 
 /// Why a run did not get its lock.

@@ -160,6 +160,9 @@ impl State {
         let held: BTreeSet<Place> =
             self.namesake_runs(job).map(|run| job.facts.place(run.node)).collect();
         let admit = |&node: &NodeId| match taken.admit(node, trigger, wall) {
+            _ if self.is_drained(node) => {
+                RunState::Ended(Ending::decided(FinalState::Missed, Reason::Drained, wall))
+            }
             _ if held.contains(&job.facts.place(node)) => {
                 RunState::Ended(Ending::decided(FinalState::Skipped, Reason::Overlap, wall))
             }

@@ -40,6 +40,8 @@ const STATE_AT: usize = 61;
 /// The type of the number: an exit code or a signal.
 const EXIT_CODE: u8 = 1;
 const SIGNAL: u8 = 2;
+/// The bit that is set for the reasons from 16 on, above the type of the number.
+const HIGH_REASON: u8 = 64;
 /// The bit at [`STATE_AT`] that a snapshot does not have, because it follows from the other runs.
 const RETRIED: u8 = 128;
 
@@ -79,7 +81,8 @@ impl Summary {
         let has_due = u8::from(due.is_some());
         let retried = if run.retried { RETRIED } else { 0 };
         out.put(1, (ending.end.kind() | trigger.kind() << 3 | has_due << 6 | retried).into());
-        out.put(1, (reason | kind << 4).into());
+        let high = if reason >= 16 { HIGH_REASON } else { 0 };
+        out.put(1, (reason & 15 | kind << 4 | high).into());
         out.put(1, stage.into());
         Self(bytes)
     }
@@ -143,9 +146,10 @@ impl Summary {
         let codes = input.take(1) as u8;
         let reason = input.take(1) as u8;
         let stage = input.take(1) as u8;
-        let number_is = |kind| (reason >> 4 == kind).then_some(number);
+        let number_is = |kind| (reason >> 4 & 3 == kind).then_some(number);
         let [a, b, c, d] = number.to_le_bytes();
-        let reason = match reason & 15 {
+        let high = if reason & HIGH_REASON != 0 { 16 } else { 0 };
+        let reason = match reason & 15 | high {
             0 => None,
             kind => Some(Reason::decode_fields(kind, &mut Decoder::new(&[stage, a, b, c, d]))?),
         };
@@ -284,6 +288,7 @@ mod tests {
             Ending::decided(FinalState::Lost, Reason::Untraceable, Wall(9)),
             Ending::decided(FinalState::Lost, Reason::StoreReplaced, Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Unreachable, Wall(9)),
+            Ending::decided(FinalState::Missed, Reason::Drained, Wall(9)),
             Ending::decided(FinalState::Skipped, Reason::JobDeleted, Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::Timeout), Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::QueueFull), Wall(9)),

@@ -10,9 +10,9 @@ use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Second, Wall};
 
 use super::{
-    AUDIT, AUDIT_COUNTS, CONTROLS, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS,
-    OPEN_FIRE, PAUSE, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY,
-    VERSION,
+    AUDIT, AUDIT_COUNTS, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INTERRUPTION, JOB,
+    NOTIFICATIONS, OPEN_FIRE, PAUSE, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES,
+    SUMMARIES_PER_ENTRY, VERSION,
 };
 use crate::store::State;
 use crate::store::audit::AuditCounts;
@@ -111,6 +111,7 @@ impl SnapshotLoader {
                 HEADER => self.header(&mut input)?,
                 AUDIT_COUNTS => self.add_audit_counts(input.get()?)?,
                 PAUSE => self.add_pause(input.get()?, input.get()?)?,
+                DRAIN_TIME => self.add_drain_time(input.get()?, input.get()?)?,
                 FORMER_NAME => self.add_name((input.get()?, input.get()?), input.get()?)?,
                 INTERRUPTION => self.add_interruption(input.get()?)?,
                 NOTIFICATIONS => self.add_notification(input.get()?)?,
@@ -180,6 +181,18 @@ impl SnapshotLoader {
         self.position = LoadPosition::Header;
         self.state = input.get()?;
         Ok(())
+    }
+
+    fn add_drain_time(&mut self, node: NodeId, at: Second) -> Result<(), SnapshotError> {
+        let State { drained, drain_times, former, .. } = &mut self.state;
+        let follows = drain_times.last_key_value().is_none_or(|(last, _)| *last < node);
+        drain_times.insert(node, at);
+        let is_valid = follows && drained.contains(&node) && former.is_empty();
+        if self.position == LoadPosition::Header && is_valid {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("times of drains out of order"))
+        }
     }
 
     fn add_name(&mut self, key: (NodeId, Index), name: String) -> Result<(), SnapshotError> {

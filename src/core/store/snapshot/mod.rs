@@ -1,13 +1,14 @@
 //! Encodes a snapshot of the state piece by piece, while the state continues to change.
 //!
 //! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
-//! pause; the former names of nodes; the interruptions; the notifications; each job in order of id,
-//! followed by its open fires, the summaries of its ended fires, its skips, its former schedules,
-//! its controls, and what its results need beside the summaries; the stored responses; the staged
-//! jobs of a restore; the audit trail; the former versions of jobs. A chunk ends with the entry
-//! that reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however
-//! many calls it takes to create them. If a job changes before the cursor reaches it, the old
-//! version is encoded at once, so the snapshot shows the state as it was at the start.
+//! pause; the times of drains; the former names of nodes; the interruptions; the notifications;
+//! each job in order of id, followed by its open fires, the summaries of its ended fires, its
+//! skips, its former schedules, its controls, and what its results need beside the summaries; the
+//! stored responses; the staged jobs of a restore; the audit trail; the former versions of jobs. A
+//! chunk ends with the entry that reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks
+//! on every node, however many calls it takes to create them. If a job changes before the cursor
+//! reaches it, the old version is encoded at once, so the snapshot shows the state as it was at the
+//! start.
 //!
 //! `walk` visits the jobs as they were at the start, and `load` reads a snapshot back.
 
@@ -53,6 +54,7 @@ pub(super) const PAUSE: u8 = 14;
 pub(super) const CONTROLS: u8 = 15;
 pub(super) const VERSION: u8 = 16;
 pub(super) const RESULTS: u8 = 17;
+pub(super) const DRAIN_TIME: u8 = 19;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -340,7 +342,10 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let counts = counts.map(|counts| Encoder::new().u8(AUDIT_COUNTS).put(&counts).take());
     let pause = state.paused().filter(|pause| pause.until.is_some() || !pause.author.is_empty());
     let pause = pause.map(|it| Encoder::new().u8(PAUSE).put(&it.until).put(&it.author).take());
-    header.chain(counts).chain(pause).chain(names).chain(interruptions).chain(notifications)
+    let drains = state.drain_times.iter();
+    let drains = drains.map(|(node, at)| Encoder::new().u8(DRAIN_TIME).put(node).put(at).take());
+    let of_nodes = drains.chain(names);
+    header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions).chain(notifications)
 }
 
 /// The entries of one job, in order.

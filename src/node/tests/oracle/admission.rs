@@ -28,6 +28,12 @@ impl Oracle {
 
     /// Checks which runs of a new fire may start, wait or are skipped.
     pub(super) fn admit(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
+        let mut claim = claim.clone();
+        for node in claim.targets.extract_if(.., |node| self.state.is_drained(*node)) {
+            let run = RunId { group: index, node, attempt: 1 };
+            assert_eq!(self.state.open_run(run), None, "a drained node gets nothing new");
+            self.ended.insert(run, Ending::decided(FinalState::Missed, Reason::Drained, wall));
+        }
         let spec = &self.claimed[&index];
         let owes = |run| self.owed.contains_key(&run);
         let waits = |run| self.slots.was_waiting(run);
@@ -39,7 +45,7 @@ impl Oracle {
                 }
             }
         }
-        let admission = self.turns.claim((claim, index), spec, &namesakes, &owes, &waits);
+        let admission = self.turns.claim((&claim, index), spec, &namesakes, &owes, &waits);
         let Admission { skipped, dropped, given_up, replaced } = admission;
         for run in dropped {
             let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);

@@ -45,8 +45,10 @@ impl Oracle {
     pub(super) fn claim(&mut self, claim: &Claim, job: &Job, wall: Wall) {
         self.counts.claims += 1;
         assert_eq!(claim.parent.is_some(), claim.trigger == FireTrigger::Parent);
+        // `admit` checks that such a run of a rerun has ended at once.
+        let may_name = claim.trigger == FireTrigger::Rerun && job.facts.per_node;
         let drained = claim.targets.iter().find(|&&node| self.state.is_drained(node));
-        assert_eq!(drained, None, "{}: a drained node gets nothing new", job.name);
+        assert!(drained.is_none() || may_name, "{}: a drained node gets nothing new", job.name);
         if let Some(end) = claim.parent {
             self.counts.chained += 1;
             let owed = self.chained.remove(&(job.id, end));
