@@ -47,7 +47,7 @@ export function nowView() {
 // Without a leader, nobody knows whether something has failed.
 const allClear = (agent, { jobs, next }) => agent.leader && banner("succeeded",
   h("b", "No job needs attention."), " ", h("a", { href: "#/jobs" }, count(jobs, "job")), ".",
-  next && agent.paused !== "true" && [" Next: ", jobLink(next.job_name), ` ${away(next.next)}.`]);
+  next && [" Next: ", jobLink(next.job_name), ` ${away(next.next)}.`]);
 
 const openRuns = ({ open, open_runs: total }) => card("Open runs",
   h("a", { href: `#/runs?state=${OPEN_STATES}` },

@@ -68,7 +68,7 @@ impl DueCounter {
         Self { after, ends, work_left: WORK_MAX, ..Self::default() }
     }
 
-    /// The undecided due times of `job`. `None` if the budget is spent first; the next call for
+    /// The due times of `job` that will run. `None` if the budget is spent first; the next call for
     /// this job then continues.
     pub(crate) fn count(
         &mut self,
@@ -77,10 +77,11 @@ impl DueCounter {
         budget: &mut Budget,
     ) -> Result<Option<Counts>, TooMuchWork> {
         budget.spend(1);
-        let Some(times) = view.scheduler.due_times(job) else { return Ok(Some(Counts::default())) };
+        let Some(times) = view.scheduler.coming_runs(view.state, job) else {
+            return Ok(Some(Counts::default()));
+        };
         let version = (job.id, job.version);
-        let suspended = job.disabled_until().map_or(self.after, |until| until.plus(-1));
-        let after = self.after.max(job.decided_until).max(suspended);
+        let after = times.skip_to_start(self.after);
         if let Some(counts) = self.shared.get(&(Rc::clone(&job.timing), after)) {
             budget.scan_entries(counts.len());
             return Ok(Some(Rc::clone(counts)));

@@ -117,6 +117,7 @@ impl DueTimes {
             StateChange::JobPut(_)
                 | StateChange::JobDeleted(_)
                 | StateChange::Completed(..)
+                | StateChange::Paused
                 | StateChange::ClockCorrected
                 | StateChange::Restored(_)
         );

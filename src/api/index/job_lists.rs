@@ -240,7 +240,10 @@ impl JobLists {
     pub(crate) fn note(&mut self, change: &StateChange) {
         let job = match *change {
             // These may change any job.
-            StateChange::Members | StateChange::ClockCorrected | StateChange::Restored(_) => {
+            StateChange::Members
+            | StateChange::Paused
+            | StateChange::ClockCorrected
+            | StateChange::Restored(_) => {
                 return self.forget();
             }
             StateChange::Void(job) => job,

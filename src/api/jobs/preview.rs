@@ -119,7 +119,8 @@ fn explained(
         {
             let steps = Steps::second(at);
             let counted = view.overview.due_at_once.get(view, &steps).ok_or(Need::Second(steps))?;
-            let own = view.state.job_named(&name).and_then(|job| view.scheduler.due_times(job));
+            let own = view.state.job_named(&name);
+            let own = own.and_then(|job| view.scheduler.coming_runs(view.state, job));
             let own = own.map_or(0, |times| times.count(at.plus(-1), at));
             preview.same_second = counted.ok().map(|due| due.of(None)[0].saturating_sub(own));
         }

@@ -218,7 +218,7 @@ impl JobQuery {
             Some(SortKey::LastError) => (time(counts.last_error), name()),
             Some(SortKey::Next) => {
                 budget.spend(view.scheduler.search_cost(job));
-                let next = view.scheduler.upcoming(job, view.now);
+                let next = view.scheduler.next_run(view.state, job, view.now);
                 (next.map_or(Rank::LAST, |next| next.0), name())
             }
         };

@@ -123,10 +123,10 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     of_runs.max(oldest_skip.map(|(_, _, skip)| skip.first.wall()))
 }
 
-/// The due times of `job` in the period that are still to come.
+/// The due times of `job` in the period that will run.
 fn due_times(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> Vec<DueSpan> {
-    let Some(times) = view.scheduler.due_times(job) else { return Vec::new() };
-    let mut after = view.now.wall.second().max(job.decided_until).max(period.from.plus(-1));
+    let Some(times) = view.scheduler.coming_runs(view.state, job) else { return Vec::new() };
+    let mut after = view.now.wall.second().max(period.from.plus(-1));
     let is_merged = times.count(after, period.until) > SPANS_MAX as u64;
     let mut spans = Vec::new();
     while let Some(due) = times.next_after(after).filter(|due| *due <= period.until) {

@@ -39,7 +39,7 @@ impl Period {
         let number = match self.runs(view, job).map(|run| run.severity()).max() {
             Some(Severity::Missed | Severity::Failed) => 0,
             Some(_) => 1,
-            None if view.scheduler.due_times(job).is_some() && has_schedule(job) => 1,
+            None if view.scheduler.coming_runs(view.state, job).is_some() && has_schedule(job) => 1,
             None => 2,
         };
         Rank { number, text: Rc::clone(&job.name) }

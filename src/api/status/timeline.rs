@@ -126,7 +126,7 @@ fn timeline(steps: &Steps, ended: &EndedRuns, frequent: Option<bool>, due: &[u64
     }
 }
 
-/// Lists the jobs that are due until a time, soonest first, each with the number of its due times.
+/// Lists the jobs that will run until a time, soonest first, each with the number of its due times.
 pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, UPCOMING_MAX, UPCOMING_MAX)?;
     let fields = Fields::of(call, UpcomingJob::keys())?;
@@ -149,11 +149,9 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
                     return Ok(too_much_work());
                 };
                 let count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
-                let paused = view.state.paused().is_some()
-                    && view.scheduler.next_run(view.state, job, view.now) != Some(Second(next));
                 let next = Second(next).wall();
                 let job_name = (&*job.name).into();
-                objects.push(UpcomingJob { job_name, next, count, paused }.to_json());
+                objects.push(UpcomingJob { job_name, next, count }.to_json());
             }
             jobs.next();
         }

@@ -356,11 +356,49 @@ fn the_next_run_is_the_first_due_time_after_a_suspension() {
         ("POST /v1/pause\n\n{\"for\":\"150m\"}", "200"),
         (next, r#"200 | ~ "next_run":"2026-06-01T15:00:00Z""#),
         ("GET /v1/jobs/a?fields=states", r#"200 | ~ "until":"2026-06-01T14:30:00Z""#),
-        ("GET /v1/upcoming", r#"200 | ~ "paused":true"#),
         ("POST /v1/pause", "200"),
         (next, r#"200 | = {"next":null}"#),
     ]);
     check(&mut world, "suspended");
+}
+
+#[test]
+fn all_forecasts_have_only_the_due_times_that_will_run() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    for (change, hours) in [
+        ("POST /v1/jobs/a/enable", &[13, 14, 15][..]),
+        ("POST /v1/pause\n\n{\"until\":\"2026-06-01T14:00:00Z\"}", &[14, 15]),
+        ("POST /v1/jobs/a/disable\n\n{\"for\":\"150m\"}", &[15]),
+        ("POST /v1/pause", &[]),
+        ("POST /v1/unpause", &[15]),
+        ("POST /v1/jobs/a/disable", &[]),
+    ] {
+        world.talk(&[(change, "200")]);
+        // The counts of the timeline may be this old.
+        world.now.mono = world.now.mono + Duration::from_secs(2);
+        let mut get = |path: &str| world.body(&format!("GET /v1/{path}"), 200);
+        let until = "until=2026-06-01T15:30:00Z";
+        let upcoming = get(&format!("upcoming?{until}"))[0].clone();
+        let spans = get(&format!("timeline/lanes?{until}"))["lanes"][0]["due"].clone();
+        let steps = get(&format!("timeline?{until}"))["steps"].take();
+        let wanted = hours.first().map(|hour| format!("2026-06-01T{hour}:00:00Z"));
+        for next in [
+            &get("jobs/a?fields=next_run")["next_run"],
+            &get("jobs/a/why")["next_run"],
+            &get("summary")["next"]["next"],
+            &upcoming["next"],
+            &spans[0]["start"],
+        ] {
+            assert_eq!(next.as_str(), wanted.as_deref(), "{change}");
+        }
+        let counts = [
+            upcoming["count"].as_u64().unwrap_or(0),
+            spans.as_array().map_or(0, Vec::len) as u64,
+            steps.as_array().unwrap().iter().filter_map(|step| step["due"].as_u64()).sum(),
+        ];
+        assert_eq!(counts, [hours.len() as u64; 3], "{change}");
+    }
 }
 
 #[test]

@@ -103,14 +103,11 @@ json_struct! {
     pub struct UpcomingJob<'a> {
         /// The name of the job.
         pub job_name: JsonStr<'a>,
-        /// The next due time.
+        /// The next due time that will run.
         #[serde(with = "rfc3339")]
         pub next: Wall,
-        /// The number of due times until the end of the list.
+        /// The number of such due times until the end of the list.
         pub count: u64,
-        /// Whether a pause covers the next due time, which then does not run.
-        #[serde(skip_serializing_if = "is_default")]
-        pub paused: bool,
     }
 
     /// What ended and what is due in equal steps of time.

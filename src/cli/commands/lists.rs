@@ -5,15 +5,16 @@ use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{
-    Execution, ExecutionState, Explanation, Job, JobStateName, Member, SkippedCount, UpcomingJob,
+    Execution, ExecutionState, Explanation, Job, JobStateName, Member, PauseState, SkippedCount,
+    UpcomingJob,
 };
-use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::cron::{self, Zones};
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{Feature, Status};
 
 use super::follow::{run_with_id, runs_of};
+use super::silence::until;
 use super::states::{Detail, clause};
 use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
@@ -318,9 +319,7 @@ pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let mut rows = Rows::new(cx, &["NEXT", "JOB", "TIMES"], "no job is due until then");
     let mut frequent = Vec::new();
-    let mut paused = 0_u64;
     each(response, &mut |job: UpcomingJob<'_>| {
-        paused += u64::from(job.paused);
         let row = [cx.time(job.next), job.job_name.to_string(), job.count.to_string()];
         if job.count > OFTEN {
             frequent.push(row);
@@ -333,9 +332,9 @@ pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         rows.push(row)?;
     }
     rows.finish()?;
-    if paused > 0 {
-        let jobs = counted(paused, "job");
-        log::warn!("the cluster is paused, so the next due time of {jobs} will not run");
+    let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
+    if pause.paused {
+        log::warn!("no due time runs while the cluster is paused{}", until(cx, pause.until));
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bellwether_api::host::ProblemKind;
 use bellwether_api::types::{
-    AgentStatus, Execution, ExecutionState, Job, JobProblems, JsonStr, Member, MemberRole,
-    MemberStatus, NodeStatus, PauseState, Readiness, Summary, Suspension, UpcomingJob, VoterList,
+    AgentStatus, Execution, ExecutionState, JobProblems, JsonStr, Member, MemberRole, MemberStatus,
+    NodeStatus, PauseState, Readiness, Summary, Suspension, UpcomingJob, VoterList,
 };
 use bellwether_api::{ErrorCode, NODE_FAILED, REDUNDANCY_LOST, listed};
 use bellwether_base::english::{counted, plural};
@@ -21,7 +21,7 @@ use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, read_json};
 use crate::cli::context::Context;
-use crate::cli::format::table::{Format, copy, each, length};
+use crate::cli::format::table::{Format, copy, length};
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -281,8 +281,13 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     if pause.paused {
         let since = pause.since.flatten().map_or(String::new(), |since| cx.since(since));
         let details = details(cx, pause.until, &pause.author, &pause.note.unwrap_or_default());
-        let first = if pause.until.is_some() { first_run(cx)? } else { None };
-        let first = first.map_or("nothing".into(), |(at, name)| format!("{name} {}", when(cx, at)));
+        let first = match cx.client.get::<Summary<'_>>("/v1/summary")?.next {
+            // An older agent names a due time that the pause covers.
+            Some(job) if pause.until.is_some_and(|until| until <= job.next) => {
+                format!("{} {}", job.job_name, when(cx, job.next))
+            }
+            Some(_) | None => "nothing".into(),
+        };
         let line = format!("Next:    {first}; the schedules have been paused {since}{details}");
         return Ok(cx.wrap(line) + "         To resume: bellwether unpause\n");
     }
@@ -296,26 +301,6 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     let name = &job.job_name;
     let at = when(cx, job.next);
     Ok(cx.cut(format!("Next:    {name} {at}; {more} in the next 24 hours")) + "\n")
-}
-
-/// The first due time that no suspension covers, and its job. The list of what is upcoming has only
-/// the next due time of each job, which a pause may cover.
-fn first_run(cx: &Context<'_>) -> Result<Option<(Wall, String)>, Failure> {
-    let response = match cx.client.open("/v1/jobs?fields=name,next_run") {
-        // An older agent refuses a key that it does not have.
-        Err(failure) if failure.is(ErrorCode::BadQuery) => return Ok(None),
-        response => response?,
-    };
-    let mut first: Option<(Wall, String)> = None;
-    each(response, &mut |job: Job| {
-        if let Some(at) = job.next_run
-            && first.as_ref().is_none_or(|(first, _)| at < *first)
-        {
-            first = Some((at, job.name.to_string()));
-        }
-        Ok(())
-    })?;
-    Ok(first)
 }
 
 fn when(cx: &Context<'_>, at: Wall) -> String {

@@ -34,7 +34,10 @@ const METRICS: [Metric; 10] = [
         "bellwether_job_failures_in_a_row",
         "How often the job has failed since its last success, as far as its history has the runs.",
     ),
-    Metric::gauge("bellwether_job_next_due_timestamp_seconds", "The next due time of the job."),
+    Metric::gauge(
+        "bellwether_job_next_due_timestamp_seconds",
+        "The next due time of the job that will run.",
+    ),
     Metric::gauge(
         "bellwether_job_silenced_until_timestamp_seconds",
         "When the silence of the job ends. Missing if it is not silenced.",
@@ -81,7 +84,7 @@ impl JobSeries {
             recent.last.map(|(_, ending)| ending.duration_ms as f64 / 1_000.0),
             recent.last.and_then(|(_, ending)| ending.exit_code).map(f64::from),
             Some(recent.failures.into()),
-            scheduler.next_due(job, now).map(at),
+            scheduler.next_run(state, job, now).map(at),
             job.silence_at(now.wall).map(|silence| at(silence.until.second())),
             Some(counts.success_count as f64),
             Some(counts.error_count as f64),

@@ -10,37 +10,39 @@ use super::{Scheduler, Timeline, timeline};
 use crate::store::{Job, State};
 
 impl Scheduler {
-    /// The next due time of `job` after now, for API responses; `None` while it is disabled.
-    pub fn next_due(&self, job: &Job, now: Now) -> Option<Second> {
-        if job.facts.disabled { None } else { self.upcoming(job, now) }
-    }
-
-    /// The same, or the first due time from `disabled_until` on.
-    pub fn upcoming(&self, job: &Job, now: Now) -> Option<Second> {
-        self.due_times(job)?.next_after(job.decided_until.max(now.wall.second()))
-    }
-
-    /// The next due time of `job` that will run, because no suspension covers it.
-    pub fn next_run(&self, state: &State, job: &Job, now: Now) -> Option<Second> {
-        let next = self.upcoming(job, now)?;
-        let Some(paused) = state.paused() else { return Some(next) };
-        self.due_times(job)?.next_after(next.max(paused.until?).plus(-1))
-    }
-
-    /// The due times of `job` while it is enabled; `None` if it stays disabled or has no readable
-    /// schedule.
-    pub fn due_times<'a>(&'a self, job: &'a Job) -> Option<Timeline<'a>> {
-        let plan = self.jobs.get(&job.id)?.plan_of(job)?;
-        let mut times = timeline(plan, job);
+    /// The due times of `job` that will run: those that are undecided, and that no suspension
+    /// covers. Every forecast reads this. `None` if a suspension has no end, or the job has no
+    /// readable schedule.
+    pub fn coming_runs<'a>(&'a self, state: &State, job: &'a Job) -> Option<Timeline<'a>> {
+        let mut times = self.timeline_of(job)?;
+        let mut first = job.decided_until.plus(1);
         if job.facts.disabled {
-            times.starts = times.starts.max(Some(job.disabled_until()?));
+            first = first.max(job.disabled_until()?);
         }
+        if let Some(paused) = state.paused() {
+            first = first.max(paused.until?);
+        }
+        times.starts = times.starts.max(Some(first));
         Some(times)
+    }
+
+    /// The first of [`Scheduler::coming_runs`] after now.
+    pub fn next_run(&self, state: &State, job: &Job, now: Now) -> Option<Second> {
+        self.coming_runs(state, job)?.next_after(now.wall.second())
+    }
+
+    /// The key `next` of a job, which describes only its definition: it ignores a pause, and is
+    /// `None` while the job is disabled.
+    pub fn next_due(&self, job: &Job, now: Now) -> Option<Second> {
+        if job.facts.disabled {
+            return None;
+        }
+        self.timeline_of(job)?.next_after(job.decided_until.max(now.wall.second()))
     }
 
     /// What finding one due time of `job` may cost, in units of [`super::Budget`].
     pub fn search_cost(&self, job: &Job) -> usize {
-        self.due_times(job).map_or(0, |times| times.search_cost())
+        self.timeline_of(job).map_or(0, |times| times.search_cost())
     }
 
     /// Returns the jobs that have turned out since the last call to have no time zone on this node,
@@ -61,6 +63,10 @@ impl Scheduler {
     pub fn unreadable_jobs(&self) -> usize {
         self.unreadable.len()
     }
+
+    fn timeline_of<'a>(&'a self, job: &'a Job) -> Option<Timeline<'a>> {
+        Some(timeline(self.jobs.get(&job.id)?.plan_of(job)?, job))
+    }
 }
 
 impl Timeline<'_> {
@@ -79,9 +85,14 @@ impl Timeline<'_> {
         self.gap.is_some()
     }
 
+    /// `after`, or the second before the start of this timeline if that is later.
+    pub fn skip_to_start(&self, after: Second) -> Second {
+        self.starts.map_or(after, |starts| after.max(starts.plus(-1)))
+    }
+
     /// The number of due times after `after` and up to `until`.
     pub fn count(&self, after: Second, until: Second) -> u64 {
-        let after = self.starts.map_or(after, |starts| after.max(starts.plus(-1)));
+        let after = self.skip_to_start(after);
         let until = self.expires.map_or(until, |expires| until.min(expires));
         if until <= after { 0 } else { self.schedule.count(after, until, &self.traits) }
     }

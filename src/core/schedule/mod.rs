@@ -474,7 +474,7 @@ impl Timeline<'_> {
     /// The first due time after `after`; `None` if there is none.
     pub fn next_after(&self, after: Second) -> Option<Second> {
         // After a correction of the clock, `after` may be earlier than the start of the job.
-        let after = self.starts.map_or(after, |starts| after.max(starts.plus(-1)));
+        let after = self.skip_to_start(after);
         let due = match self.gap.and_then(Cell::get) {
             Some((from, due)) if (from..due).contains(&after) => due,
             Some(_) | None => {

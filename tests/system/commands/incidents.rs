@@ -118,7 +118,7 @@ fn a_backfill_runs_each_due_time_before_the_job_existed_and_says_where_to_contin
 }
 
 #[test]
-fn status_names_the_first_run_after_a_pause_and_why_the_time_that_it_has_read() {
+fn all_views_name_the_first_run_after_a_pause_and_why_the_time_that_it_has_read() {
     let agent = Agent::start();
     let report = json!({
         "name": "report", "schedule": "@daily", "timezone": "Asia/Tokyo", "command": "true",
@@ -128,6 +128,12 @@ fn status_names_the_first_run_after_a_pause_and_why_the_time_that_it_has_read() 
     let next = agent.unix().get("/v1/jobs?fields=next_run").json()[0]["next_run"].clone();
     let line = format!("Next:    report at {}; the schedules", next.as_str().expect("a time"));
     check(&agent, &["status"], 0, &[&line], &[]);
+    let next = next.as_str().expect("a time");
+    check(&agent, &["upcoming", "--for", "5d"], 0, &[next], &["the cluster is paused until 20"]);
+    let seconds = next.parse::<jiff::Timestamp>().expect("a time").as_second();
+    let metric = format!("_job_next_due_timestamp_seconds{{job_name=\"report\"}} {seconds}\n");
+    let metrics = agent.unix().get("/metrics").expect(200).text();
+    assert!(metrics.contains(&metric), "{metrics}");
     let time = "Time: 2020-01-02T03:00:00+09:00 (Asia/Tokyo)";
     check(&agent, &["why", "report", "2020-01-02 03:00"], 0, &[time], &[]);
 }
