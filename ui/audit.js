@@ -110,7 +110,8 @@ function detailsOf(entry) {
   if (status) return `Status ${status}${times > 1 ? `, ${count(times, "time")}` : ""}`;
   const remarks = joined([
     entry.rolled_back_to && `to version ${entry.rolled_back_to}`,
-    entry.scheduled_for && `due at ${full(entry.scheduled_for)}`,
+    entry.scheduled_for
+      && `${action === "silence" ? "from" : "due at"} ${full(entry.scheduled_for)}`,
     entry.until && `until ${full(entry.until)}`,
     entry.note,
   ], " · ");

@@ -141,8 +141,9 @@ const suspensionCard = (suspensions) => card("Disabled and silenced jobs",
   suspensions.total > suspensions.length
     && h("span.off", `${suspensions.length} of ${suspensions.total.toLocaleString("en")}`),
   table(["State", "Job", "Since", "Until", "By", "Reason"], suspensions.map((one) => [
-    `${one.kind} ${one.job}`,
-    mark(one.kind), jobLink(one.job), time(one.since), time(one.until), one.author, one.note,
+    `${one.kind} ${one.job} ${one.since}`,
+    one.kind === "planned" ? mark("silenced", "silence planned") : mark(one.kind),
+    jobLink(one.job), time(one.since), time(one.until), one.author, one.note,
   ])));
 
 function pauseCard(isPaused) {

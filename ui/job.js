@@ -55,7 +55,9 @@ export function jobView(name, why) {
     tools: ({ job }) => job && tools(job),
     render: ({ job, runs, dueTimes, history, failure, explanation }) => (job ? [
       job.states ? status(job, failure) : statesUnknown(),
-      silenceOf(job),
+      job.silence && silenceBanner("Silenced", job.silence),
+      job.planned_silences?.map((one) =>
+        silenceBanner(`Silence planned from ${short(one.since)}`, one)),
       job.warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(job),
       explanation && explain(name, explanation),
@@ -90,7 +92,8 @@ const tools = (job) => [
       "Edit"),
     h("a.button", { key: "copy", href: `#/new${query({ from: job.name })}` }, "Duplicate"),
   ],
-  silenceButton(job, Boolean(job.silence)),
+  !job.silence && silenceButton(job, false),
+  (job.silence || job.planned_silences) && silenceButton(job, true),
   disableButton(job),
   deleteButton(job),
 ];
@@ -110,9 +113,8 @@ function status(job, failure) {
       && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run"))));
 }
 
-const silenceOf = ({ silence }) => silence && banner("silenced",
-  h("b", `Silenced until ${short(silence.until)}`), silence.author && ` by ${silence.author}`,
-  silence.note ? `: ${silence.note}` : ".");
+const silenceBanner = (head, { until, author, note }) => banner("silenced",
+  h("b", `${head} until ${short(until)}`), author && ` by ${author}`, note ? `: ${note}` : ".");
 
 // The schedule also has the due times that a pause covers.
 function nextRuns(job, dueTimes) {

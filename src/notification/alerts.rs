@@ -93,7 +93,7 @@ struct Examined<'a> {
     job: &'a Job,
     recent: RecentRuns,
     now: Second,
-    /// The last silence of the job, if it is over.
+    /// The silence of the job that has ended last.
     ended_silence: Option<&'a Silence>,
     resolver: Resolver<'a>,
     findings: Examination,
@@ -127,7 +127,7 @@ pub(super) fn examine(
             return Examination { notifications: resolved.collect(), ..findings };
         }
         let recent = RecentRuns::of(job);
-        let ended_silence = job.last_silence().filter(|silence| silence.until <= wall);
+        let ended_silence = job.silences().last_ended(wall);
         let mut examined = Examined {
             state,
             scheduler,
@@ -156,6 +156,8 @@ pub(super) fn examine(
         }
         if let Some(silence) = silence {
             examined.findings.again = Some(silence.until.second());
+        } else if let Some(planned) = job.silences().planned_after(wall).next() {
+            examined.look_again(planned.since.second());
         }
         findings = examined.findings;
     }

@@ -1,4 +1,4 @@
-//! Reads when a pause, a silence or the disabling of a job is to end.
+//! Reads when a pause, a silence or the disabling of a job is to end, and when a silence begins.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use serde_json::{Map, Value};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::cron::duration;
-use bellwether_core::cron::moment::Direction;
+use bellwether_core::cron::moment::{Direction, Form};
 
 use super::definition::invalid;
-use crate::router::params::{ENDS_AFTER, ENDS_AT, Param};
+use crate::router::params::{BEGINS_AT, ENDS_AFTER, ENDS_AT, Param};
 use crate::{ApiError, Call};
 
 /// How far ahead such an end may be.
@@ -25,6 +25,34 @@ pub(crate) fn take_end(
     call: &Call<'_>,
     keys: &mut Map<String, Value>,
 ) -> Result<Option<Second>, ApiError> {
+    take_end_after(call, keys, call.view.now.wall)
+}
+
+/// Removes `from` from the keys of a body. Returns the first whole second that is not before it.
+///
+/// # Errors
+/// 400 if it is invalid or past.
+pub(super) fn take_start(
+    call: &Call<'_>,
+    keys: &mut Map<String, Value>,
+) -> Result<Option<Second>, ApiError> {
+    let Some(text) = take_text(keys, &BEGINS_AT)? else { return Ok(None) };
+    let now = call.view.now.wall;
+    let blame = |why: String| invalid(why).in_field(BEGINS_AT.key);
+    let start = call.parse_moment(&text, now, Direction::Future, &blame)?.at;
+    if start <= now {
+        let start = format_utc(start.second().wall());
+        return Err(blame(format!("must be in the future, not {start}; omit it to begin now")));
+    }
+    Ok(Some(start.second_rounded_up()))
+}
+
+/// Like [`take_end`]. A duration in `for` and a time of day in `until` count from `start`.
+pub(super) fn take_end_after(
+    call: &Call<'_>,
+    keys: &mut Map<String, Value>,
+    start: Wall,
+) -> Result<Option<Second>, ApiError> {
     let now = call.view.now.wall;
     let (key, end) = match (take_text(keys, &ENDS_AFTER)?, take_text(keys, &ENDS_AT)?) {
         (None, None) => return Ok(None),
@@ -33,14 +61,22 @@ pub(crate) fn take_end(
             let length = duration::parse_with_days(&text).ok_or_else(|| {
                 invalid("must be a duration such as 90m or 2d").in_field(ENDS_AFTER.key)
             })?;
-            (ENDS_AFTER.key, now + length.min(2 * AHEAD_MAX))
+            (ENDS_AFTER.key, start + length.min(2 * AHEAD_MAX))
         }
         (None, Some(text)) => {
             let blame = |why: String| invalid(why).in_field(ENDS_AT.key);
-            (ENDS_AT.key, call.parse_moment(&text, now, Direction::Future, &blame)?.at)
+            let mut end = call.parse_moment(&text, now, Direction::Future, &blame)?;
+            if end.form == Form::TimeOfDay {
+                end = call.parse_moment(&text, start, Direction::Future, &blame)?;
+            }
+            (ENDS_AT.key, end.at)
         }
     };
     check_future(key, end, now)?;
+    if end <= start {
+        let message = format!("must end after the start, {}", format_utc(start));
+        return Err(invalid(message).in_field(key));
+    }
     if end > now + AHEAD_MAX {
         return Err(invalid("must be at most 366 days ahead").in_field(key));
     }

@@ -187,6 +187,7 @@ fn childless(
             0
         },
         silence: job.silence_at(view.now.wall).map(silence),
+        planned_silences: job.silences().planned_after(view.now.wall).map(silence).collect(),
         undelivered: Vec::new(),
         warnings: JsonStr::all(limited(
             lasting(view, definition, has_node).into_iter().chain(warnings),

@@ -61,6 +61,9 @@ pub(crate) fn of_jobs(
         out.u64(time(counts.last_success)).u64(time(counts.last_error)).str(&outcomes(job));
         out.u64(time(view.scheduler.next_due(job, view.now).map(|next| next.wall())));
         out.put(&job.silence_at(view.now.wall).cloned());
+        for planned in job.silences().planned_after(view.now.wall) {
+            out.put(planned);
+        }
         if fields.names(OPEN_RUNS) {
             out.u64(job.open_runs().count() as u64);
         }

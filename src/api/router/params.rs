@@ -260,7 +260,8 @@ const fn names(key: &'static str, help: &'static str) -> Param {
 pub(crate) const NOTE: Param = text("note", "A note that says why");
 pub(crate) const ENDS_AFTER: Param = text("for", "How long it lasts, such as 90m or 2d");
 pub(crate) const ENDS_AT: Param = time("until", "When it ends");
-pub(crate) const SILENCE_KEYS: [Param; 3] = [ENDS_AFTER, ENDS_AT, NOTE];
+pub(crate) const BEGINS_AT: Param = time("from", "When it begins; by default at once");
+pub(crate) const SILENCE_KEYS: [Param; 4] = [BEGINS_AT, ENDS_AFTER, ENDS_AT, NOTE];
 pub(crate) const VERSION: Param =
     number("version", "The version to store again; by default the last one that differs");
 pub(super) const JOB_NOTE: Param = text("note", "Replaces the note of the job");

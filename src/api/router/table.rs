@@ -260,7 +260,7 @@ fn control_routes() -> Vec<Route> {
             .takes(&[EXTEND, LOCAL_ZONE])
             .with(BodyKind::Keys(&SILENCE_KEYS)),
         controls(Post, "/v1/jobs/{job}/unsilence", Role::Write, ReplyBody::Job, silence::end)
-            .does("End the silence of a job", Filtered),
+            .does("End all silences of a job", Filtered),
         reads("/v1/suspensions", suspended, suspensions::list)
             .does("List the jobs that are silenced or disabled", Filtered)
             .served_by(Source::Copy)

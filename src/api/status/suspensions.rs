@@ -1,10 +1,10 @@
 //! The route that lists the jobs that are silenced or disabled: by whom, why, and until when.
 
 use bellwether_base::ident::JobId;
-use bellwether_base::time::Second;
+use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::SpecReader;
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::{JOBS_MAX, Job, REVISIONS_MAX};
+use bellwether_core::store::{JOBS_MAX, Job, PLANNED_SILENCES_MAX, REVISIONS_MAX};
 
 use crate::index::job_lists::ListQuery;
 use crate::response::etag::Responder;
@@ -17,25 +17,27 @@ use crate::{ApiView, Call, Handled};
 const SHOWN: usize = 100;
 const SHOWN_MAX: usize = 200;
 
-/// Lists the silenced jobs in the order in which their silences end, then the disabled ones by
-/// name.
+/// Lists the silences, also planned ones, by job in the order in which the last one of each ends.
+/// Then lists the disabled jobs by name.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
-    let page = Page::limited(call, SHOWN, 2 * JOBS_MAX)?;
+    let page = Page::limited(call, SHOWN, (2 + PLANNED_SILENCES_MAX) * JOBS_MAX)?;
     let responder = Responder::of(call);
-    let all: Vec<JobId> = call.view.state.silenced_jobs(call.view.now.wall).collect();
+    let now = call.view.now.wall;
+    let all: Vec<JobId> = call.view.state.silenced_jobs(now).collect();
     let mut unread = all.into_iter();
     let mut silenced = Vec::new();
     Ok(incremental::start(call.view, move |view, budget| {
         while let Some(id) = next_within(budget, &mut unread)? {
             let job = view.state.job(id).filter(|job| view.scope.contains_within(job, budget));
-            silenced.extend(job.map(|job| job.id));
+            let count = job.map_or(0, |job| job.silences().unended(now).count());
+            silenced.extend((0..count).map(|position| (id, position)));
         }
         let disabled = view.overview.list(view, ListQuery::Jobs(JobQuery::disabled()))?;
         let total = silenced.len() + disabled.len();
         let wanted = page.positions(total);
         let first = silenced.len();
         let of_silenced = silenced[wanted.start.min(first)..wanted.end.min(first)].iter();
-        let of_silenced = of_silenced.filter_map(|id| silence(view, view.job(*id)?));
+        let of_silenced = of_silenced.filter_map(|&(id, at)| silence(view.job(id)?, at, now));
         let rest = wanted.start.saturating_sub(first)..wanted.end.saturating_sub(first);
         let of_disabled = disabled.snapshot(rest).filter_map(|(_, id)| view.job(id));
         let shown = of_silenced.chain(of_disabled.map(|job| disabling(view, job)));
@@ -43,11 +45,12 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     }))
 }
 
-fn silence<'a>(view: &ApiView<'_>, job: &'a Job) -> Option<Suspension<'a>> {
-    let silence = job.silence_at(view.now.wall)?;
+fn silence(job: &Job, position: usize, now: Wall) -> Option<Suspension<'_>> {
+    let silence = job.silences().unended(now).nth(position)?;
+    let kind = if now < silence.since { SuspensionKind::Planned } else { SuspensionKind::Silenced };
     Some(Suspension {
         job: (&*job.name).into(),
-        kind: SuspensionKind::Silenced.into(),
+        kind: kind.into(),
         since: Some(silence.since),
         until: Some(silence.until),
         author: (&*silence.author).into(),

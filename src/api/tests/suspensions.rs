@@ -117,7 +117,6 @@ fn the_note_of_a_job_is_not_the_reason_of_its_suspension() {
 #[test]
 fn a_silence_is_shown_while_it_lasts_and_explained_afterwards() {
     let mut world = world();
-    let silence = |keys: &str| format!("POST /v1/jobs/a/silence\n\n{{{keys}}}");
     pass(&mut world, -1);
     world.talk(&[(&hourly(""), "201"), ("POST /v1/jobs/a", "200")]);
     world.end(5, 1, FinalState::Failed, b"");
@@ -126,7 +125,7 @@ fn a_silence_is_shown_while_it_lasts_and_explained_afterwards() {
     let before = tag(&mut world);
     world.talk(&[
         (&silence(""), "400 | ~ needs an end"),
-        (&silence(r#""for":"1h","reason":"x""#), "400 | ~ takes for, until, note, not"),
+        (&silence(r#""for":"1h","reason":"x""#), "400 | ~ takes from, for, until, note, not"),
         (&silence(r#""for":"10m","note":"disk""#), "200"),
         (&silence(r#""for":"30m""#), "200 | ~ \"note\":\"disk\"}"),
         (&hourly(r#","owner":"other""#), "201 | ~ \"silence\":{"),
@@ -151,6 +150,84 @@ fn a_silence_is_shown_while_it_lasts_and_explained_afterwards() {
         ("POST /v1/jobs/a/unsilence", "200 | -X-Unchanged | ! silence"),
         ("GET /v1/jobs/a", "200 | ! silence"),
     ]);
+}
+
+fn silence(keys: &str) -> String {
+    format!("POST /v1/jobs/a/silence\n\n{{{keys}}}")
+}
+
+#[test]
+fn the_end_of_a_planned_silence_counts_from_its_start() {
+    let period = |since, until| {
+        let times = format!(r#""since":"2026-06-{since}:00:00Z","until":"2026-06-{until}:00:00Z""#);
+        format!(r#"200 | ~ "planned_silences":[{{{times} | ! "silence":"#)
+    };
+    for (keys, wanted) in [
+        (r#""from":"22:00","for":"4h""#, &*period("01T22", "02T02")),
+        (r#""from":"2h","until":"3h""#, &period("01T14", "01T15")),
+        (r#""from":"2026-06-06 22:00","until":"2:00""#, &period("06T22", "07T02")),
+        (r#""from":"tomorrow 22:00","until":"tomorrow 23:00""#, &period("02T22", "02T23")),
+        (r#""from":"2h","until":"1h""#, "400 | ~ must end after the start"),
+        (r#""from":"2h","for":"0s""#, "400 | ~ must end after the start"),
+        (r#""from":"366d","for":"1h""#, "400 | ~ at most 366 days"),
+        (r#""from":"9999-12-31","for":"366d""#, "400 | ~ at most 366 days"),
+        (r#""from":"yesterday","for":"3d""#, "400 | ~ omit it to begin now"),
+        (r#""from":"soon","for":"1h""#, "400 | ~ \"field\":\"from\""),
+        (r#""from":"2h""#, "400 | ~ needs an end"),
+    ] {
+        world().talk(&[(&put("a", ""), "201"), (&silence(keys), wanted)]);
+    }
+}
+
+#[test]
+fn silences_add_up_and_a_planned_one_is_shown_as_such() {
+    let mut world = world();
+    let in_force = |since, until| {
+        let times = format!(r#""since":"2026-06-01T{since}:00Z","until":"2026-06-01T{until}:00Z""#);
+        format!(r#"200 | ~ "silence":{{{times}"#)
+    };
+    world.talk(&[
+        (&hourly(""), "201"),
+        (&silence(r#""for":"30m""#), "200"),
+        (&silence(r#""from":"12:10","for":"5m""#), "200 | ! earlier"),
+        (&silence(r#""from":"13:00","for":"2h","note":"disk""#), "200 | ! earlier"),
+        (&silence(r#""from":"13:00","for":"1h""#), "200 | ~ shortens the earlier silence"),
+        (&silence(r#""from":"18:00","for":"1h""#), "200"),
+        (&silence(r#""for":"40m""#), "200 | ~ extends the earlier silence"),
+        ("GET /v1/suspensions", r#"200 | X-Total-Count: 4 | ~ "kind":"planned""#),
+    ]);
+    pass(&mut world, 12);
+    world.talk(&[("GET /v1/jobs/a", &in_force("12:00", "12:40"))]);
+    pass(&mut world, 50);
+    world.talk(&[
+        ("DELETE /v1/jobs/a/executions", r#"200 | ! "silence": | ~ planned_silences"#),
+        ("GET /v1/jobs/a/why", "200 | ~ A silence is planned from 2026-06-01 13:00 to"),
+        ("GET /v1/suspensions", "200 | X-Total-Count: 2 | ! silenced"),
+    ]);
+    pass(&mut world, 60);
+    let window =
+        "the silence that was planned from 2026-06-01T13:00:00Z until 2026-06-01T14:00:00Z";
+    world.talk(&[
+        (&silence(r#""for":"1m""#), &format!("200 | ~ keeps {window}")),
+        ("GET /v1/jobs/a", &in_force("13:00", "14:00")),
+        ("POST /v1/jobs/a/unsilence", &format!("200 | ~ removes {window} | ~ from 2026-06-01T18")),
+        ("GET /v1/jobs/a", "200 | ! silence"),
+        ("GET /v1/suspensions", "200 | = []"),
+        ("POST /v1/jobs/a/unsilence", "200 | X-Unchanged: true"),
+    ]);
+}
+
+#[test]
+fn planned_silences_are_limited_until_one_has_ended() {
+    let mut world = world();
+    let plan = |hours: usize| silence(&format!(r#""from":"{hours}h","for":"1m""#));
+    world.talk(&[(&put("a", ""), "201")]);
+    for hours in 1..=store::PLANNED_SILENCES_MAX {
+        world.talk(&[(&plan(hours), "200")]);
+    }
+    world.talk(&[(&plan(99), "400 | ~ at most 16 planned silences"), (&plan(2), "200")]);
+    pass(&mut world, 61);
+    world.talk(&[(&plan(99), "200"), (&plan(100), "400")]);
 }
 
 #[test]

@@ -64,9 +64,9 @@ json_struct! {
     pub struct Suspension<'a> {
         /// The name of the job.
         pub job: JsonStr<'a>,
-        /// disabled or silenced.
+        /// disabled, silenced, or planned for a silence that begins later.
         pub kind: Keyword<SuspensionKind>,
-        /// When it began; null if that is no longer known.
+        /// When it begins; null if that is no longer known.
         #[serde(with = "rfc3339")]
         pub since: Option<Wall>,
         /// When it ends; null if it does not end by itself.
@@ -114,5 +114,7 @@ keywords! {
         Disabled = "disabled",
         /// The notifications.
         Silenced = "silenced",
+        /// The notifications, from a later time on.
+        Planned = "planned",
     }
 }

@@ -13,7 +13,7 @@ use bellwether_core::job::format::file;
 use super::edit::as_file;
 use super::lists::{STATE_FIELDS, job_row, last_outcome};
 use super::selection::{self, Selected};
-use super::silence::{Ending, change_job, planned, until};
+use super::silence::{Ending, change_job, period, planned, until};
 use super::states::{Detail, clause};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
@@ -142,6 +142,9 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         if let Some(silence) = &job.totals.silence {
             lines +=
                 &format!("# silenced{} by {}\n", until(cx, Some(silence.until)), silence.author);
+        }
+        for silence in &job.totals.planned_silences {
+            lines += &format!("# silence planned{} by {}\n", period(cx, silence), silence.author);
         }
         lines.extend(job.totals.warnings.iter().map(|warning| format!("# warning: {warning}\n")));
         cx.print(lines.as_bytes())?;

@@ -28,6 +28,7 @@ use crate::cli::format::table::{Format, Rows, copy, each, names, took};
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
                           timezone,zone,command,run_as_user";
 pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run";
+const SILENCE_FIELDS: &str = "silence,planned_silences";
 /// For how many failing jobs of a list the cause is shown, which takes a request each.
 const CAUSES_MAX: usize = 50;
 /// Jobs that are due more often come last in the list of what is next. Otherwise, nobody would see
@@ -64,13 +65,14 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Format::Json => copy(cx, open("")?)?,
         Format::Name => names(cx, open("fields=name")?, |job: Job| job.name)?,
         Format::Columns | Format::Wide => {
-            let response = match open(&format!("fields={JOB_FIELDS},{STATE_FIELDS}")) {
-                // An older agent refuses a key that it does not have.
-                Err(failure) if failure.is(ErrorCode::BadQuery) => {
-                    open(&format!("fields={JOB_FIELDS}"))
-                }
-                response => response,
-            };
+            let response =
+                match open(&format!("fields={JOB_FIELDS},{STATE_FIELDS},{SILENCE_FIELDS}")) {
+                    // An older agent refuses a key that it does not have.
+                    Err(failure) if failure.is(ErrorCode::BadQuery) => {
+                        open(&format!("fields={JOB_FIELDS}"))
+                    }
+                    response => response,
+                };
             job_table(cx, response?)?;
         }
     }
@@ -210,6 +212,11 @@ pub(super) fn job_row(cx: &Context<'_>, job: &Job, detail: Detail) -> [String; 5
     if states.iter().all(|state| state.state.is(JobStateName::Suspended)) {
         clauses.insert(0, last_outcome(job));
         clauses.retain(|clause| !clause.is_empty());
+    }
+    if job.totals.silence.is_some() {
+        clauses.push("silenced".into());
+    } else if !job.totals.planned_silences.is_empty() {
+        clauses.push("silence planned".into());
     }
     [job.name.to_string(), schedule, next, cx.time(last), cx.marked(&clauses.join("; "))]
 }

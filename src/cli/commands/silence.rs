@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 use bellwether_api::types::{Job, JsonStr};
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil;
+use bellwether_core::job::{Feature, JobSilence};
 
 use super::selection;
 use crate::cli::client::failure::Failure;
@@ -19,16 +20,29 @@ pub(in crate::cli) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Err(Failure::usage("silence needs --for DURATION or --until TIME"));
     }
     let names = selection::names(&selection::to_change(cx)?);
-    let note = cx.line.option("reason").map(|reason| ("note".to_owned(), reason.into()));
-    let ending = Ending::of(cx, note.into_iter().collect(), selection::is_for_many(cx))?;
+    let mut keys = Map::new();
+    if let Some(reason) = cx.line.option("reason") {
+        keys.insert("note".into(), reason.into());
+    }
+    if let Some(start) = cx.line.option("from") {
+        cx.client.require_feature(Feature::Outcomes, "silence --from")?;
+        keys.insert("from".into(), start.into());
+    }
+    let ending = Ending::of(cx, keys, selection::is_for_many(cx))?;
     let request = |name: &str| ending.request(&format!("{}/silence", job_path(name)));
     selection::check_all(cx, &names, request)?;
     for name in &names {
         let (job, is_changed) = change_job(cx, name, request(name))?;
-        let until = until(cx, job.totals.silence.map(|silence| silence.until));
+        let (verb, times) = if cx.line.has("from") {
+            let periods: Vec<_> =
+                job.totals.planned_silences.iter().map(|it| period(cx, it)).collect();
+            ("will be", periods.join(", and"))
+        } else {
+            ("is", until(cx, job.totals.silence.map(|silence| silence.until)))
+        };
         let name = &job.name;
-        let planned = planned(is_changed, "silence", name, &until);
-        cx.report(&format!("{name} is silenced{until}"), &planned)?;
+        let planned = planned(is_changed, "silence", name, &times);
+        cx.report(&format!("{name} {verb} silenced{times}"), &planned)?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -39,8 +53,7 @@ pub(in crate::cli) fn unsilence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let request = |name: &str| Request::post(&format!("{}/unsilence", job_path(name)));
     selection::check_all(cx, &names, request)?;
     for name in &names {
-        let (Job { name, .. }, was_silenced) =
-            change(cx, request(name)).map_err(|failure| failure.about(name))?;
+        let (Job { name, .. }, was_silenced) = change_job(cx, name, request(name))?;
         if was_silenced {
             cx.report(
                 &format!("{name} is no longer silenced"),
@@ -107,7 +120,7 @@ impl Ending {
         if only_extends || cx.line.has("extend") {
             query.push("extend".to_owned());
         }
-        if cx.line.has("until") {
+        if cx.line.has("until") || keys.contains_key("from") {
             query.push(format!("timezone={}", in_path(cx.zone().name())));
         }
         Ok(Self { body: keys.into(), query: query.join("&") })
@@ -116,6 +129,12 @@ impl Ending {
     pub(super) fn request(&self, path: &str) -> Request {
         Request::post(format!("{path}?{}", self.query).trim_end_matches('?')).json(&self.body)
     }
+}
+
+/// ` from` and ` until` with the local times of `silence`.
+pub(super) fn period(cx: &Context<'_>, silence: &JobSilence) -> String {
+    let since = civil::format_in(silence.since.second(), cx.zone());
+    format!(" from {since}{}", until(cx, Some(silence.until)))
 }
 
 /// ` until` and the local time of `end`; empty if there is none.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bellwether_api::host::ProblemKind;
 use bellwether_api::types::{
     AgentStatus, Execution, ExecutionState, JobProblems, JsonStr, Member, MemberRole, MemberStatus,
-    NodeStatus, PauseState, Readiness, Summary, Suspension, UpcomingJob, VoterList,
+    NodeStatus, PauseState, Readiness, Summary, Suspension, SuspensionKind, UpcomingJob, VoterList,
 };
 use bellwether_api::{ErrorCode, NODE_FAILED, REDUNDANCY_LOST, listed};
 use bellwether_base::english::{counted, plural};
@@ -203,8 +203,14 @@ fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
         lines += "Silenced or disabled:\n";
     }
     for Suspension { job, kind, since, until, author, note } in &list {
-        let since = since.map_or(String::new(), |since| format!(" {}", cx.since(since)));
-        let about = format!("{kind}{since}{}", details(cx, *until, author, note));
+        let head = match *since {
+            Some(start) if kind.is(SuspensionKind::Planned) => {
+                format!("silence planned to begin {}", when(cx, start))
+            }
+            Some(since) => format!("{kind} {}", cx.since(since)),
+            None => kind.to_string(),
+        };
+        let about = head + &details(cx, *until, author, note);
         lines += &cx.wrap(format!("  {:width$}  {about}", job.to_string()));
     }
     if let more @ 1.. = count.saturating_sub(list.len() as u64) {

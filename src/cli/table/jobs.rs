@@ -285,6 +285,8 @@ The name of a job is refused as the first argument. To suspend single jobs, use 
         .takes(&[
             SET,
             ALL,
+            Opt::value("from", "TIME")
+                .help("Begins at this time, from which --for counts. See TIMES in bellwether(1)."),
             FOR,
             UNTIL,
             EXTEND,
@@ -294,7 +296,8 @@ The name of a job is refused as the first argument. To suspend single jobs, use 
         .guesses(&["mute", "snooze", "ack", "job mute"])
         .help(
             "Sends no notifications about jobs for some time, at most 366 days. The jobs continue to
-run. A job that still fails when its silence ends is reported:
+run. With --from, the silence is planned for a later time, beside the others of the job.
+A job that still fails when its silence ends is reported:
   bellwether silence backup --for 2h --reason 'the disk is being replaced'",
         )
         .remote(silence::silence),
@@ -304,7 +307,7 @@ run. A job that still fails when its silence ends is reported:
         .aliases(&["job unsilence"])
         .guesses(&["unmute"])
         .help(
-            "Ends the silence of jobs before its time:
+            "Ends the silence of jobs before its time, and removes their planned silences:
   bellwether unsilence backup",
         )
         .remote(silence::unsilence),

@@ -62,7 +62,7 @@ json_struct! {
         /// The version that a rollback has stored again.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub rolled_back_to: Option<u64>,
-        /// The due time that a rerun repeats.
+        /// The due time that a rerun repeats, or the start of a planned silence.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub scheduled_for: Option<Wall>,

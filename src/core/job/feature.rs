@@ -48,6 +48,7 @@ pub enum Feature {
     /// Ended runs keep their version, and lost runs their start. A rerun does not count for `keep`,
     /// and that of an older due time leaves the status of its job. An entry of skips has no other
     /// due time in its range. The runs of a deleted job count for the next job of that name.
+    /// A silence may be planned.
     Outcomes,
 }
 

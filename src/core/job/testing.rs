@@ -196,6 +196,7 @@ pub fn random_totals(rng: &mut Rng) -> RunTotals {
         recent: random_text(rng, 5).into(),
         failures_in_a_row: rng.below(9) as u32,
         silence: None,
+        planned_silences: Vec::new(),
         undelivered: Vec::new(),
         warnings: (0..rng.below(3)).map(|_| random_text(rng, 5).into()).collect(),
     }

@@ -12,7 +12,7 @@ use crate::schedule::{RecentRuns, Scheduler};
 use crate::store::State;
 
 /// The metrics of a job. The last ones are those of Dkron.
-const METRICS: [Metric; 10] = [
+const METRICS: [Metric; 11] = [
     Metric::gauge(
         "bellwether_job_success_due_timestamp_seconds",
         "From this time on, a success of the job is overdue.",
@@ -41,6 +41,10 @@ const METRICS: [Metric; 10] = [
     Metric::gauge(
         "bellwether_job_silenced_until_timestamp_seconds",
         "When the silence of the job ends. Missing if it is not silenced.",
+    ),
+    Metric::gauge(
+        "bellwether_job_next_silence_timestamp_seconds",
+        "When the next planned silence of the job begins. Missing if none is planned.",
     ),
     Metric::counter(
         "dkron_job_executions_succeeded_total",
@@ -86,6 +90,7 @@ impl JobSeries {
             Some(recent.failures.into()),
             scheduler.next_run(state, job, now).map(at),
             job.silence_at(now.wall).map(|silence| at(silence.until.second())),
+            job.silences().planned_after(now.wall).next().map(|it| at(it.since.second())),
             Some(counts.success_count as f64),
             Some(counts.error_count as f64),
         ];

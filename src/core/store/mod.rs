@@ -30,12 +30,13 @@ pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
 };
-pub use jobs::controls::{RERUN_TIMES_MAX, Silence};
+pub use jobs::controls::RERUN_TIMES_MAX;
 pub use jobs::cursor::JobCursor;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::revisions::DELETED_MAX;
+pub use jobs::silences::{PLANNED_SILENCES_MAX, Silence, Silences};
 pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
 pub use jobs::{Job, REVISIONS_MAX, Revision, SKIPS_MAX};
 pub use members::FORMER_NAMES_MAX;

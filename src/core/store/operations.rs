@@ -79,7 +79,10 @@ impl State {
             Operation::Pause(note) => self.pause(note, None, wall),
             Operation::PauseUntil(note, until) => self.pause(note, Some(until), wall),
             Operation::Unpause => self.unpause(wall),
-            Operation::Silence(job, until, note) => self.silence(job, (until, note), wall),
+            Operation::Silence(job, until, note) => self.silence(job, (None, until, note), wall),
+            Operation::PlanSilence(job, start, until, note) => {
+                self.silence(job, (Some(start), until, note), wall)
+            }
             Operation::Unsilence(job) => self.unsilence(job, wall),
             Operation::ClearVersions(jobs) => self.clear_versions(&jobs),
         }

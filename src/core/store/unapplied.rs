@@ -63,6 +63,7 @@ impl Record {
             | Self::Operation(
                 Operation::Kill(_)
                 | Operation::Silence(..)
+                | Operation::PlanSilence(..)
                 | Operation::Unsilence(_)
                 | Operation::ClearVersions(_),
             ) => Affected::Nothing,

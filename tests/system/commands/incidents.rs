@@ -160,6 +160,29 @@ fn what_is_suspended_is_listed_and_resumes_after_a_restart() {
 }
 
 #[test]
+fn a_planned_silence_is_shown_as_planned_after_a_restart() {
+    let mut agent = Agent::start();
+    check(&agent, &["add", "report", "@daily", "--", "true"], 0, &[], &[]);
+    let plan = ["silence", "report", "--from", "tomorrow 22:00", "--for", "4h", "--reason", "disk"];
+    check(&agent, &plan, 0, &["report will be silenced from 20", "22:00:00", "02:00:00"], &[]);
+    agent.kill9();
+    agent.restart();
+    check(&agent, &["status"], 0, &["report  silence planned to begin at 20", ": disk"], &[]);
+    check(&agent, &["jobs"], 0, &["silence planned"], &[]);
+    check(&agent, &["job", "show", "report"], 0, &["# silence planned from 20"], &[]);
+    check(&agent, &["why", "report"], 0, &["A silence is planned from 20"], &[]);
+    let metrics = agent.unix().get("/metrics").expect(200).text();
+    assert!(metrics.contains("_job_next_silence_timestamp_seconds{"), "{metrics}");
+    assert!(!metrics.contains("_job_silenced_until_timestamp_seconds{"), "{metrics}");
+    wait_until(DEADLINE, "the audit log has the start", || {
+        let log = agent.unix().try_request("GET", "/v1/audit/changes", &[], None).ok()?;
+        log.text().contains("\"scheduled_for\":\"20").then_some(())
+    });
+    let removed = "removes the silence that was planned from 20";
+    check(&agent, &["unsilence", "report"], 0, &["no longer silenced"], &[removed]);
+}
+
+#[test]
 fn a_deployment_leaves_other_suspensions_alone() {
     let agent = Agent::start();
     let path = agent.home().join("shop.conf");

@@ -27,20 +27,29 @@ impl WhyQuestion<'_> {
         explained.text.insert_str(0, &origin);
     }
 
-    /// Says that the job is silenced now, or was at the time of the question.
+    /// Says that the job is silenced now or at the time of the question, and which silence is next.
     pub(super) fn add_silence(&self, explained: &mut Explained, is_latest: bool) {
         let job = self.job;
         let now = self.view.now.wall;
         let current = if is_latest { job.silence_at(now) } else { None };
-        let Some(silence) = current.or_else(|| job.silence_at(self.from.wall())) else { return };
-        let since = self.show(silence.since.second());
-        let until = self.show(silence.until.second());
-        let verb = if now < silence.until { "is" } else { "was" };
-        let note = Some(&silence.note).filter(|note| !note.is_empty());
-        let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
-        let by = &silence.author;
-        let message = format!("The job {verb} silenced from {since} to {until}, by {by}{note}. ");
-        explained.text.insert_str(0, &message);
+        let next = if is_latest { job.silences().planned_after(now).next() } else { None };
+        let meant = current.or_else(|| job.silence_at(self.from.wall()));
+        for silence in [next, meant].into_iter().flatten() {
+            let since = self.show(silence.since.second());
+            let until = self.show(silence.until.second());
+            let head = if now < silence.since {
+                "A silence is planned"
+            } else if now < silence.until {
+                "The job is silenced"
+            } else {
+                "The job was silenced"
+            };
+            let note = Some(&silence.note).filter(|note| !note.is_empty());
+            let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
+            let by = &silence.author;
+            let message = format!("{head} from {since} to {until}, by {by}{note}. ");
+            explained.text.insert_str(0, &message);
+        }
     }
 
     /// Names the holders of the lock, if the run that has caused an overlap still waits for them.

@@ -274,9 +274,11 @@ fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
         _ => format!("{request} with {status}, {count} more times"),
     };
     let shown = |at: Wall| civil::format_in(at.second(), cx.zone());
+    // Only a planned silence has both times.
+    let preposition = if entry.until.is_some() { "from" } else { "for" };
     let details = [
         entry.rolled_back_to.map(|version| format!(" to version {version}")),
-        entry.scheduled_for.map(|due| format!(" for {}", shown(due))),
+        entry.scheduled_for.map(|at| format!(" {preposition} {}", shown(at))),
         entry.until.map(|until| format!(" until {}", shown(until))),
     ];
     let mut details: String = details.into_iter().flatten().collect();

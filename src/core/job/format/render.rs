@@ -42,6 +42,9 @@ json_struct! {
         /// The silence of the job, while it lasts.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub silence: Option<JobSilence>,
+        /// The silences that begin later, soonest first.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub planned_silences: Vec<JobSilence>,
         /// Notifications about the job that could not be delivered yet. Only the object of one job
         /// has them.
         #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -53,7 +56,7 @@ json_struct! {
 
     /// A time in which no notifications about a job are sent.
     pub struct JobSilence {
-        /// When it began.
+        /// When it begins.
         #[serde(with = "rfc3339")]
         pub since: Wall,
         /// When it ends.

@@ -46,7 +46,7 @@ pub struct AuditDetails {
     pub until: Option<Second>,
     /// The note of a silence.
     pub note: String,
-    /// The due time of a rerun.
+    /// The due time of a rerun, or the start of a planned silence.
     pub due: Option<Second>,
     /// The version that a rollback stores again.
     pub rolled_back_to: Option<u64>,

@@ -94,6 +94,9 @@ fn details_of(record: &Record) -> AuditDetails {
         Record::Operation(Operation::Silence(_, until, note)) => {
             AuditDetails { until: Some(*until), note: note.clone(), ..none }
         }
+        Record::Operation(Operation::PlanSilence(_, start, until, note)) => {
+            AuditDetails { due: Some(*start), until: Some(*until), note: note.clone(), ..none }
+        }
         _ => none,
     }
 }
@@ -217,7 +220,9 @@ impl State {
             job.map(|job| job.name.to_string()).unwrap_or_default()
         };
         match operation {
-            Operation::Silence(job, ..) => (AuditAction::Silence, name(Some(job))),
+            Operation::Silence(job, ..) | Operation::PlanSilence(job, ..) => {
+                (AuditAction::Silence, name(Some(job)))
+            }
             Operation::Unsilence(job) => (AuditAction::Unsilence, name(Some(job))),
             Operation::ClearVersions(jobs) => (AuditAction::ClearVersions, name(jobs.last())),
             Operation::Kill(run) => (AuditAction::Kill, self.run_text(*run)),

@@ -8,38 +8,24 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
 
 use super::Job;
+use super::silences::{Silence, Silences};
 use crate::job::format::canonical::disabled_until;
-use crate::store::interruptions::PauseNote;
 use crate::store::record::Skip;
 use crate::store::{State, StateChange};
 
 /// How many rerun due times a job remembers. Beyond it, all earlier ones count as rerun.
 pub const RERUN_TIMES_MAX: usize = 10_000;
 
-/// A time in which no notifications about a job are sent. It ends without a record.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Silence {
-    /// When it began.
-    pub since: Wall,
-    /// The first moment after it.
-    pub until: Wall,
-    /// Who requested it, see [`crate::store::Entry::actor`].
-    pub author: String,
-    /// The operator's note; may be empty.
-    pub note: String,
-}
-
 /// Few jobs have any of this.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(in crate::store) struct Controls {
-    silence: Option<Silence>,
+    pub(in crate::store) silences: Silences,
     /// The skipped due times for which a rerun was claimed. The history may drop these runs before
     /// it drops the skip.
     rerun: BTreeSet<Second>,
 }
 
-fields!(Silence { since, until, author, note: PauseNote });
-fields!(Controls { silence, rerun } check Controls::check);
+fields!(Controls { silences, rerun } check Controls::check);
 
 impl Controls {
     fn check(&self) -> Result<(), &'static str> {
@@ -58,7 +44,7 @@ impl Expiries {
     /// Adds a job that exists. Call this after each change of its definition or its silence.
     pub(in crate::store) fn add(&mut self, job: &Job) {
         self.disabled.extend(job.disabled_until().map(|until| (until, job.id)));
-        self.silenced.extend(job.last_silence().map(|silence| (silence.until, job.id)));
+        self.silenced.extend(job.silences().end().map(|until| (until, job.id)));
     }
 
     /// Removes a job. Call this before each such change.
@@ -66,8 +52,8 @@ impl Expiries {
         if let Some(until) = job.disabled_until() {
             self.disabled.remove(&(until, job.id));
         }
-        if let Some(silence) = job.last_silence() {
-            self.silenced.remove(&(silence.until, job.id));
+        if let Some(until) = job.silences().end() {
+            self.silenced.remove(&(until, job.id));
         }
     }
 }
@@ -86,14 +72,14 @@ impl Job {
         first.plus(-1).max(self.updated.second())
     }
 
-    /// The newest silence of the job, which may have ended.
-    pub fn last_silence(&self) -> Option<&Silence> {
-        self.controls()?.silence.as_ref()
+    /// The silences of the job.
+    pub fn silences(&self) -> &Silences {
+        self.controls().map_or(Silences::NONE, |controls| &controls.silences)
     }
 
-    /// The silence of the job at `at`, if that is its newest one.
+    /// Short for [`Silences::at`].
     pub fn silence_at(&self, at: Wall) -> Option<&Silence> {
-        self.last_silence().filter(|silence| (silence.since..silence.until).contains(&at))
+        self.silences().at(at)
     }
 
     /// Whether a rerun was claimed for the skipped due time `due`.
@@ -142,37 +128,46 @@ impl State {
         self.expiries.disabled.iter().copied()
     }
 
-    /// The jobs whose silence ends after `now`, soonest first.
+    /// The jobs whose last silence ends after `now`, soonest first. It may not have begun.
     pub fn silenced_jobs(&self, now: Wall) -> impl Iterator<Item = JobId> + '_ {
         self.expiries.silenced.range((now, JobId(u64::MAX))..).map(|&(_, id)| id)
     }
 
-    /// Silences a job until `until`. A silence that has not ended gets the new end and note.
+    /// Silences a job from `start`, or else from `wall`, until `until`.
     pub(in crate::store) fn silence(
         &mut self,
         id: JobId,
-        (until, note): (Second, String),
+        (start, until, note): (Option<Second>, Second, String),
         wall: Wall,
     ) -> StateChange {
-        let current = self.job(id).and_then(|job| job.silence_at(wall));
-        let since = current.map_or(wall, |silence| silence.since);
+        let Some(job) = self.job(id) else { return StateChange::Void(None) };
+        let mut silences = job.silences().clone();
+        let since = start.map_or(wall, Second::wall);
         let author = self.events.actor.clone();
-        self.set_silence(id, Silence { since, until: until.wall(), author, note })
+        let silence = Silence { since, until: until.wall(), author, note };
+        if start.is_none() {
+            silences.begin(silence);
+        } else if !silences.plan(silence, wall) {
+            return StateChange::Void(None);
+        }
+        self.set_silences(id, silences)
     }
 
-    /// Ends the silence of a job at `wall`, unless it has ended.
+    /// Ends all silences of a job at `wall`.
     pub(in crate::store) fn unsilence(&mut self, id: JobId, wall: Wall) -> StateChange {
-        let Some(last) = self.job(id).and_then(Job::last_silence).cloned() else {
+        let Some(job) = self.job(id).filter(|job| job.silences().end().is_some()) else {
             return StateChange::Void(None);
         };
-        self.set_silence(id, Silence { until: last.until.min(wall), ..last })
+        let mut silences = job.silences().clone();
+        silences.end_all(wall);
+        self.set_silences(id, silences)
     }
 
-    fn set_silence(&mut self, id: JobId, silence: Silence) -> StateChange {
+    fn set_silences(&mut self, id: JobId, silences: Silences) -> StateChange {
         self.save_before(id);
         let Some(job) = self.jobs.get_mut(&id) else { return StateChange::Void(None) };
         self.expiries.remove(job);
-        job.past_mut().controls.get_or_insert_default().silence = Some(silence);
+        job.past_mut().controls.get_or_insert_default().silences = silences;
         self.expiries.add(job);
         StateChange::Silenced(id)
     }

@@ -2,7 +2,7 @@
 //!
 //! `facts` is what the state knows of a definition, `dependencies` links parents and children,
 //! `revisions` remembers former schedules and `versions` former definitions, `controls` has
-//! silences and reruns, `restore` replaces many jobs at once, and `cursor` scans them in steps.
+//! `silences` and reruns, `restore` replaces many jobs at once, and `cursor` scans them in steps.
 
 pub(super) mod controls;
 pub(super) mod cursor;
@@ -10,6 +10,7 @@ pub(super) mod dependencies;
 pub(super) mod facts;
 pub(super) mod restore;
 pub(super) mod revisions;
+pub(super) mod silences;
 pub(super) mod versions;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -488,7 +489,7 @@ impl State {
         self.save_before(id);
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the job is there") };
         let is_needed =
-            job.may_have_runs() || !job.revisions().is_empty() || job.last_silence().is_some();
+            job.may_have_runs() || !job.revisions().is_empty() || job.silences().end().is_some();
         if let Some(mut past) = job.past.take()
             && is_needed
         {

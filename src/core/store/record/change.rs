@@ -22,7 +22,7 @@ pub enum StateChange {
     JobDeleted(JobId),
     /// The history of a job was cleared.
     Cleared(JobId),
-    /// The silence of a job has begun or ended, or has another end.
+    /// An operator has changed the silences of a job.
     Silenced(JobId),
     /// A fire was claimed; runs of it may be open.
     Claimed(JobId, Index),

@@ -173,7 +173,9 @@ pub enum Operation {
     PauseUntil(String, Second),
     /// Send no notifications about the job before this second. The text is a note.
     Silence(JobId, Second, String),
-    /// End the silence of the job.
+    /// Like [`Operation::Silence`], from the first of these seconds on, and beside other silences.
+    PlanSilence(JobId, Second, Second, String),
+    /// End all silences of the job.
     Unsilence(JobId),
     /// Forget the former versions of these jobs, which have or had the same name. Deleted ones are
     /// forgotten altogether.

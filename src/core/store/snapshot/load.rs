@@ -11,8 +11,8 @@ use bellwether_base::time::{Second, Wall};
 
 use super::{
     AUDIT, AUDIT_COUNTS, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INTERRUPTION, JOB,
-    NOTIFICATIONS, OPEN_FIRE, PAUSE, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES,
-    SUMMARIES_PER_ENTRY, VERSION,
+    NOTIFICATIONS, OPEN_FIRE, PAUSE, PLANNED_SILENCES, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED,
+    SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
 };
 use crate::store::State;
 use crate::store::audit::AuditCounts;
@@ -21,6 +21,7 @@ use crate::store::idempotency::{RESPONSES_MAX, StoredResponse};
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
 use crate::store::jobs::controls::Controls;
 use crate::store::jobs::revisions::DELETED_MAX;
+use crate::store::jobs::silences::Silence;
 use crate::store::jobs::versions::VersionSpan;
 use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, Revision, SKIPS_MAX};
 use crate::store::members::FORMER_NAMES_MAX;
@@ -121,6 +122,7 @@ impl SnapshotLoader {
                 SKIPS => self.add_skips(input.get()?)?,
                 REVISIONS => self.add_revisions(input.get()?)?,
                 CONTROLS => self.add_controls(input.get()?)?,
+                PLANNED_SILENCES => self.add_planned_silences(input.get()?)?,
                 RESULTS => self.add_results(input.get()?, input.get()?)?,
                 RESPONSE => {
                     self.begin_last(LoadPosition::StoredResponses)?;
@@ -314,6 +316,15 @@ impl SnapshotLoader {
         match self.past(LoadPosition::Controls)?.controls.replace(controls) {
             None => Ok(()),
             Some(_) => Err(SnapshotError::Order("the parts of a job out of order")),
+        }
+    }
+
+    fn add_planned_silences(&mut self, planned: Vec<Silence>) -> Result<(), SnapshotError> {
+        let controls = self.past(LoadPosition::Controls)?.controls.as_mut();
+        if controls.is_some_and(|controls| controls.silences.restore_planned(planned)) {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("planned silences out of order, or too many"))
         }
     }
 

@@ -54,6 +54,7 @@ pub(super) const PAUSE: u8 = 14;
 pub(super) const CONTROLS: u8 = 15;
 pub(super) const VERSION: u8 = 16;
 pub(super) const RESULTS: u8 = 17;
+pub(super) const PLANNED_SILENCES: u8 = 18;
 pub(super) const DRAIN_TIME: u8 = 19;
 
 /// The next part of a snapshot.
@@ -378,6 +379,10 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     }
     if let Some(controls) = &past.controls {
         emit(out.u8(CONTROLS).put(controls).take());
+        let planned = controls.silences.planned().to_vec();
+        if !planned.is_empty() {
+            emit(out.u8(PLANNED_SILENCES).put(&planned).take());
+        }
     }
     if past.judged_due != Second::default() || !past.run_versions.is_empty() {
         emit(out.u8(RESULTS).put(&past.judged_due).put(&past.run_versions.to_vec()).take());

@@ -57,6 +57,9 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
             Record::Operation(match rng.below(4) {
                 0 => Operation::ClearVersions(deleted.chain([job]).collect()),
                 1 => Operation::Unsilence(job),
+                2 => {
+                    Operation::PlanSilence(job, Second(until / 2), Second(until), any_text(rng, 9))
+                }
                 _ => Operation::Silence(job, Second(until), any_text(rng, 9)),
             })
         }

@@ -833,7 +833,7 @@ impl World {
         let before = Wall(self.now(0).wall.0 - 5_000);
         for job in state.jobs().filter(|job| !job.facts.disabled) {
             let failing = RecentRuns::of(job).failing_since.filter(|since| *since < before);
-            let failing = failing.filter(|_| job.last_silence().is_none_or(|it| it.until < before));
+            let failing = failing.filter(|_| job.silences().end().is_none_or(|end| end < before));
             let is_told = state.notifications().notified(job.id).next().is_some();
             assert!(failing.is_none() || is_told, "nobody hears that {} fails", job.name);
         }

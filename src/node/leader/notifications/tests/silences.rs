@@ -49,6 +49,27 @@ fn a_silence_holds_back_trouble_and_what_outlasts_it_is_told_once() {
 }
 
 #[test]
+fn a_planned_silence_begins_and_ends_without_a_record() {
+    for restarts in [false, true] {
+        let mut spec = job("a");
+        spec.notify[0].on = vec![Failure, Recovery];
+        let mut office = Office::new(&[spec]);
+        let job = office.node.state().job_named("a").expect("it exists").id;
+        let [start, until] = [200, 500].map(|later| at(office.second + later).wall.second());
+        office.append(Record::Operation(Operation::PlanSilence(job, start, until, String::new())));
+        office.run("a", Failed);
+        for (seconds, wanted) in [(190, "failure"), (100, "resolved"), (200, ""), (100, "failure")]
+        {
+            if restarts {
+                office.restart(office.journal.len());
+            }
+            office.wait(seconds);
+            assert_eq!(office.events().join(" "), wanted, "{restarts}");
+        }
+    }
+}
+
+#[test]
 fn people_who_know_of_a_failure_hear_of_the_recovery_during_a_silence() {
     let rule = NotificationRule { mail: "ann".into(), ..NotificationRule::default() };
     let mut office = Office::new(&[Spec { notify: vec![rule], ..job("a") }]);
