@@ -94,7 +94,9 @@ impl RunPhase {
             Self::Running(_, _, started) | Self::Orphaned(_, started, _) => {
                 RunReport::Running(*started)
             }
-            // The leader may forget an end that was reported, so it must be on disk by then.
+            // The leader may forget an end that was reported, so it must be on disk by then. One
+            // that has taken no time may have had no process.
+            Self::Ending(ending, _) if ending.started == ending.finished => RunReport::Starting,
             Self::Ending(ending, _) => RunReport::Running(ending.started),
             Self::Ended(ending, tail) => RunReport::Ended(*ending, tail.clone()),
         }

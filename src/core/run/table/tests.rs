@@ -257,3 +257,15 @@ fn each_end_is_recorded_with_the_right_state_and_reason() {
         assert_eq!((ending.started, ending.finished), (exit.started, exit.finished));
     }
 }
+
+#[test]
+fn a_run_whose_end_is_being_written_is_running_only_if_it_has_had_a_process() {
+    let other = Launcher { instance: Some(B), late: false };
+    for (name, event, wanted) in [
+        ("asked", RunEvent::Unlisted(other), RunReport::Starting),
+        ("orphaned", RunEvent::ProcessGone(None), RunReport::Running(Wall(1))),
+    ] {
+        let (next, _) = step(run(), phase(name), event, NOW);
+        assert_eq!(next.map(|phase| phase.report()), Some(wanted), "{name}");
+    }
+}
