@@ -77,6 +77,8 @@ struct Tracked {
     not_before: Mono,
     /// No process may be started for the run after this time.
     deadline: Mono,
+    /// An earlier time at which it is given up, unless its node gets a session before.
+    session_deadline: Option<Mono>,
     /// Whether the node has got its order in the current session.
     is_ordered: bool,
     /// Whether its node has reported a process.
@@ -85,7 +87,20 @@ struct Tracked {
 
 impl Tracked {
     fn new(contact: RunContact, manual: bool, not_before: Mono, deadline: Mono) -> Self {
-        Self { contact, manual, not_before, deadline, is_ordered: false, has_started: false }
+        Self {
+            contact,
+            manual,
+            not_before,
+            deadline,
+            session_deadline: None,
+            is_ordered: false,
+            has_started: false,
+        }
+    }
+
+    /// Until when the run waits for a session of its node, if it was never ordered.
+    fn waits_until(&self) -> Mono {
+        self.session_deadline.unwrap_or(self.deadline)
     }
 }
 
@@ -190,7 +205,10 @@ impl Dispatch {
         self.sessions.insert(node);
         self.away.remove(&node);
         for run in self.runs_of(node) {
-            self.runs.entry((node, run)).and_modify(|tracked| tracked.is_ordered = false);
+            if let Some(tracked) = self.runs.get_mut(&(node, run)) {
+                tracked.is_ordered = false;
+                tracked.session_deadline = None;
+            }
             match self.contact(run) {
                 RunContact::Unsent => self.order_when_possible(state, run, now),
                 RunContact::Nothing
@@ -261,7 +279,7 @@ impl Dispatch {
                 continue;
             }
             let (end, at) = match tracked.contact {
-                RunContact::Unsent => (FinalState::Missed, tracked.deadline),
+                RunContact::Unsent => (FinalState::Missed, tracked.waits_until()),
                 RunContact::Running(_) if !rules::started_run_is_lost() => {
                     (FinalState::Missed, tracked.deadline)
                 }
@@ -306,6 +324,7 @@ impl Dispatch {
             }
             let left = launch::late_time_left(state, scheduler, job, run, now.wall);
             tracked.deadline = tracked.deadline.max(now.mono + left);
+            tracked.session_deadline = None;
         }
         self.retry_all(state, now);
     }
@@ -450,7 +469,7 @@ impl Dispatch {
         if now.mono < tracked.not_before {
             self.checks.arm(tracked.not_before, run);
         } else if !self.sessions.contains(&run.node) {
-            self.checks.arm(tracked.deadline, run);
+            self.checks.arm(tracked.waits_until(), run);
         } else if now.mono >= tracked.deadline {
             self.decide(run, FinalState::Missed, Reason::Unreachable, now);
         } else {

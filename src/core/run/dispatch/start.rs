@@ -76,7 +76,7 @@ impl Dispatch {
                 continue;
             }
             let Some(kept) = fire.run(run) else { continue };
-            let mut left = if state.applied() <= self.held_up {
+            let left = if state.applied() <= self.held_up {
                 launch::late_time_left(state, scheduler, job, run, now.wall)
             } else {
                 let left = |spec| launch::run_time_left(fire, kept, spec, now.wall);
@@ -84,20 +84,21 @@ impl Dispatch {
             };
             let has_waited_for_lock =
                 kept.not_before.is_some() && spec.as_ref().is_some_and(|it| !it.lock.is_empty());
+            let not_before = now.mono + launch::wait_left(kept, now.wall);
+            let mut tracked = Tracked::new(RunContact::Unsent, manual, not_before, now.mono + left);
             // Each waiter on a failed node would otherwise keep the lock for its start deadline.
             if has_waited_for_lock {
-                left = left.saturating_sub(self.silent_for(run.node, now));
+                let left = left.saturating_sub(self.silent_for(run.node, now));
+                tracked.session_deadline = Some(now.mono + left);
             }
-            let not_before = now.mono + launch::wait_left(kept, now.wall);
-            let deadline = now.mono + left;
-            let contact = RunContact::Unsent;
-            self.track(run, Tracked::new(contact, manual, not_before, deadline));
+            let waits_until = tracked.waits_until();
+            self.track(run, tracked);
             if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
                 self.checks.arm(not_before, run);
             } else if self.sessions.contains(&run.node) {
                 self.order(state, job, run, spec.as_ref(), now);
             } else if rules::run_waits_for_session() {
-                self.checks.arm(deadline, run);
+                self.checks.arm(waits_until, run);
             } else {
                 self.decide(run, FinalState::Missed, Reason::Unreachable, now);
             }

@@ -193,6 +193,23 @@ fn a_waiter_on_a_node_that_is_long_away_does_not_keep_the_lock() {
 }
 
 #[test]
+fn a_waiter_whose_node_returns_in_time_has_its_whole_start_deadline() {
+    let mut leader = leader(&locked());
+    leader.dispatch.claimed(&leader.state, &Scheduler::default(), leader.job, at(10));
+    polled(&mut leader.dispatch);
+    let waiter = leader.claim(20, "");
+    leader.dispatch.session_ended(waiter.node, at(30));
+    assert_eq!(leader.take(end(leader.run, FinalState::Missed, 80), 80), "settle");
+    let Leader { state, dispatch, .. } = &mut leader;
+    dispatch.session_began(state, waiter.node, at(89));
+    assert_eq!(polled(dispatch), "order");
+    for (second, says) in [(139, "order"), (140, "finish missed")] {
+        dispatch.report(state, waiter, RunReport::NeverStarted, at(second));
+        assert_eq!(polled(dispatch), says, "{second}");
+    }
+}
+
+#[test]
 fn the_lock_timeout_of_a_retry_begins_after_its_delay() {
     let mut leader = leader(&locked());
     leader.dispatch.claimed(&leader.state, &Scheduler::default(), leader.job, at(10));
