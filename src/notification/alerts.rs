@@ -9,7 +9,7 @@ use bellwether_core::job::fields::recipient::recipients;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{JobHealth, RecentRuns, RunStarts, Scheduler, earliest_start};
 use bellwether_core::store::{
-    FinalState, FireTrigger, Job, Notification, NotifiedAlert, Silence, State, Status,
+    DueTime, FinalState, FireTrigger, Job, Notification, NotifiedAlert, Silence, State, Status,
 };
 
 use super::subscribers::is_subscribed;
@@ -116,7 +116,8 @@ pub(super) fn examine(
         .map(|(recipient, notified)| (recipient, *notified))
         .collect();
     let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
-    let mut findings = Examination::default();
+    let forgotten = ended_misses(state, id, rules);
+    let mut findings = Examination { forgotten, ..Examination::default() };
     if !rules.is_empty()
         && let Some(job) = state.job(id)
     {
@@ -168,6 +169,35 @@ pub(super) fn examine(
         }
     }
     findings
+}
+
+/// The keys of the notified misses of the job `id` that are over, or whose recipient has left.
+fn ended_misses(state: &State, id: JobId, rules: &[NotificationRule]) -> Vec<(JobId, RecipientId)> {
+    let is_named = |to| rules.iter().flat_map(recipients).any(|one| one.id() == to);
+    let mut ended = Vec::new();
+    for (key @ (_, to), notified) in state.notifications().notified_misses(id) {
+        if !is_named(to) || state.job(id).is_none_or(|job| has_made_good(job, notified.since)) {
+            ended.push(key);
+        }
+    }
+    ended
+}
+
+/// Whether `job` has succeeded on all its nodes after the miss at `since`. For the health of the
+/// job, those on which it did not start do not count.
+fn has_made_good(job: &Job, since: Wall) -> bool {
+    if job.counts().last_success < Some(since) {
+        return false;
+    }
+    let is_good = |due: DueTime<'_>| {
+        due.outcome() == Some(FinalState::Succeeded) && due.finished() >= Some(since)
+    };
+    let counts = |due: &DueTime<'_>| due.outcome().is_some_and(|end| end != FinalState::Skipped);
+    let mut ended = job.due_times().filter(counts);
+    // Without a history, the counts are all that is known.
+    job.facts.keep == 0
+        || ended.next().is_some_and(is_good)
+        || ended.take_while(|due| due.at.wall() > since).any(is_good)
 }
 
 impl Examined<'_> {
@@ -304,6 +334,8 @@ impl Examined<'_> {
                     self.notify(to, alert.kind, alert.since, None);
                 }
             }
+            // Whoever knows of missed due times need not hear that a success is overdue.
+            (None, Some(Alert { kind: NotificationKind::Late, .. })) if self.knows_misses(to) => {}
             (None, Some(alert)) => {
                 let is_stable = !alert.kind.is_alert() || self.changes() <= CHANGES_MAX;
                 let kind = if is_stable { alert.kind } else { NotificationKind::Unstable };
@@ -326,16 +358,6 @@ impl Examined<'_> {
                     self.look_again(day_later(notified.at));
                 }
             }
-            // Whoever knows of missed due times need not hear that a success is overdue.
-            (Some(notified), alert) if notified.kind == NotificationKind::Missed => match alert {
-                Some(Alert { kind, since }) if kind != NotificationKind::Late => {
-                    self.notify(to, kind, since, None);
-                }
-                _ if self.has_succeeded_since(notified) && self.has_succeeded_everywhere() => {
-                    self.findings.forgotten.push((self.job.id, to));
-                }
-                _ => {}
-            },
             (Some(notified), None) if self.is_still_open(notified) => {}
             (Some(notified), None) if self.is_still_failing(notified) => {}
             (Some(notified), None) => self.end(recovers, to, notified),
@@ -389,12 +411,13 @@ impl Examined<'_> {
         }
     }
 
-    /// Whether the newest due time that was to run has succeeded on all its nodes. For the health
-    /// of the job, those on which it did not start do not count.
-    fn has_succeeded_everywhere(&self) -> bool {
-        let outcomes = self.job.due_times().filter_map(|due| due.outcome());
-        let mut outcomes = outcomes.filter(|end| *end != FinalState::Skipped);
-        outcomes.next().is_none_or(|end| end == FinalState::Succeeded)
+    /// Whether `to` has heard of missed due times that go on, and no silence has ended since.
+    fn knows_misses(&self, to: RecipientId) -> bool {
+        self.state.notifications().notified_misses(self.job.id).any(|(key, notified)| {
+            key.1 == to
+                && !self.findings.forgotten.contains(&key)
+                && self.ended_silence.is_none_or(|silence| notified.at >= silence.until)
+        })
     }
 
     fn notify(

@@ -26,6 +26,7 @@ use super::readable::{LocalClock, between, spoken};
 
 /// Longest reason in a sentence, in bytes.
 const REASON_MAX_BYTES: usize = 500;
+const LOST: &str = "nobody knows how it ended";
 
 /// One notification, and what the state knows about its job and its run. Both may be gone.
 pub(super) struct NotificationFacts<'a> {
@@ -47,6 +48,8 @@ pub(super) struct NotificationFacts<'a> {
     /// notification itself.
     alert: NotificationKind,
     missed_because: String,
+    /// Whether the recipient knows of missed due times that are not over.
+    has_misses: bool,
     now: Wall,
     pub(super) next: Option<Wall>,
 }
@@ -82,6 +85,7 @@ impl<'a> NotificationFacts<'a> {
             alert,
             NotificationKind::Missed | NotificationKind::Late | NotificationKind::Long
         );
+        let mut misses = state.notifications().notified_misses(notification.job);
         Self {
             notification,
             job,
@@ -93,6 +97,7 @@ impl<'a> NotificationFacts<'a> {
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
             missed_because: job
                 .map_or_else(String::new, |job| missed(context, job, execution, &clock)),
+            has_misses: misses.any(|((_, to), _)| to == notification.recipient),
             clock,
             alert,
             now,
@@ -107,6 +112,7 @@ impl<'a> NotificationFacts<'a> {
         }
         match self.notification.kind {
             NotificationKind::Failure => "failing",
+            NotificationKind::Recovery if self.has_misses => "partly recovered",
             NotificationKind::Recovery => "recovered",
             NotificationKind::Missed if self.is_lost() => "lost",
             NotificationKind::Missed => "missed",
@@ -195,6 +201,8 @@ impl<'a> NotificationFacts<'a> {
         let notification = self.notification;
         let ended = self.ending().map(|ending| ending.finished);
         let at = self.clock.show_with_zone(ended.unwrap_or(notification.at));
+        let rest =
+            if self.has_misses { " The alert about its missed runs stays open." } else { "" };
         let on = if self.node.is_empty() { String::new() } else { format!(" on {}", self.node) };
         match self.alert {
             _ if notification.kind == NotificationKind::Reminder => {
@@ -216,7 +224,7 @@ impl<'a> NotificationFacts<'a> {
                 format!("{name} succeeded{on} at {at}{}, with output.", self.took())
             }
             NotificationKind::Resolved => {
-                format!("The alert about {name} has ended: {}.", self.why_resolved())
+                format!("The alert about {name} has ended: {}.{rest}", self.why_resolved())
             }
             NotificationKind::Failure
             | NotificationKind::Reminder
@@ -233,7 +241,7 @@ impl<'a> NotificationFacts<'a> {
                 format!("{name} failed{on} at {at}{}{tries}{took}{}.", self.rerun(), self.reason())
             }
             NotificationKind::Recovery => {
-                format!("{name} recovered at {at}{}, {}.", self.rerun(), self.ended_alert())
+                format!("{name} recovered at {at}{}, {}.{rest}", self.rerun(), self.ended_alert())
             }
             NotificationKind::Missed if self.is_lost() => {
                 format!("A run of {name}{on} was lost at {at}{}.", self.reason())
@@ -308,7 +316,10 @@ impl<'a> NotificationFacts<'a> {
 
     /// The end of the run in a few words.
     fn outcome(&self) -> String {
-        let Some(ending) = self.ending() else { return "failed".into() };
+        let Some(ending) = self.ending() else {
+            let is_lost = self.alert == NotificationKind::Missed;
+            return if is_lost { LOST } else { "failed" }.into();
+        };
         let output = self.output.unwrap_or_default();
         if let Some(failure) = self.cause().and_then(|cause| cause.request_failure(output)) {
             return shortened(&escape_control(&failure), REASON_MAX_BYTES).to_owned();
@@ -320,7 +331,7 @@ impl<'a> NotificationFacts<'a> {
             (FinalState::Failed, None, None) => "could not start".into(),
             (FinalState::TimedOut, ..) => "timed out".into(),
             (FinalState::Killed, ..) => "killed".into(),
-            (FinalState::Lost, ..) => "nobody knows how it ended".into(),
+            (FinalState::Lost, ..) => LOST.into(),
             (FinalState::Skipped | FinalState::Missed, ..) => "did not start".into(),
             (FinalState::Succeeded, ..) => "failed".into(),
         }
@@ -358,9 +369,10 @@ impl<'a> NotificationFacts<'a> {
         })
     }
 
-    /// Whether nobody knows how the run has ended.
+    /// Whether a notification of the kind `Missed` is about a lost run.
     fn is_lost(&self) -> bool {
-        self.ending().is_some_and(|ending| ending.end == FinalState::Lost)
+        self.notification.count == 0
+            || self.ending().is_some_and(|ending| ending.end == FinalState::Lost)
     }
 
     /// How long the alert took that is over, and how often the job has failed in that time.

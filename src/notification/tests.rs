@@ -897,9 +897,12 @@ fn a_lost_run_is_told_unless_it_is_the_failure_that_is_told() {
 }
 
 #[test]
-fn a_new_leader_tells_of_misses_during_a_failure_unless_they_go_on_from_decided_ones() {
+fn with_an_older_server_misses_during_a_failure_are_told_unless_they_go_on_from_decided_ones() {
     for (first, wanted) in [("04:00", &[][..]), ("06:00", &[NotificationKind::Missed])] {
         let mut world = World::new();
+        let server = world.state.member(node()).expect("it is registered").clone();
+        let schema = bellwether_core::job::Feature::Outcomes.schema() - 1;
+        world.apply("00:00", Record::Node(Member { schema, ..server }));
         let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
         let job = world.job(Spec { notify: vec![rule], ..named("a") });
         world.run(job, "03:00", Some((FinalState::Failed, b"")));

@@ -13,11 +13,11 @@ use bellwether_base::ident::{Index, JobId, NodeId, RecipientId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::recipient::{recipients, rules};
-use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{RunStarts, Scheduler};
 use bellwether_core::store::{
-    Execution, FinalState, Job, JobCursor, Notification, NotificationChanges, NotifiedAlert, Skip,
-    SkipReason, SkippedTimes, State, StateChange,
+    Execution, FinalState, Job, JobCursor, Notification, NotificationChanges, Skip, SkipReason,
+    SkippedTimes, State, StateChange,
 };
 
 use super::alerts::examine;
@@ -44,7 +44,7 @@ const CATCH_UP: Duration = Duration::from_secs(3_600);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct MissEvent {
     at: Wall,
-    /// How many due times were missed.
+    /// How many due times were missed; 0 for a lost run.
     count: u32,
     run: Option<RunId>,
     /// The first due time, if it was found in an entry of the history that several skips share.
@@ -55,6 +55,21 @@ struct MissEvent {
 impl MissEvent {
     fn new(at: Wall, count: u32, run: Option<RunId>) -> Self {
         Self { at, count, run, shared_from: None }
+    }
+
+    /// `None` unless the run was missed or lost. A retry that never started leaves a failure.
+    fn of_run(at: Wall, execution: &Execution) -> Option<Self> {
+        let count = match execution.run.outcome()?.end {
+            FinalState::Missed => 1,
+            FinalState::Lost => 0,
+            _ => return None,
+        };
+        Some(Self::new(at, count, Some(execution.id())))
+    }
+
+    /// Each lost run is notified, because someone must check its effects.
+    fn is_lost(&self) -> bool {
+        self.count == 0
     }
 }
 
@@ -106,8 +121,7 @@ impl Watch {
             self.note(state, job, None);
         }
         for run in state.ended() {
-            let event = MissEvent::new(at, 1, Some(run.execution.id()));
-            self.note(state, run.job, is_missed(&run.execution).then_some(event));
+            self.note(state, run.job, MissEvent::of_run(at, &run.execution));
         }
         for SkippedTimes { skip, runs, .. } in state.skipped() {
             let count = u32::try_from(*runs).unwrap_or(u32::MAX);
@@ -125,7 +139,8 @@ impl Watch {
         let has_rules = |job: &Job| !SpecReader::new(&job.spec).notify().is_default();
         let concerns = self.has_defaults
             || state.job(job).is_some_and(has_rules)
-            || state.notifications().notified(job).next().is_some();
+            || state.notifications().notified(job).next().is_some()
+            || state.notifications().notified_misses(job).next().is_some();
         if !concerns {
             return;
         }
@@ -133,7 +148,7 @@ impl Watch {
             let events = self.changed.entry(job).or_default();
             if events.len() < EVENTS_MAX {
                 events.extend(event);
-            } else if event.is_some_and(|event| is_lost(state, job, event.run)) {
+            } else if event.is_some_and(|event| event.is_lost()) {
                 self.runs.dropped += 1;
             }
         } else {
@@ -199,7 +214,7 @@ impl Watch {
                 // Whoever hears of missed due times need not hear that a success is overdue.
                 new.retain(|notification| notification.kind != NotificationKind::Late);
             }
-            for event in merge_misses(state, id, events) {
+            for event in merge_misses(events) {
                 for notification in notifications_of(id, &rules, event, &new) {
                     if is_new_to_recipient(
                         state,
@@ -316,20 +331,11 @@ fn remove_successes_that_recover(decided: &mut Vec<Notification>) {
     });
 }
 
-/// Whether `run` of `job` was lost. Each such run is notified, because someone must check its
-/// effects.
-fn is_lost(state: &State, job: JobId, run: Option<RunId>) -> bool {
-    let execution = run.and_then(|run| state.job(job)?.execution(run));
-    let ending = execution.and_then(|execution| execution.run.outcome());
-    ending.is_some_and(|ending| ending.end == FinalState::Lost)
-}
-
 /// `events` with one for all due times that the job has missed.
-fn merge_misses(state: &State, job: JobId, events: Vec<MissEvent>) -> Vec<MissEvent> {
-    let is_miss = |event: &MissEvent| !is_lost(state, job, event.run);
+fn merge_misses(events: Vec<MissEvent>) -> Vec<MissEvent> {
     let mut merged: Vec<MissEvent> = Vec::new();
     for event in events {
-        match merged.iter_mut().find(|first| is_miss(&event) && is_miss(first)) {
+        match merged.iter_mut().find(|first| !event.is_lost() && !first.is_lost()) {
             Some(first) => {
                 first.count = first.count.saturating_add(event.count);
                 first.shared_from = first.shared_from.into_iter().chain(event.shared_from).min();
@@ -350,37 +356,41 @@ fn is_new_to_recipient(
     new: &[Notification],
     forgotten: &mut Vec<(JobId, RecipientId)>,
 ) -> bool {
-    let Notification { job, recipient, at, count, run, .. } = *notification;
-    let has_changed = forgotten.contains(&(job, recipient))
-        || new.iter().any(|new| new.recipient == recipient && new.kind.ends_alert());
-    if has_changed || is_lost(state, job, run) {
+    let Notification { job, recipient, at, .. } = *notification;
+    if event.is_lost() {
         return true;
     }
-    match state.notifications().notified(job).find(|(to, _)| *to == recipient) {
-        None => true,
-        Some((_, notified @ NotifiedAlert { kind: NotificationKind::Missed, .. })) => {
-            let own = rules.iter().filter(|rule| recipients(rule).any(|to| to.id() == recipient));
-            let is_due =
-                own.filter_map(|rule| rule.remind).any(|remind| notified.at + remind <= at);
-            if is_due {
-                forgotten.push((job, recipient));
-            }
-            is_due
-        }
-        // The state keeps one alert per job, so only the history shows earlier misses.
-        Some((_, notified)) => {
-            let misses = state.job(job).map(|job| {
-                let mut due_times = job.due_times().take(SEARCHED_MAX);
-                let success = due_times.find(|due| due.outcome() == Some(FinalState::Succeeded));
-                let since = success.and_then(|due| due.finished()).unwrap_or(job.created);
-                missed_since(job, since.min(notified.since))
-            });
-            let all = misses.iter().flatten().filter(|miss| !is_lost(state, job, miss.run));
-            let all: u64 = all.map(|miss| u64::from(miss.count)).sum();
-            let decided = state.notifications().until();
-            all <= u64::from(count) && event.shared_from.is_none_or(|first| first > decided)
-        }
+    let known = state.notifications().notified_misses(job).find(|((_, to), _)| *to == recipient);
+    let Some((key, notified)) = known else {
+        let ends = |new: &Notification| new.recipient == recipient && new.kind.ends_alert();
+        return state.supports(Feature::Outcomes)
+            || forgotten.contains(&(job, recipient))
+            || new.iter().any(ends)
+            || !has_missed_before(state, (job, recipient), event);
+    };
+    if forgotten.contains(&key) {
+        return true;
     }
+    let own = rules.iter().filter(|rule| recipients(rule).any(|to| to.id() == recipient));
+    let is_due = own.filter_map(|rule| rule.remind).any(|remind| notified.at + remind <= at);
+    if is_due {
+        forgotten.push(key);
+    }
+    is_due
+}
+
+/// Whether a job has missed due times before `event`, while the recipient knew of its alert. With
+/// an older server, the state keeps only that alert, so the history must tell.
+fn has_missed_before(state: &State, (id, to): (JobId, RecipientId), event: MissEvent) -> bool {
+    let alert = state.notifications().notified(id).find(|(other, _)| *other == to);
+    let (Some(job), Some((_, alert))) = (state.job(id), alert) else { return false };
+    let mut due_times = job.due_times().take(SEARCHED_MAX);
+    let success = due_times.find(|due| due.outcome() == Some(FinalState::Succeeded));
+    let since = success.and_then(|due| due.finished()).unwrap_or(job.created);
+    let misses = missed_since(job, since.min(alert.since));
+    let all: u64 = misses.iter().map(|miss| u64::from(miss.count)).sum();
+    let decided = state.notifications().until();
+    all > u64::from(event.count) || event.shared_from.is_some_and(|first| first <= decided)
 }
 
 /// The notifications about an event. Whoever hears that its run has failed does not need them.
@@ -424,18 +434,12 @@ fn missed_since(job: &Job, since: Wall) -> Vec<MissEvent> {
         events.push(MissEvent { shared_from, ..MissEvent::new(*wall, skip.count, None) });
     }
     // A run may have ended after those that began later.
-    for execution in job.newest_executions().filter(is_missed) {
+    for execution in job.newest_executions() {
         if let Some(ending) = execution.run.outcome().filter(|ending| ending.finished > since) {
-            events.push(MissEvent::new(ending.finished, 1, Some(execution.id())));
+            events.extend(MissEvent::of_run(ending.finished, &execution));
         }
     }
     events
-}
-
-/// Whether the run was missed or lost. A retry that never started leaves a failure instead.
-fn is_missed(execution: &Execution) -> bool {
-    let end = execution.run.outcome().map(|ending| ending.end);
-    matches!(end, Some(FinalState::Missed | FinalState::Lost))
 }
 
 /// Whether recipients hear of `skip`. They don't if the definition of the job has asked for it.

@@ -49,6 +49,7 @@ pub enum Feature {
     /// and that of an older due time leaves the status of its job. An entry of skips has no other
     /// due time in its range. The runs of a deleted job count for the next job of that name.
     /// A silence may be planned.
+    /// That a recipient knows of missed due times is kept apart from the alert of the job.
     Outcomes,
 }
 

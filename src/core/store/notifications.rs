@@ -7,6 +7,7 @@
 mod addresses;
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use bellwether_base::codec::{
     Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields, variants,
@@ -28,15 +29,17 @@ pub const RUNS_WAITING_MAX: usize = 10_000;
 /// The limit for all notifications while a server is older than [`Feature::Reports`].
 const OLD_WAITING_MAX: usize = 1_000;
 /// Maximum number of pairs of a job and a recipient that knows of its alert. Beyond it, further
-/// alerts are not sent.
+/// alerts are not sent. As many may know of misses.
 pub const NOTIFIED_MAX: usize = 100_000;
 /// There is room for the end of each alert.
 const ENDS_WAITING_MAX: usize = WAITING_MAX + NOTIFIED_MAX;
 
 /// Marks the subjects that are nodes. The id of a job is the index of a record, which is lower.
 const NODE_SUBJECT: u64 = 1 << 62;
+/// Marks the subjects that are the missed due times of a job.
+const MISS_SUBJECT: u64 = 1 << 61;
 
-/// A job or a [`node_subject`], and a recipient.
+/// A job, its misses or a [`node_subject`], and a recipient.
 type AlertKey = (JobId, RecipientId);
 
 /// What stands in place of a job in the notifications and alerts about `node`.
@@ -47,6 +50,11 @@ pub fn node_subject(node: NodeId) -> JobId {
 /// The node that `subject` stands for; `None` if it is a job.
 pub fn subject_node(subject: JobId) -> Option<NodeId> {
     NodeId::new(u32::try_from(subject.0.checked_sub(NODE_SUBJECT)?).ok()?)
+}
+
+/// The subject under which it is kept that recipients know of missed due times of `job`.
+fn miss_subject(job: JobId) -> JobId {
+    JobId(MISS_SUBJECT | job.0)
 }
 
 /// One notification to one recipient about one job or node.
@@ -62,7 +70,7 @@ pub struct Notification {
     pub at: Wall,
     /// Since when the alert has been active; like `at` if the notification is not about an alert.
     pub since: Wall,
-    /// How often it has failed in a row, or how many due times it has missed.
+    /// How often it has failed in a row, or how many due times it has missed: 0 for a lost run.
     pub count: u32,
     /// The run that is the reason, if there is one.
     pub run: Option<RunId>,
@@ -146,6 +154,8 @@ pub struct Notifications {
     position: Option<RunPosition>,
     waiting: BTreeMap<RecipientId, WaitingNotifications>,
     notified: BTreeMap<AlertKey, NotifiedAlert>,
+    /// The same for each [`miss_subject`]. An outage must not take the room of other alerts.
+    misses: BTreeMap<AlertKey, NotifiedAlert>,
     /// Each with the newest notification that ends its alert.
     subscriptions: BTreeMap<AlertKey, (Subscription, Option<NotificationId>)>,
     /// The addresses of those queues in `waiting` that have deferred mail.
@@ -206,15 +216,26 @@ impl Notifications {
         self.waiting.get(&recipient).map_or(0, |waiting| waiting.dropped)
     }
 
-    /// The alert of `job` that its recipients know of.
+    /// The alert of `job` that its recipients know of, apart from missed due times.
     pub fn notified(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &NotifiedAlert)> {
-        let range = (job, RecipientId(0))..=(job, RecipientId(u64::MAX));
-        self.notified.range(range).map(|((_, recipient), notified)| (*recipient, notified))
+        let known = self.notified.range(keys_of(job));
+        let alerts = known.filter(|(_, notified)| notified.kind != NotificationKind::Missed);
+        alerts.map(|((_, recipient), notified)| (*recipient, notified))
     }
 
-    /// The jobs of whose alerts recipients know, in order of id. A job may come more than once.
+    /// The recipients that know of missed due times of `job`, each in the key by which that is
+    /// forgotten. Without [`Feature::Outcomes`], the misses share the place of the job's alert.
+    pub fn notified_misses(&self, job: JobId) -> impl Iterator<Item = (AlertKey, &NotifiedAlert)> {
+        let known = self.misses.range(keys_of(miss_subject(job)));
+        let known = known.chain(self.notified.range(keys_of(job)));
+        let misses = known.filter(|(_, notified)| notified.kind == NotificationKind::Missed);
+        misses.map(|(key, notified)| (*key, notified))
+    }
+
+    /// The jobs of whose alerts or misses recipients know. A job may come more than once.
     pub fn alerted_jobs(&self) -> impl Iterator<Item = JobId> + '_ {
-        self.notified.range(..(JobId(NODE_SUBJECT), RecipientId(0))).map(|((job, _), _)| *job)
+        let alerts = self.notified.range(..(JobId(NODE_SUBJECT), RecipientId(0)));
+        alerts.chain(&self.misses).map(|((subject, _), _)| JobId(subject.0 & !MISS_SUBJECT))
     }
 
     /// The alerts of nodes that recipients know of.
@@ -251,8 +272,8 @@ impl Notifications {
             }
             self.settle(settled, &mut changed);
         }
-        for trouble in forgotten {
-            self.notified.remove(&trouble);
+        for key @ (subject, _) in forgotten {
+            self.known_about(subject).remove(&key);
         }
         for notification in decided {
             changed.push((notification.job, notification.recipient));
@@ -271,9 +292,14 @@ impl Notifications {
             let Some(notification) = waiting.notifications.remove(&id) else { continue };
             let key = (notification.job, recipient);
             changed.push(key);
-            let is_known = self.notified.get(&key).is_some_and(|notified| notified.first == id);
-            if !delivered && is_known {
-                self.notified.remove(&key);
+            if delivered {
+                continue;
+            }
+            let of_misses = (miss_subject(notification.job), recipient);
+            for (known, key) in [(&mut self.notified, key), (&mut self.misses, of_misses)] {
+                if known.get(&key).is_some_and(|notified| notified.first == id) {
+                    known.remove(&key);
+                }
             }
         }
         let is_over = waiting.notifications.is_empty();
@@ -286,7 +312,7 @@ impl Notifications {
         self.last.0 += 1;
         let id = self.last;
         if notification.report.is_none() {
-            self.change_alert(id, &notification, wall);
+            self.change_alert(id, &notification, wall, schema);
         }
         let max = match notification.kind {
             NotificationKind::Silent => return,
@@ -309,35 +335,36 @@ impl Notifications {
         }
     }
 
-    fn change_alert(&mut self, id: NotificationId, notification: &Notification, wall: Wall) {
-        let key = (notification.job, notification.recipient);
-        match notification.kind {
+    fn known_about(&mut self, subject: JobId) -> &mut BTreeMap<AlertKey, NotifiedAlert> {
+        if subject.0 & MISS_SUBJECT == 0 { &mut self.notified } else { &mut self.misses }
+    }
+
+    fn change_alert(&mut self, id: NotificationId, new: &Notification, wall: Wall, schema: u16) {
+        let Notification { job, recipient, kind, since, count, first, .. } = *new;
+        let is_apart = kind == NotificationKind::Missed && Feature::Outcomes.is_in(schema);
+        let subject = if is_apart { miss_subject(job) } else { job };
+        let key = (subject, recipient);
+        let known = self.known_about(subject);
+        match kind {
             kind if kind.is_alert() || kind == NotificationKind::Silent => {
-                if self.notified.len() < NOTIFIED_MAX || self.notified.contains_key(&key) {
-                    let first = notification.first.unwrap_or(id);
-                    let notified =
-                        NotifiedAlert { kind, since: notification.since, at: wall, first };
-                    self.notified.insert(key, notified);
+                if known.len() < NOTIFIED_MAX || known.contains_key(&key) {
+                    let first = first.unwrap_or(id);
+                    known.insert(key, NotifiedAlert { kind, since, at: wall, first });
                 }
             }
             NotificationKind::Reminder => {
-                if let Some(notified) = self.notified.get_mut(&key) {
+                if let Some(notified) = known.get_mut(&key) {
                     notified.at = wall;
                 }
             }
             NotificationKind::Recovery | NotificationKind::Resolved => {
-                self.notified.remove(&key);
+                known.remove(&key);
                 self.subscriptions.entry(key).and_modify(|(_, end)| *end = Some(id));
             }
-            NotificationKind::Missed if self.notified.len() < NOTIFIED_MAX => {
-                let kind = notification.kind;
-                let since = notification.since;
-                self.notified.entry(key).or_insert(NotifiedAlert {
-                    kind,
-                    since,
-                    at: wall,
-                    first: id,
-                });
+            // A lost run says nothing about missed due times.
+            NotificationKind::Missed if is_apart && count == 0 => {}
+            NotificationKind::Missed if known.len() < NOTIFIED_MAX => {
+                known.entry(key).or_insert(NotifiedAlert { kind, since, at: wall, first: id });
             }
             NotificationKind::Missed
             | NotificationKind::Start
@@ -369,10 +396,10 @@ impl Notifications {
                 });
             notifications.chain(dropped)
         });
-        let notified = self
-            .notified
-            .iter()
-            .map(|((job, to), notified)| NotificationEntry::NotifiedAlert(*job, *to, *notified));
+        let notified =
+            self.notified.iter().chain(&self.misses).map(|((job, to), notified)| {
+                NotificationEntry::NotifiedAlert(*job, *to, *notified)
+            });
         let position = self.position.map(NotificationEntry::Position);
         let subscriptions = self.subscriptions.iter().map(|(key, (subscription, end))| {
             NotificationEntry::Subscription(*key, subscription.clone(), *end)
@@ -414,9 +441,10 @@ impl Notifications {
             }
             NotificationEntry::NotifiedAlert(job, recipient, notified) => {
                 let key = (job, recipient);
-                let follows = self.notified.last_key_value().is_none_or(|(last, _)| *last < key);
-                self.notified.insert(key, notified);
-                follows && notified.first <= self.last && self.notified.len() <= NOTIFIED_MAX
+                let known = self.known_about(job);
+                let follows = known.last_key_value().is_none_or(|(last, _)| *last < key);
+                known.insert(key, notified);
+                follows && known.len() <= NOTIFIED_MAX && notified.first <= self.last
             }
         }
     }
@@ -432,6 +460,11 @@ impl Notifications {
         waiting.insert(id, one);
         follows && id <= self.last && waiting.len() <= ENDS_WAITING_MAX
     }
+}
+
+/// The keys of all recipients of `subject`.
+fn keys_of(subject: JobId) -> RangeInclusive<AlertKey> {
+    (subject, RecipientId(0))..=(subject, RecipientId(u64::MAX))
 }
 
 /// A part of a snapshot about notifications.
@@ -636,7 +669,7 @@ mod tests {
             (&[Late, Failure], Some(Failure)),
             (&[Failure, Reminder], Some(Failure)),
             (&[Failure, Recovery], None),
-            (&[Missed], Some(Missed)),
+            (&[Missed], None),
             (&[Failure, Missed], Some(Failure)),
             (&[Reminder], None),
         ] {
@@ -653,11 +686,47 @@ mod tests {
     }
 
     #[test]
+    fn misses_are_known_beside_an_alert_unless_a_server_is_older() {
+        use NotificationKind::{Failure, Long, Missed, Recovery, Resolved};
+        for (kinds, by_older) in [
+            (&[Missed][..], true),
+            (&[Missed, Failure], false),
+            (&[Missed, Long, Resolved], false),
+            (&[Failure, Missed, Recovery], false),
+        ] {
+            for (schema, wanted) in [(SCHEMA, true), (Feature::Outcomes.schema() - 1, by_older)] {
+                let mut notifications = Notifications::default();
+                let decided = kinds.iter().map(|kind| notification(1, 5, *kind)).collect();
+                let changes = NotificationChanges { decided, ..Default::default() };
+                notifications.apply(changes, Wall(0), schema);
+                let forgotten: Vec<_> =
+                    notifications.notified_misses(JobId(1)).map(|(key, _)| key).collect();
+                assert_eq!(forgotten.len(), usize::from(wanted), "{kinds:?}, {schema}");
+                assert!(notifications.alerted_jobs().all(|job| job == JobId(1)));
+                let changes = NotificationChanges { forgotten, ..Default::default() };
+                notifications.apply(changes, Wall(0), SCHEMA);
+                assert_eq!(notifications.notified_misses(JobId(1)).count(), 0);
+            }
+        }
+    }
+
+    #[test]
+    fn misses_have_a_limit_of_their_own() {
+        let mut notifications = Notifications::default();
+        let missed = |job| notification(job, 5, NotificationKind::Missed);
+        decide(&mut notifications, (0..=NOTIFIED_MAX as u64).map(missed).collect());
+        decide(&mut notifications, vec![notification(1, 5, NotificationKind::Failure)]);
+        assert_eq!((notifications.misses.len(), notifications.notified.len()), (NOTIFIED_MAX, 1));
+    }
+
+    #[test]
     fn a_recipient_that_was_not_reached_does_not_know_of_the_trouble() {
         for (delivered, left) in [(true, 1), (false, 0)] {
             let mut notifications = Notifications::default();
-            decide(&mut notifications, vec![notification(1, 5, NotificationKind::Failure)]);
-            settle(&mut notifications, 5, &[1], delivered);
+            let kinds = [NotificationKind::Failure, NotificationKind::Missed];
+            decide(&mut notifications, kinds.map(|kind| notification(1, 5, kind)).into());
+            settle(&mut notifications, 5, &[1, 2], delivered);
+            assert_eq!(notifications.notified_misses(JobId(1)).count(), left);
             assert_eq!(known(&notifications, 1).len(), left);
             assert_eq!(notifications.recipients().count(), 0);
         }
@@ -746,6 +815,7 @@ mod tests {
         let all = [(1, 5), (1, 6), (2, 5)]
             .map(|(job, to)| notification(job, to, NotificationKind::Failure));
         decide(&mut notifications, all.to_vec());
+        decide(&mut notifications, vec![notification(1, 7, NotificationKind::Missed)]);
         settle(&mut notifications, 6, &[2], true);
         notifications.position = Some(RunPosition { index: Index(3), defaults: 4 });
         notifications.subscribe((JobId(1), RecipientId(6)), subscription());

@@ -21,6 +21,7 @@ use crate::testing::{answered, ask, at, every_second, node_after, node_id, recor
 use crate::{Durable, Input, Node};
 
 mod addresses;
+mod misses;
 mod reports;
 mod silences;
 

@@ -2,7 +2,7 @@
 
 use bellwether_core::store::Record;
 
-use super::history::{Fire, History, Part, Run, id_of};
+use super::history::{Fire, History, Part, id_of};
 use super::jobs::SHORT;
 use super::live::{NO_PROCESS_IS_NOT_LONG, is_long};
 use super::trial::{SKEW_MS, Trial};
@@ -13,7 +13,7 @@ const RECOVERY_IS_TRUE: &str = "a recovery follows a success of the failed due t
 const RESOLVED_IS_TRUE: &str = "no alert is resolved while its problem lasts";
 const UNSTABLE_IS_TRUE: &str = "only a job whose due times fail and succeed in turn is unstable";
 const MISS_IS_TRUE: &str = "a missed follows a miss or a loss";
-const ONE_MISSED: &str = "one missed is sent until a success on all nodes, or the end of an alert";
+const ONE_MISSED: &str = "one missed is sent until the job has succeeded on all nodes";
 const ONE_FAILURE: &str = "one failure is sent until the alert has ended";
 const ALL_IS_TOLD: &str = "the recipient knows of each problem, and of its end";
 
@@ -108,22 +108,16 @@ impl Trial {
             || alert.event == "late"
     }
 
-    /// Each lost run is reported, but a miss only if none was since a success on all nodes. Whoever
-    /// has heard that the job has recovered must hear that it still misses due times.
+    /// Each lost run is reported, but a miss only if none was since a success on all nodes.
     fn is_new_miss(&self, case: &Case<'_>) -> bool {
-        let is_of_miss = |it: &&Notification| {
-            let mut lost = case.history.runs.iter().filter(|run| run.state == "lost");
-            it.event == "missed" && lost.all(|run| Some(&run.id) != it.run.as_ref())
-        };
+        let is_of_miss = |it: &&Notification| it.is_of_miss(case.history);
         let Some(last) = case.before.iter().rfind(is_of_miss) else { return true };
         let is_later =
             |part: &Part| self.known_by.get(&part.run.id).is_none_or(|at| *at + SKEW_MS >= last.at);
         let is_end = |fire: &Fire| {
             fire.parts.values().all(|it| it.is("succeeded")) && fire.parts.values().any(is_later)
         };
-        let mut since = case.before.iter().rev().take_while(|it| !is_of_miss(it));
         !is_of_miss(&case.new)
-            || since.any(|it| it.event == "recovery")
             || case.ended_fires().any(is_end)
             || self.was_suspended_since(case, last)
     }
@@ -147,17 +141,24 @@ impl Trial {
         let has_missed = history.runs.iter().any(|run| run.state == "missed" && run.attempt == 1)
             || history.ranges.iter().any(|range| range.state == "missed");
         if has_missed && !self.was_suspended(job, i64::MIN, i64::MAX) {
-            let is_told = |it: &Notification| ["missed", "failure"].contains(&it.event);
-            self.check(ALL_IS_TOLD, all.iter().any(is_told), case);
-            let recovered = all.iter().rposition(|it| it.event == "recovery");
-            let since = &all[recovered.unwrap_or(0)..];
-            let is_later = |run: &Run| run.finished > since[0].at + SKEW_MS && run.attempt == 1;
-            if recovered.is_some()
-                && history.runs.iter().any(|run| run.state == "missed" && is_later(run))
-            {
-                self.check(ALL_IS_TOLD, since.iter().any(is_told), case);
-            }
+            let last = all.iter().rfind(|it| it.is_of_miss(history));
+            let is_told = last.is_some_and(|last| !self.has_missed_anew(history, last.at));
+            self.check(ALL_IS_TOLD, is_told, case);
         }
+    }
+
+    /// Whether a due time after `told` has succeeded on all nodes, and another was missed then.
+    fn has_missed_anew(&self, history: &History, told: i64) -> bool {
+        let known = |part: &Part| self.known_by.get(&part.run.id).copied().unwrap_or(i64::MAX);
+        let later = history.fires.iter().filter(|fire| fire.due * 1_000 > told + SKEW_MS);
+        let good = later.filter(|fire| fire.parts.values().all(|part| part.is("succeeded")));
+        let Some(over) = good.filter_map(|fire| fire.parts.values().map(known).max()).min() else {
+            return false;
+        };
+        let runs = history.runs.iter().filter(|run| run.state == "missed" && run.attempt == 1);
+        let ranges = history.ranges.iter().filter(|range| range.state == "missed");
+        let mut misses = runs.map(|run| run.finished).chain(ranges.map(|it| it.first * 1_000));
+        misses.any(|at| at - SKEW_MS > over)
     }
 }
 
@@ -195,6 +196,12 @@ impl Case<'_> {
 }
 
 impl Notification {
+    /// Whether it is about missed due times, and not about a lost run.
+    fn is_of_miss(&self, history: &History) -> bool {
+        let mut lost = history.runs.iter().filter(|run| run.state == "lost");
+        self.event == "missed" && lost.all(|run| Some(&run.id) != self.run.as_ref())
+    }
+
     /// A retry that never started may be shown as the attempt before it.
     fn is_about(&self, part: &Part) -> bool {
         let Some(id) = &self.run else { return false };

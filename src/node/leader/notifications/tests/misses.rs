@@ -1,0 +1,96 @@
+//! What recipients are told about missed due times while other alerts begin and end.
+
+use super::*;
+use FinalState::{Failed, Lost, Missed, Succeeded};
+
+impl Office {
+    /// A fire of the job `a` on two nodes ends so.
+    fn run_on_both(&mut self, ends: [FinalState; 2]) {
+        let job = self.node.state().job_named("a").expect("it exists");
+        let targets = vec![worker(0), worker(1)];
+        let claim = Claim {
+            job: job.id,
+            version: job.version,
+            due: None,
+            clock_era: 0,
+            trigger: FireTrigger::Manual,
+            targets: targets.clone(),
+            parent: None,
+        };
+        let group = self.node.append(Record::Claim(claim), "test");
+        self.turn();
+        for (node, end) in targets.into_iter().zip(ends) {
+            self.end(RunId { group, node, attempt: 1 }, end);
+        }
+        self.wait(61);
+    }
+}
+
+#[test]
+fn misses_are_told_once_until_a_success_on_all_nodes_whatever_other_alerts_do() {
+    let [good, partial, bad] = [[Succeeded; 2], [Succeeded, Missed], [Failed, Missed]];
+    for (fires, wanted) in [
+        (&[partial, bad, partial, partial][..], "missed, failure, recovery of a part"),
+        (&[bad, partial, partial, good, partial], "failure, missed, recovery of a part, missed"),
+        (&[bad, good, partial], "failure, missed, recovery, missed"),
+        (&[[Lost, Failed], bad, bad], "missed, failure, missed"),
+    ] {
+        for restarts in [false, true] {
+            let mut office = Office::new(&[job("a")]);
+            for ends in fires {
+                office.run_on_both(*ends);
+                if restarts {
+                    office.restart(office.journal.len());
+                }
+            }
+            let mut told = Vec::new();
+            for sent in &office.sent {
+                let json: serde_json::Value = serde_json::from_str(&sent.text).expect("JSON");
+                for one in json["jobs"].as_array().map_or(std::slice::from_ref(&json), |all| all) {
+                    let is_part = one["text"].to_string().contains("its missed runs stays open.");
+                    let part = if is_part { " of a part" } else { "" };
+                    told.push(format!("{}{part}", one["event"].as_str().expect("a text")));
+                }
+            }
+            assert_eq!(told.join(", "), wanted, "{fires:?}, {restarts}");
+        }
+    }
+}
+
+#[test]
+fn the_end_of_a_long_run_does_not_end_the_misses() {
+    let mut office = Office::new(&[Spec { warn_after: Some(Duration::from_secs(30)), ..job("a") }]);
+    let run = office.begin("a");
+    office.report_process(run);
+    office.miss("a");
+    office.wait(70);
+    let ending = Ending::decided(FinalState::Killed, Reason::Replaced, at(office.second).wall);
+    office.append(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+    office.wait(100);
+    office.miss("a");
+    office.wait(100);
+    assert!(office.sent[2].text.contains("its missed runs stays open."), "{:?}", office.sent);
+    assert_eq!(office.events(), ["missed", "long", "resolved"]);
+}
+
+#[test]
+fn a_success_ends_the_misses_of_a_job_without_a_history() {
+    let mut office = Office::new(&[Spec { keep: 0, ..job("a") }]);
+    for _ in 0..2 {
+        office.miss("a");
+        office.wait(100);
+        office.run("a", Succeeded);
+    }
+    assert_eq!(office.events(), ["missed", "missed"]);
+}
+
+#[test]
+fn the_misses_of_a_deleted_job_are_forgotten() {
+    let mut office = Office::new(&[job("a")]);
+    office.miss("a");
+    let job = office.node.state().job_named("a").expect("it exists").id;
+    office.append(Record::JobDelete { job, kill: false });
+    office.wait(100);
+    assert_eq!(office.node.state().notifications().alerted_jobs().count(), 0);
+    assert_eq!(office.events(), ["missed"]);
+}
