@@ -9,7 +9,8 @@ use bellwether_core::job::fields::recipient::recipients;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{JobHealth, RecentRuns, RunStarts, Scheduler, earliest_start};
 use bellwether_core::store::{
-    DueTime, FinalState, FireTrigger, Job, Notification, NotifiedAlert, Silence, State, Status,
+    DueTime, Execution, FinalState, FireTrigger, Job, Notification, NotifiedAlert, Silence, State,
+    Status,
 };
 
 use super::subscribers::is_subscribed;
@@ -256,9 +257,12 @@ impl Examined<'_> {
     /// Whether the run that was long is still open, but no longer known to run: it is ending, its
     /// node is away, or a new leader has not heard of it yet.
     fn is_still_open(&self, notified: NotifiedAlert) -> bool {
-        notified.kind == NotificationKind::Long
-            && self.recent.long_run(self.job, self.starts).is_none()
-            && self.may_be_long_from().is_some_and(|from| from <= notified.since.second())
+        if notified.kind != NotificationKind::Long {
+            return false;
+        }
+        let unknown = |run: &Execution| (self.starts)(run).is_none().then(|| run.recorded_start());
+        let long = self.recent.long_run(self.job, &unknown);
+        long.is_some_and(|(from, _)| from <= notified.since.second())
     }
 
     /// Whether reruns have only left fewer failures than it takes to begin the alert.

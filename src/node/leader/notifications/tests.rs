@@ -500,6 +500,19 @@ fn long_runs_and_missed_due_times_are_told() {
     assert_eq!(office.events(), ["missed"]);
 }
 
+#[test]
+fn a_new_leader_that_knows_only_of_a_younger_run_does_not_resolve_a_long_one() {
+    let mut office = Office::new(&[Spec { warn_after: Some(Duration::from_secs(30)), ..job("a") }]);
+    let run = office.begin("a");
+    office.report_process(run);
+    office.wait(100);
+    office.restart(office.journal.len());
+    let younger = office.begin("a");
+    office.report_process(younger);
+    office.wait(20);
+    assert_eq!(office.events(), ["long"]);
+}
+
 impl Office {
     /// An office whose agent has a recipient with this `rule`, and `count` workers that are silent.
     fn with_workers(count: u32, rule: NotificationRule, jobs: &[Spec]) -> Self {
