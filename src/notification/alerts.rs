@@ -9,8 +9,7 @@ use bellwether_core::job::fields::recipient::recipients;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{JobHealth, RecentRuns, RunStarts, Scheduler, earliest_start};
 use bellwether_core::store::{
-    DueTime, Execution, FinalState, FireTrigger, Job, Notification, NotifiedAlert, Silence, State,
-    Status,
+    DueTime, Execution, FinalState, Job, Notification, NotifiedAlert, Silence, State, Status,
 };
 
 use super::subscribers::is_subscribed;
@@ -437,7 +436,7 @@ impl Examined<'_> {
                 self.recent.long_run(self.job, self.starts).map(|(_, run)| run)
             }
             NotificationKind::Late => None,
-            NotificationKind::Recovery => self.last_rerun().or(last),
+            NotificationKind::Recovery => self.last_success().or(last),
             _ => last,
         };
         self.findings.notifications.push(Notification {
@@ -455,11 +454,14 @@ impl Examined<'_> {
         });
     }
 
-    /// The newest success if it is a rerun, which may be that of an older due time.
-    fn last_rerun(&self) -> Option<RunId> {
-        let mut ends = self.job.newest_executions().filter_map(|it| Some((it, it.run.outcome()?)));
-        let (success, _) = ends.find(|(_, ending)| ending.end == FinalState::Succeeded)?;
-        (success.trigger == FireTrigger::Rerun).then(|| success.id())
+    /// The run that has succeeded last, which may be that of an older due time.
+    fn last_success(&self) -> Option<RunId> {
+        let good = self.job.ended_due_times().filter(|due| due.verdict() == Some(Status::Success));
+        let runs = good.flat_map(|due| due.runs).map(|(execution, _)| execution);
+        let has_succeeded = |execution: &Execution| {
+            execution.run.outcome().is_some_and(|ending| ending.end == FinalState::Succeeded)
+        };
+        runs.filter(has_succeeded).max_by_key(|it| it.run.record).map(|it| it.id())
     }
 
     /// How often the job has changed between failures and successes within a day.

@@ -16,8 +16,8 @@ use bellwether_core::run::blocked::{Blockage, advice};
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
-    Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, JobTiming, Notification,
-    Reason, RunState, Skip, SkipReason, State, subject_node,
+    DueTime, Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, JobTiming,
+    Notification, Reason, RunState, Skip, SkipReason, State, Status, subject_node,
 };
 
 use super::context::MessageContext;
@@ -79,7 +79,8 @@ impl<'a> NotificationFacts<'a> {
         let name =
             state.notified_name((notification.job, notification.recipient)).map(escape_control);
         let name = name.or_else(|| about_node.as_ref().map(|node| format!("node {}", node.name)));
-        let node = notification.run.map(|run| node_name(state, run).into_owned());
+        let run = execution.map(|execution| execution.id()).or(notification.run);
+        let node = run.map(|run| node_name(state, run).into_owned());
         let node = node.or_else(|| about_node.as_ref().map(|node| node.name.clone()));
         let may_be_blocked = matches!(
             alert,
@@ -169,11 +170,7 @@ impl<'a> NotificationFacts<'a> {
             if self.node.is_empty() { name.clone() } else { format!("{name} on {}", self.node) };
         match self.alert {
             NotificationKind::Failure | NotificationKind::Reminder => {
-                let times = match notification.count {
-                    ..=1 => String::new(),
-                    count => format!(", {count} times in a row"),
-                };
-                format!("{place}: {}{times}", self.outcome())
+                format!("{place}: {}{}", self.outcome(), self.times())
             }
             NotificationKind::Recovery => format!("{name}: recovered {}", self.ended_alert()),
             NotificationKind::Missed if self.is_lost() => format!("{place}: {}", self.outcome()),
@@ -201,27 +198,25 @@ impl<'a> NotificationFacts<'a> {
         let notification = self.notification;
         let ended = self.ending().map(|ending| ending.finished);
         let at = self.clock.show_with_zone(ended.unwrap_or(notification.at));
+        let rerun = self.rerun();
         let rest =
             if self.has_misses { " The alert about its missed runs stays open." } else { "" };
         let on = if self.node.is_empty() { String::new() } else { format!(" on {}", self.node) };
         match self.alert {
             _ if notification.kind == NotificationKind::Reminder => {
                 let since = self.clock.show_with_zone(notification.since);
-                let times = match (self.alert, notification.count) {
-                    (NotificationKind::Failure | NotificationKind::Reminder, 2..) => {
-                        format!(", {} times in a row", notification.count)
-                    }
-                    _ => String::new(),
-                };
                 let cause = match self.alert {
-                    NotificationKind::Failure | NotificationKind::Reminder => self.reason(),
+                    NotificationKind::Failure | NotificationKind::Reminder => {
+                        let last = rerun.replacen(", ", ", last ", 1);
+                        format!("{}{last}{}", self.times(), self.reason())
+                    }
                     NotificationKind::Late => self.why_late().into(),
                     _ => String::new(),
                 };
-                format!("{name} is {} since {since}{times}{cause}.", self.label())
+                format!("{name} is {} since {since}{cause}.", self.label())
             }
             NotificationKind::Output if self.has_succeeded() => {
-                format!("{name} succeeded{on} at {at}{}, with output.", self.took())
+                format!("{name} succeeded{on} at {at}{rerun}{}, with output.", self.took())
             }
             NotificationKind::Resolved => {
                 format!("The alert about {name} has ended: {}.{rest}", self.why_resolved())
@@ -238,25 +233,27 @@ impl<'a> NotificationFacts<'a> {
                     _ => String::new(),
                 };
                 let took = self.took();
-                format!("{name} failed{on} at {at}{}{tries}{took}{}.", self.rerun(), self.reason())
+                format!("{name} failed{on} at {at}{rerun}{tries}{took}{}.", self.reason())
             }
             NotificationKind::Recovery => {
-                format!("{name} recovered at {at}{}, {}.{rest}", self.rerun(), self.ended_alert())
+                format!("{name} recovered at {at}{rerun}, {}.{rest}", self.ended_alert())
             }
             NotificationKind::Missed if self.is_lost() => {
-                format!("A run of {name}{on} was lost at {at}{}.", self.reason())
+                format!("A run of {name}{on} was lost at {at}{rerun}{}.", self.reason())
             }
             NotificationKind::Missed => {
                 let because = match &*self.missed_because {
                     "" => String::new(),
                     because => format!(": {because}"),
                 };
-                format!("{name} missed {} at {at}{because}.", runs(notification.count))
+                format!("{name} missed {} at {at}{rerun}{because}.", runs(notification.count))
             }
             NotificationKind::Late => format!("{name} is late: {}.", self.no_success()),
-            NotificationKind::Long => format!("{name} runs{on} for {}.", self.runs_for()),
-            NotificationKind::Start => format!("{name} started{on} at {at}."),
-            NotificationKind::Success => format!("{name} succeeded{on} at {at}{}.", self.took()),
+            NotificationKind::Long => format!("{name} runs{on} for {}{rerun}.", self.runs_for()),
+            NotificationKind::Start => format!("{name} started{on} at {at}{rerun}."),
+            NotificationKind::Success => {
+                format!("{name} succeeded{on} at {at}{rerun}{}.", self.took())
+            }
             NotificationKind::Unstable => format!(
                 "{name} has been flapping since {at}, so you are notified only once a day \
                  until it is stable."
@@ -382,9 +379,29 @@ impl<'a> NotificationFacts<'a> {
         let due_times = self.job.into_iter().flat_map(Job::due_times);
         match due_times.filter(|due| due.first_failure() >= Some(since)).count() {
             0 => format!("after {time}"),
-            1 => format!("after {time} and 1 failure"),
-            count => format!("after {time} and {count} failures"),
+            count => format!("after {time} and {}{}", self.at_least(), counted(count, "failure")),
         }
+    }
+
+    /// How often the job has failed in a row, after a comma; empty for the first time.
+    fn times(&self) -> String {
+        match self.notification.count {
+            ..=1 => String::new(),
+            count => format!(", {}{count} times in a row", self.at_least()),
+        }
+    }
+
+    /// What precedes a number of failures if the history may have dropped some of the alert.
+    fn at_least(&self) -> &'static str {
+        let Some(job) = self.job else { return "" };
+        let last_attempts = job.executions().filter(|execution| !execution.run.retried);
+        let kept = last_attempts.filter_map(|it| it.run.outcome()).filter(Ending::is_error).count();
+        let precedes = |due: DueTime<'_>| {
+            due.verdict() == Some(Status::Success)
+                && due.finished() <= Some(self.notification.since)
+        };
+        let is_whole = kept as u64 >= job.counts().error_count || job.due_times().any(precedes);
+        if is_whole { "" } else { "at least " }
     }
 
     fn why_resolved(&self) -> &'static str {
@@ -424,10 +441,22 @@ impl<'a> NotificationFacts<'a> {
     }
 }
 
-/// The run that a notification is about, if it is still known.
+/// The run that a notification is about, if it is still known. If the history has dropped the run
+/// of a failure while the message waited, a later failure tells the cause.
 pub(super) fn execution_of(state: &State, notification: &Notification) -> Option<Execution> {
     let kept = || state.job_or_deleted(notification.job)?.execution(notification.run?);
-    notification.report.as_deref().copied().map(Execution::from).or_else(kept)
+    let later = || {
+        if !matches!(notification.kind, NotificationKind::Failure | NotificationKind::Reminder) {
+            return None;
+        }
+        let job = state.job_or_deleted(notification.job)?;
+        let failed =
+            job.ended_due_times().find(|due| due.verdict().is_some_and(Status::is_failure))?;
+        let (run, ending) = failed.worst_started()?;
+        job.execution(run)
+            .filter(|_| notification.run.is_some() && ending.finished >= notification.since)
+    };
+    notification.report.as_deref().copied().map(Execution::from).or_else(kept).or_else(later)
 }
 
 /// The name of the failed node that blocks the job or has the run of a notification, and sentences

@@ -94,7 +94,7 @@ impl World {
             spec: spec.to_bytes(),
             timing: timing(&spec),
             facts: Facts {
-                keep: 100,
+                keep: spec.keep as u16,
                 overlap: if spec.concurrency == Concurrency::Replace {
                     Overlap::Replace
                 } else {
@@ -297,6 +297,51 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
         assert!(mail.contains(&format!("Subject: {subject}\n")), "{subject}: {mail}");
         let json = world.json(&[notification], 0);
         assert_eq!((&json["event"], &json["text"]), (&kind.name().into(), &sentence.into()));
+    }
+}
+
+#[test]
+fn a_short_history_gives_a_least_number_of_failures_and_the_cause_of_a_later_one() {
+    use NotificationKind::{Failure, Recovery};
+    for (keep, least, at) in [(100, "", "03:31"), (3, "at least ", "07:31")] {
+        let mut world = World::new();
+        let job = world.job(Spec { keep, ..named("a") });
+        let runs = ["03:00", "04:00", "05:00", "06:00", "07:00"]
+            .map(|started| world.run(job, started, Some((FinalState::Failed, b"no space\n"))));
+        let failure =
+            [Notification { count: 3, ..notification(job, Failure, "03:31", Some(runs[0])) }];
+        let mail = world.mail(&failure, 0);
+        assert!(mail.contains(&format!("a on db1: exit 1, {least}3 times in a row\n")), "{mail}");
+        let json = world.json(&failure, 0);
+        let text = format!("a failed on db1 at {at} (UTC), after 31m: it exited with status 1.");
+        assert_eq!(json["text"], text);
+        assert_eq!(json["execution"]["output"], "no space\n");
+        let good = world.run(job, "08:00", Some((FinalState::Succeeded, b"")));
+        let json = world.json(&[notification(job, Recovery, "03:31", Some(good))], 0);
+        let end = format!(" and {least}{} failures.", (keep - 1).min(5));
+        assert!(json["text"].as_str().is_some_and(|text| text.ends_with(&end)), "{json}");
+    }
+}
+
+#[test]
+fn each_notification_about_a_rerun_names_its_due_time() {
+    use NotificationKind::*;
+    let mut world = World::new();
+    let job = world.job(named("a"));
+    let claim = Claim {
+        job,
+        version: job.0,
+        due: Some(at("01:00").second()),
+        clock_era: world.state.clock_era(),
+        trigger: FireTrigger::Rerun,
+        targets: vec![node()],
+        parent: None,
+    };
+    let run = RunId { group: world.apply(NOW, Record::Claim(claim)), node: node(), attempt: 1 };
+    for kind in [Failure, Recovery, Missed, Long, Start, Success, Output, Reminder] {
+        let text =
+            world.json(&[notification(job, kind, "03:00", Some(run))], 0)["text"].to_string();
+        assert!(text.contains(" in a rerun for 01:00 (UTC)"), "{text}");
     }
 }
 
@@ -812,6 +857,13 @@ fn a_failure_is_told_whenever_it_ends_and_only_a_later_success_ends_its_alert() 
         (1, format!("{overtaken}, due 03:00, ok 2 03:01"), "failure 0, recovery 2"),
         (1, format!("{overtaken}, rerun 01:00, ok 2 03:01"), "failure 0, recovery 2 rerun"),
         (1, "due 01:00, due 02:00, fail 0 02:02, ok 1 02:01".into(), "failure 0, recovery 1"),
+        (
+            1,
+            "due 01:00, fail 0 01:01, due 02:00, fail 1 02:01, due 03:00, rerun 01:00, ok 3 03:01, \
+             ok 2 03:02"
+                .into(),
+            "failure 0, recovery 2",
+        ),
         (2, format!("{twice}, rerun 01:00, ok 2 03:00"), "failure 1"),
         (2, format!("{twice}, rerun 02:00, ok 2 03:00"), "failure 1, recovery 2"),
     ] {
