@@ -20,7 +20,7 @@ use bellwether_core::job::format::canonical::disabled_reason;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::blocked::Blockage;
 use bellwether_core::schedule::replaced_in_a_row;
-use bellwether_core::store::{InterruptionCause, Job, JobTiming, Paused, Revision};
+use bellwether_core::store::{Job, JobTiming, Paused, Revision};
 use bellwether_http::{Body, Response};
 use moment::Subject;
 use reply::Explained;
@@ -355,19 +355,11 @@ impl WhyQuestion<'_> {
             }
             return Some(explained);
         }
-        for one in self.view.state.interruptions().rev() {
-            let InterruptionCause::Pause(note) = &one.cause else { continue };
-            let since = one.from.second();
-            let until = one.until.second();
-            if since < self.from && self.from <= until {
-                let from = self.show(since);
-                let to = self.show(end_of(one.until));
-                let note = with(note);
-                let text = format!("The cluster was paused from {from} to {to}{note}.");
-                return Some(Explained::new("paused", text));
-            }
-        }
-        None
+        let (pause, note) = self.view.state.former_pause(self.from)?;
+        let from = self.show(pause.from.second());
+        let to = self.show(end_of(pause.until));
+        let text = format!("The cluster was paused from {from} to {to}{}.", with(note));
+        Some(Explained::new("paused", text))
     }
 
     /// The job runs after another one, or only manually.

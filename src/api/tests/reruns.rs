@@ -335,15 +335,24 @@ fn a_failed_backfill_is_shown_and_repeated_only_where_it_has_failed() {
 
 #[test]
 fn a_backfill_between_missed_due_times_hides_none_of_them() {
-    let mut world = world();
-    world.talk(&[(&hourly(""), "201")]);
-    miss(&mut world, 1, 1);
-    toggle(&mut world, 90, "disable");
-    toggle(&mut world, 150, "enable");
-    miss(&mut world, 3, 3);
-    rerun(&mut world, "rerun?at=13:00");
-    rerun(&mut world, "rerun?all&at=14:00");
-    assert_eq!(planned(&mut world, ""), [3]);
+    for [suspend, resume] in [["jobs/a/disable", "jobs/a/enable"], ["pause", "unpause"]] {
+        let mut world = world();
+        world.talk(&[(&hourly(""), "201")]);
+        miss(&mut world, 1, 1);
+        for (minutes, path) in [(90, suspend), (150, resume)] {
+            pass(&mut world, minutes);
+            world.talk(&[(&format!("POST /v1/{path}"), "200")]);
+        }
+        miss(&mut world, 3, 3);
+        rerun(&mut world, "rerun?at=13:00");
+        rerun(&mut world, "rerun?all&at=14:00");
+        assert_eq!(planned(&mut world, ""), [3]);
+        let job = world.body("GET /v1/jobs/a?fields=states", 200);
+        assert_eq!(
+            (&job["states"][0]["state"], &job["states"][0]["count"]),
+            (&"missed".into(), &1.into())
+        );
+    }
 }
 
 #[test]

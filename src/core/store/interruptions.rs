@@ -105,6 +105,15 @@ impl State {
         self.interruptions.iter()
     }
 
+    /// The pause that has ended, and has kept the due time `due` from running; with its note.
+    pub fn former_pause(&self, due: Second) -> Option<(&Interruption, &str)> {
+        let covers = |it: &&Interruption| it.from.second() < due && due <= it.until.second();
+        self.interruptions().rev().filter(covers).find_map(|it| match &it.cause {
+            InterruptionCause::Pause(note) => Some((it, note.as_str())),
+            _ => None,
+        })
+    }
+
     /// Keeps an interruption, if all servers can read it.
     pub(super) fn keep_interruption(&mut self, interruption: Interruption) {
         let Interruption { from, until, .. } = interruption;

@@ -40,12 +40,16 @@ impl State {
         self.replace_runs(&claim, group, wall);
         let runs = self.first_attempts(&claim, group, wall);
         let has_outcomes = self.supports(Feature::Outcomes);
+        let was_paused = claim.trigger == FireTrigger::Rerun
+            && claim.due.is_some_and(|due| self.former_pause(due).is_some());
         let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("the claim applies") };
         match (claim.decides(), claim.due) {
             (Some(due), _) => {
                 debug_assert!(due > job.decided_until, "invariant: a due time is decided once");
                 job.decided_until = due;
             }
+            // A range of skips may reach across a pause, whose due times are none of its own.
+            (None, Some(_)) if has_outcomes && was_paused && job.timing.parent.is_empty() => {}
             (None, Some(due)) if has_outcomes && job.has_unsuccessful_child_fire(due) => {}
             (None, Some(due)) => job.note_rerun(due),
             (None, None) => {}
