@@ -238,7 +238,9 @@ fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<N
     let message = if !why.is_empty() {
         format!("no node can run this job: {why}")
     } else if rerun.is_some_and(|rerun| !rerun.is_whole) {
-        "the job no longer has the node of that run, and its other nodes may have a result".into()
+        "the node on which it lacks a success is drained, removed or no longer a node of the job, \
+         and no other node is known to lack a result"
+            .into()
     } else {
         "no registered node may run this job: see its tags and run_on".into()
     };

@@ -76,9 +76,18 @@ pub(crate) fn reason_of(view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>)
     match shown {
         HistoryEntry::Skip(_, _, skip) => reason::of_skip(skip.reason).to_owned(),
         HistoryEntry::Run(execution) => match Cause::of_result(job, execution) {
-            Some(cause) => cause.describe(Some(&[])),
+            Some(cause) => cause.describe(Some(&[])) + &late_report(execution),
             None => reason::of_open(view, execution),
         },
+    }
+}
+
+/// The exit code that a node has reported for a run that was given up, as a further clause.
+fn late_report(execution: &Execution) -> String {
+    let lost = execution.run.outcome().filter(|ending| ending.end == FinalState::Lost);
+    match lost.and_then(|ending| ending.exit_code) {
+        Some(code) => format!("; its node has later reported that it exited with status {code}"),
+        None => String::new(),
     }
 }
 

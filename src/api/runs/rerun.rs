@@ -137,16 +137,20 @@ fn add_lacking(
         plan.lost += u64::from(doubtful.iter().any(|shown| shown.state(view) == lost));
         let is_by_user = |it: Ending| it.end == FinalState::Killed && !it.is_replaced();
         plan.killed += u64::from(lacking.is_empty() && due.results().any(|(_, it)| is_by_user(it)));
-        let Some(shown) = lacking.last() else { continue };
+        let Some(shown) = decisive(due).filter(|_| !lacking.is_empty()) else { continue };
         let rerun = rerun_of(job, due, (&lacking, false));
         if *lacks.entry(rerun).or_insert_with_key(|rerun| lacks_node(view, job, rerun)) {
             plan.without_node += 1;
+            if plan.without_node > RERUNS_MAX as u64 {
+                continue;
+            }
         } else if plan.due_times.len() < room {
-            plan.due_times.push(listed(view, due.at, shown));
-            add_left_out(view, job, due, (&lacking, false), preview);
+            plan.due_times.push(listed(view, due.at, &shown));
         } else {
             plan.more = true;
+            continue;
         }
+        add_left_out(view, job, due, (&lacking, false), preview);
     }
 }
 
@@ -306,23 +310,28 @@ fn last_second(at: Wall, form: Form) -> Second {
 fn unsuccessful<'a>(job: &Job, due: &DueTime<'a>) -> (Results<'a>, Results<'a>) {
     let mut results = Vec::new();
     for (execution, ending) in due.results() {
-        results.push((ending.end, ending.is_interrupted(), HistoryEntry::Run(*execution)));
+        let is_wanted = match ending.end {
+            FinalState::Succeeded => continue,
+            FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
+            // The node may have reported its end later.
+            FinalState::Lost => job.facts.ends.is_idempotent() && ending.exit_code != Some(0),
+            FinalState::Killed => ending.is_interrupted(),
+            FinalState::Skipped => false,
+        };
+        results.push((is_wanted, HistoryEntry::Run(*execution)));
     }
-    if results.is_empty()
+    if due.worst().is_none()
         && let Some((index, wall, skip)) = due.skip
     {
-        results.push((skip.reason.outcome(), false, HistoryEntry::Skip(*index, *wall, skip)));
+        let is_wanted = match skip.reason.outcome() {
+            FinalState::Lost => job.facts.ends.is_idempotent(),
+            end => end == FinalState::Missed,
+        };
+        results.push((is_wanted, HistoryEntry::Skip(*index, *wall, skip)));
     }
     let mut lacking = Vec::new();
     let mut doubtful = Vec::new();
-    for (end, is_interrupted, shown) in results {
-        let is_wanted = match end {
-            FinalState::Succeeded => continue,
-            FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
-            FinalState::Lost => job.facts.ends.is_idempotent(),
-            FinalState::Killed => is_interrupted,
-            FinalState::Skipped => false,
-        };
+    for (is_wanted, shown) in results {
         if is_wanted {
             lacking.push(shown);
         } else {

@@ -433,3 +433,30 @@ fn a_repeated_backfill_stays_on_the_node_that_a_job_has_chosen() {
     assert_eq!(used, [used[0]; 6]);
     world.talk(&[("GET /v1/jobs/a/outcomes", r#"200 | ~ "nodes":1,"succeeded_nodes":1"#)]);
 }
+
+#[test]
+fn the_plan_names_the_outcome_of_a_due_time() {
+    for ends in [[Failed, FinalState::Missed], [FinalState::Missed, Failed]] {
+        let mut world = world();
+        world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
+        world.talk(&[(&hourly(""), "201")]);
+        fire(&mut world, 1, &ends);
+        assert_eq!(world.body("GET /v1/jobs/a/rerun", 200)["due_times"][0]["state"], "failed");
+    }
+}
+
+#[test]
+fn a_child_says_that_its_parent_has_succeeded_in_a_pause() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201"), (&define("child", r#""parent_job":"a""#), "201")]);
+    fire(&mut world, 1, &[Failed]);
+    world.talk(&[("POST /v1/pause", "200")]);
+    pass(&mut world, 70);
+    let (group, _) = rerun(&mut world, "rerun?force&at=13:00");
+    world.end(group, 1, Succeeded, b"");
+    pass(&mut world, 80);
+    world.talk(&[
+        ("POST /v1/unpause", "200"),
+        ("GET /v1/jobs/child/why", "200 | ~ but in a pause, when no dependent job starts"),
+    ]);
+}

@@ -158,6 +158,27 @@ fn a_retry_that_does_not_start_leaves_the_result_of_the_attempt_before_it() {
 }
 
 #[test]
+fn a_lost_run_is_not_planned_once_its_node_has_reported_a_success() {
+    for (code, hours) in [(0, &[][..]), (3, &[1])] {
+        let mut world = world();
+        world.talk(&[(&hourly(r#","idempotent":true"#), "201")]);
+        let run = claim(&mut world, 1);
+        finish(&mut world, run, Lost, Some(Reason::Forgotten));
+        assert_eq!(planned(&mut world, ""), [1]);
+        let end = if code == 0 { Succeeded } else { Failed };
+        let ending = Ending::decided(end, Reason::Killed, world.now.wall);
+        let ending = Ending { reason: None, exit_code: Some(code), ..ending };
+        world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        assert_eq!(planned(&mut world, ""), hours);
+        let wanted = format!("200 | ~ has later reported that it exited with status {code}");
+        world.talk(&[
+            ("GET /v1/jobs/a/outcomes", &wanted),
+            ("GET /v1/jobs/a?fields=states", &wanted),
+        ]);
+    }
+}
+
+#[test]
 fn a_run_is_running_or_long_only_while_its_node_says_that_it_has_a_process() {
     let mut world = world();
     world.talk(&[(&hourly(r#","warn_after":"1m","start_deadline":"1h""#), "201")]);
@@ -268,7 +289,10 @@ fn a_rerun_uses_the_nodes_that_the_job_has_now() {
     world.talk(&[("GET /v1/jobs/a?fields=states", failed)]);
     world.apply(Record::Operation(Operation::Remove(node(3))));
     assert_eq!(planned(&mut world, ""), [2]);
-    world.talk(&[("GET /v1/jobs/a/rerun", r#"200 | ~ "without_node":1"#)]);
+    world.talk(&[(
+        "GET /v1/jobs/a/rerun",
+        r#"200 | ~ "without_node":1 | ~ "left_out_nodes":["n3"]"#,
+    )]);
     let (group, nodes) = rerun(&mut world, "rerun?at=14:00");
     assert_eq!(nodes, [2]);
     let open = r#"200 | ~ "outcome":"open" | ~ "nodes":3,"succeeded_nodes":1,"reruns":1"#;
@@ -298,8 +322,8 @@ fn no_node_takes_over_a_rerun_once_the_history_has_dropped_the_original() {
     world.talk(&[(&hourly(r#","keep":1,"tags":{"node":"n1"}"#), "201")]);
     assert_eq!(planned(&mut world, ""), [0; 0]);
     world.talk(&[
-        ("GET /v1/jobs/a/rerun", r#"200 | ~ "without_node":1"#),
-        ("POST /v1/jobs/a/rerun?at=14:00", "409 | ~ may have a result"),
+        ("GET /v1/jobs/a/rerun", r#"200 | ~ "without_node":1 | ~ "left_out_nodes":["n2"]"#),
+        ("POST /v1/jobs/a/rerun?at=14:00", "409 | ~ no other node is known to lack a result"),
     ]);
 }
 

@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::types::{Backfill, PauseState, RerunPlan, RerunPreview};
+use bellwether_api::types::{
+    Backfill, Execution, ExecutionState, PauseState, RerunPlan, RerunPreview,
+};
 use bellwether_api::{ErrorCode, listed};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
@@ -10,6 +12,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::cron::civil;
 use bellwether_core::cron::moment::{self, Direction};
 use bellwether_core::job::Feature;
+use bellwether_core::store::FinalState;
 
 use super::follow::{conclude_start, run_with_id, start};
 use super::lists::{foreign_zone, with_times};
@@ -17,6 +20,8 @@ use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, REFUSED};
 use crate::cli::client::{Request, in_path, job_path};
 use crate::cli::context::Context;
+
+const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
 
 pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let word = cx.line.arg(0);
@@ -36,6 +41,7 @@ pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             // The rerun itself says what is wrong, and an older agent does not know `at`.
             if let Ok(preview) = cx.client.get(&due_path(name, run.scheduled_for)) {
                 warn_of_nodes(&preview);
+                warn_of_success(&run, &preview.plan);
             }
             let due = shown(cx, run.scheduled_for);
             let target = format!("{}/executions/{}/rerun?", job_path(name), in_path(word));
@@ -120,9 +126,14 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     if let Some(backfill) = backfill {
         warn_of_gaps(cx, backfill);
     }
+    if due_times.is_empty() && plan.without_node > 0 {
+        let name = escape_control(name);
+        return Err(Failure::refused(format!("no due time of {name} can be rerun now")));
+    }
     if due_times.is_empty() && !plan.more {
         let what = match backfill {
             Some(_) => "due time to rerun in that period",
+            None if plan.lost + plan.killed + preview.open > 0 => "other due time to rerun",
             None => "failed or missed due time to rerun; --all also takes the others",
         };
         let nothing = format!("{} has no {what}", escape_control(name));
@@ -204,7 +215,17 @@ fn warn_of_nodes(preview: &RerunPreview) {
     let names: Vec<&str> = preview.left_out_nodes.iter().map(|name| name.raw()).collect();
     if !names.is_empty() {
         let names = escape_control(&listed(&names));
-        log::warn!("not rerun on {names}: drained, or no longer a node of the job");
+        log::warn!(
+            "not rerun on {names}: drained, or no longer a node of the job; rerun again after \
+             bellwether node undrain NODE"
+        );
+    }
+}
+
+fn warn_of_success(run: &Execution<'_>, plan: &RerunPlan) {
+    let has_succeeded = plan.due_times.iter().any(|due| due.state.is(SUCCEEDED));
+    if has_succeeded && !run.state.is(SUCCEEDED) {
+        log::warn!("the due time of {} has succeeded since, so its work is done again", run.id);
     }
 }
 
@@ -223,7 +244,7 @@ fn warn_of_omissions(cx: &Context<'_>, plan: &RerunPlan) {
     }
     if plan.without_node > 0 {
         let left = counted(plan.without_node, "due time");
-        log::warn!("left out {left} with a node that the job no longer has, or that is drained");
+        log::warn!("left out {left} for which no node is left");
     }
 }
 

@@ -90,6 +90,11 @@ fn each_failed_due_time_is_repeated_once_and_in_order() {
     wait_until_idle(&agent);
     let repeated = fs::read_to_string(&witness).expect("it was written");
     assert_eq!(repeated[before.len()..].lines().collect::<Vec<_>>(), dues);
+    let child = json!({"name": "upload", "parent_job": "report", "command": "true"});
+    client.post("/v1/jobs", child).expect(201);
+    client.post("/v1/pause", "").expect(200);
+    let warnings = ["has succeeded since", "do not start while the cluster is paused"];
+    check(&agent, &["rerun", &ids[0], "--force", "--dry-run"], 0, &[], &warnings);
 }
 
 #[test]

@@ -40,6 +40,9 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
             let what = end(other).map_or("had not ended", |it| state_text(it.end));
             format!("{state} on {} at {at}, but {what} on {}", node(last), node(other))
         }
+        None if question.view.state.former_pause(ending.finished.second()).is_some() => {
+            format!("{state} at {at}, but in a pause, when no dependent job starts")
+        }
         _ => format!("{state} at {at}"),
     })
 }
