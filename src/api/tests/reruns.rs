@@ -378,9 +378,11 @@ fn the_plan_names_the_nodes_that_a_rerun_leaves_out() {
 fn a_due_time_is_owed_to_a_node_that_was_drained_after_it() {
     let failed: fn(&mut World) = |world| fire(world, 1, &[Failed, Failed]);
     let missed: fn(&mut World) = |world| miss(world, 1, 1);
+    let succeeded: fn(&mut World) = |world| fire(world, 1, &[Succeeded, Succeeded]);
     for (what, keep, is_drained_before, target, outcome) in [
         (missed, 100, false, "rerun?at=13:00", "missed"),
         (missed, 100, false, "rerun?all&at=13:00", "missed"),
+        (succeeded, 100, false, "rerun?all&at=13:00", "missed"),
         (missed, 100, true, "rerun?at=13:00", "succeeded"),
         (failed, 100, false, "rerun?at=13:00", "failed"),
         // The next due time takes the place of the original in the history.
@@ -396,11 +398,13 @@ fn a_due_time_is_owed_to_a_node_that_was_drained_after_it() {
         let drain = |is_drained| Record::Operation(Operation::Drain(node(2), is_drained));
         world.apply(drain(is_drained_before));
         what(&mut world);
+        let before = world.state.chained().count();
+        let children = |world: &World| world.state.chained().count() - before;
         world.apply(drain(true));
         let (group, _) = rerun(&mut world, target);
         world.end(group, 1, Succeeded, b"");
         assert_eq!(world.state.open_runs().count(), 0, "a drained node gets no run");
-        assert_eq!(world.state.chained().count(), usize::from(is_drained_before), "{target}");
+        assert_eq!(children(&world), usize::from(is_drained_before), "{target}");
         fire(&mut world, 2, &[Killed]);
         let found = world.body("GET /v1/jobs/a/why?at=13:00", 200);
         assert_eq!(found["outcome"]["outcome"], outcome, "{target}: {found}");
@@ -411,7 +415,7 @@ fn a_due_time_is_owed_to_a_node_that_was_drained_after_it() {
             assert_eq!(nodes, [2], "{target}");
             world.end(group, 2, Succeeded, b"");
         }
-        assert_eq!(world.state.chained().count(), 1, "{target}");
+        assert_eq!(children(&world), 1, "{target}");
         assert_eq!(planned(&mut world, ""), [0; 0]);
     }
 }

@@ -3,7 +3,7 @@
 //! This is the only place that decides an outcome. The API, the metrics and the notifications read
 //! a [`DueTime`]. A manual run and a run after a parent job count as due when they were claimed.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter::Peekable;
 
 use bellwether_base::ident::{Index, RunId};
@@ -127,15 +127,21 @@ impl<'a> DueTime<'a> {
         Self { at, count: 1, skip, runs: Vec::new() }
     }
 
-    /// A run of `rerun` that has not started replaces no result.
+    /// A run of `rerun` that has not started replaces no result, except the success on a node that
+    /// has missed what the other nodes have done again.
     fn add_rerun(&mut self, mut rerun: FireRuns) {
         let has_started = |execution: &Execution| {
             execution.run.outcome().is_some_and(|ending| ending.end.may_have_started())
         };
         let has_work = rerun.iter().any(|(it, role)| *role == Role::Result && has_started(it));
         if self.worst().is_some() || self.skip.is_some() && !has_work {
+            let succeeded = self.results().filter(|(_, it)| it.end == FinalState::Succeeded);
+            let succeeded: BTreeSet<_> = succeeded.map(|(it, _)| it.run.node).collect();
             for (execution, role) in &mut rerun {
-                if *role == Role::Result && !has_started(execution) {
+                let is_outdated = has_work
+                    && execution.run.outcome().is_some_and(|it| it.end == FinalState::Missed)
+                    && succeeded.contains(&execution.run.node);
+                if *role == Role::Result && !has_started(execution) && !is_outdated {
                     *role = Role::Superseded;
                 }
             }

@@ -190,7 +190,13 @@ impl History {
         // Several fires after a parent job may share a second.
         if let Some(due) = same.max_by_key(|due| !due.missing(job).is_empty()) {
             due.groups.push(first.group);
-            due.parts.extend(new.parts.into_iter().filter(|(_, part)| part.may_have_started()));
+            let has_started = new.has_started();
+            for (node, part) in new.parts {
+                let had_succeeded = due.parts.get(&node).is_some_and(|it| it.is("succeeded"));
+                if part.may_have_started() || has_started && had_succeeded && part.is("missed") {
+                    due.parts.insert(node, part);
+                }
+            }
             return true;
         }
         let has_it = |range: &&mut Range| range.count > 0 && range.covers(first.due);
