@@ -16,8 +16,8 @@ use bellwether_core::job::fields::recipient::{recipients, rules};
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{RunStarts, Scheduler};
 use bellwether_core::store::{
-    Execution, FinalState, Job, JobCursor, Notification, NotificationChanges, Skip, SkipReason,
-    SkippedTimes, State, StateChange,
+    Execution, FinalState, Job, JobCursor, Notification, NotificationChanges, Reason, Skip,
+    SkipReason, SkippedTimes, State, StateChange,
 };
 
 use super::alerts::examine;
@@ -59,7 +59,10 @@ impl MissEvent {
 
     /// `None` unless the run was missed or lost. A retry that never started leaves a failure.
     fn of_run(at: Wall, execution: &Execution) -> Option<Self> {
-        let count = match execution.run.outcome()?.end {
+        let ending = execution.run.outcome()?;
+        let count = match ending.end {
+            // Whoever has asked for that rerun was told at once.
+            FinalState::Missed if ending.reason == Some(Reason::Drained) => return None,
             FinalState::Missed => 1,
             FinalState::Lost => 0,
             _ => return None,

@@ -94,3 +94,15 @@ fn the_misses_of_a_deleted_job_are_forgotten() {
     assert_eq!(office.node.state().notifications().alerted_jobs().count(), 0);
     assert_eq!(office.events(), ["missed"]);
 }
+
+#[test]
+fn a_drained_node_that_a_rerun_leaves_out_is_no_new_alert() {
+    for (reason, count) in [(Reason::Drained, 0), (Reason::Unreachable, 1)] {
+        let mut office = Office::new(&[job("a")]);
+        let run = office.begin("a");
+        let ending = Ending::decided(Missed, reason, at(office.second).wall);
+        office.append(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        office.wait(61);
+        assert_eq!(office.sent.len(), count, "{reason:?}");
+    }
+}
