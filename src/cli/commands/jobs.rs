@@ -6,8 +6,9 @@ use std::process::ExitCode;
 use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{Job, JobStateName, NotifyResult};
+use bellwether_api::types::{Job, JobStateName, NotifyResult, PauseState};
 use bellwether_base::text::{escape_control, quoted};
+use bellwether_base::time::Wall;
 use bellwether_core::job::format::file;
 
 use super::edit::as_file;
@@ -93,7 +94,14 @@ fn report(cx: &Context<'_>, job: &Job, done: &str, planned: &str) -> Result<(), 
 
 /// The clause about the next run of a stored job.
 fn next_run(cx: &Context<'_>, job: &Job) -> String {
+    let is_paused = |next: Wall| {
+        let pause = cx.client.get::<PauseState<'_>>("/v1/pause");
+        pause.is_ok_and(|pause| pause.paused && pause.until.is_none_or(|until| next < until))
+    };
     match cx.time(job.totals.next) {
+        _ if job.totals.next.is_some_and(is_paused) => {
+            "; it does not run while the cluster is paused".to_owned()
+        }
         next if !next.is_empty() => format!("; next run: {next}"),
         _ if cx.line.is_dry_run() => String::new(),
         _ => "; it has no next run".to_owned(),

@@ -95,6 +95,7 @@ fn each_failed_due_time_is_repeated_once_and_in_order() {
     client.post("/v1/pause", "").expect(200);
     let warnings = ["has succeeded since", "do not start while the cluster is paused"];
     check(&agent, &["rerun", &ids[0], "--force", "--dry-run"], 0, &[], &warnings);
+    check(&agent, &["add", "b", "@daily", "--", "true"], 0, &["not run while the cluster is"], &[]);
 }
 
 #[test]
