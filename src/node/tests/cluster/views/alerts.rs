@@ -202,10 +202,7 @@ impl Notification {
         self.event == "missed" && lost.all(|run| Some(&run.id) != self.run.as_ref())
     }
 
-    /// A retry that never started may be shown as the attempt before it.
     fn is_about(&self, part: &Part) -> bool {
-        let Some(id) = &self.run else { return false };
-        let is_of_fire = id.starts_with(&format!("{}-", part.run.group));
-        *id == part.run.id || is_of_fire && !part.run.may_have_started()
+        self.run.as_ref() == Some(&part.run.id)
     }
 }

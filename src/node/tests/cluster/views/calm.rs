@@ -389,7 +389,7 @@ fn is_outcome_of(item: &Value, due: &DueTime) -> bool {
         && item["nodes"] == due.parts.len()
         && item["succeeded_nodes"] == succeeded
         && named.is_some_and(|part| {
-            part.words.iter().any(|word| word == outcome)
+            part.is(outcome)
                 && item["node_name"] == part.run.node
                 && item["attempt"] == part.run.attempt
         })
@@ -403,7 +403,7 @@ fn letters(history: &History, item: &Value) -> Vec<char> {
     if let Some(due) = history.due_times.iter().find(is_it) {
         let mut parts: Vec<&Part> = due.parts.values().collect();
         parts.sort_by_key(|part| (Reverse(part.run.attempt), part.run.group));
-        words = parts.iter().map(|part| part.words[0].as_str()).collect();
+        words = parts.iter().map(|part| part.run.state.as_str()).collect();
     }
     words.iter().filter(|word| **word != "skipped").filter_map(|word| word.chars().next()).collect()
 }

@@ -29,6 +29,7 @@ pub(super) struct Run {
     pub(super) finished: i64,
     /// The place of its end in the journal. The clocks of the nodes differ.
     ended: u64,
+    exit_code: Option<i64>,
     due: i64,
     trigger: String,
 }
@@ -36,10 +37,8 @@ pub(super) struct Run {
 /// The work of a due time on one node, or all its work if any node may do it.
 #[derive(Clone, Debug)]
 pub(super) struct Part {
-    /// The last attempt.
+    /// The last attempt. A retry that never started only adds the time of its end.
     pub(super) run: Run,
-    /// The words for its end. A retry that never started leaves a failure, which has two names.
-    pub(super) words: Vec<String>,
 }
 
 /// One claim: the first one of a due time, or a rerun.
@@ -174,7 +173,7 @@ impl History {
                 }
                 Some(_) | None => run.clone(),
             };
-            parts.insert(key, Part { words: vec![run.state.clone()], run });
+            parts.insert(key, Part { run });
         }
         self.fires.push(Fire { due: first.due, parts: parts.clone() });
         let is_manual = first.trigger == "manual";
@@ -267,6 +266,7 @@ impl Run {
             state: text(shown, "state").to_owned(),
             finished: ms_of(text(shown, "finished_at")),
             ended: 0,
+            exit_code: shown["exit_code"].as_i64(),
             due: second_of(text(shown, "scheduled_for")),
             trigger: text(shown, "trigger").to_owned(),
         }
@@ -279,7 +279,7 @@ impl Run {
 
 impl Part {
     pub(super) fn is(&self, word: &str) -> bool {
-        self.words[0] == word
+        self.run.state == word
     }
 
     pub(super) fn may_have_started(&self) -> bool {
@@ -309,7 +309,7 @@ impl DueTime {
         let rank = |part: &Part| (part.has_failed(), part.is("missed"), part.is("skipped"));
         let worst = self.parts.values().map(rank).max();
         let parts = self.parts.values().filter(|part| Some(rank(part)) == worst);
-        parts.flat_map(|part| &part.words).map(String::as_str).collect()
+        parts.map(|part| part.run.state.as_str()).collect()
     }
 
     /// The parts that a rerun must do. A lost run may have done its work, and a user has wanted the
@@ -319,7 +319,7 @@ impl DueTime {
             part.is("failed")
                 || part.is("timed_out")
                 || part.is("missed")
-                || part.is("lost") && job.is_idempotent()
+                || part.is("lost") && job.is_idempotent() && part.run.exit_code != Some(0)
         };
         let parts = self.parts.iter().filter(|(_, part)| !self.is_manual && is_missing(part));
         parts.map(|(key, _)| key.as_str()).collect()
