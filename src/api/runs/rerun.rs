@@ -233,7 +233,10 @@ fn due_times<'a>(
         job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || due.reruns() > 0);
     let mut single: Vec<_> =
         all.filter(|due| due.range().is_none() && range.contains(&due.at)).collect();
-    single.sort_by_key(|due| (due.is_open(), !unsuccessful(job, due).0.is_empty()));
+    single.sort_by_cached_key(|due| {
+        let (lacking, doubtful) = unsuccessful(job, due);
+        (due.is_open(), !lacking.is_empty(), !doubtful.is_empty())
+    });
     let mut found = BTreeMap::new();
     for due in single {
         found.insert(due.at, due);
@@ -309,16 +312,8 @@ fn last_second(at: Wall, form: Form) -> Second {
 /// that a user must name. A lost run may have succeeded, and other ends were intended.
 fn unsuccessful<'a>(job: &Job, due: &DueTime<'a>) -> (Results<'a>, Results<'a>) {
     let mut results = Vec::new();
-    for (execution, ending) in due.results() {
-        let is_wanted = match ending.end {
-            FinalState::Succeeded => continue,
-            FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
-            // The node may have reported its end later.
-            FinalState::Lost => job.facts.ends.is_idempotent() && ending.exit_code != Some(0),
-            FinalState::Killed => ending.is_interrupted(),
-            FinalState::Skipped => false,
-        };
-        results.push((is_wanted, HistoryEntry::Run(*execution)));
+    for (execution, ending) in due.results().filter(|(_, it)| it.end != FinalState::Succeeded) {
+        results.push((job.needs_rerun(&ending), HistoryEntry::Run(*execution)));
     }
     if due.worst().is_none()
         && let Some((index, wall, skip)) = due.skip

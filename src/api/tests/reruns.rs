@@ -464,3 +464,29 @@ fn a_child_says_that_its_parent_has_succeeded_in_a_pause() {
         ("GET /v1/jobs/child/why", "200 | ~ but in a pause, when no dependent job starts"),
     ]);
 }
+
+#[test]
+fn of_the_fires_of_a_child_in_one_second_a_rerun_is_first_for_the_failed_one() {
+    for ends in [[Failed, Lost], [Lost, Failed]] {
+        let mut world = world();
+        world.talk(&[(&hourly(""), "201"), (&define("child", r#""parent_job":"a""#), "201")]);
+        fire(&mut world, 1, &[Succeeded]);
+        fire(&mut world, 2, &[Succeeded]);
+        let owed: Vec<_> = world.state.chained().collect();
+        for ((job, parent), end) in owed.into_iter().zip(ends) {
+            let version = world.state.job(job).unwrap().version;
+            let trigger = FireTrigger::Parent;
+            let targets = vec![node(1)];
+            let parent = Some(parent);
+            let claim = Claim { job, version, due: None, clock_era: 0, trigger, targets, parent };
+            world.apply(Record::Claim(claim));
+            world.end(world.state.applied().0, 1, end, b"");
+        }
+        for lost in [1, 0] {
+            world.talk(&[("POST /v1/jobs/child/rerun?at=14:00", "200")]);
+            world.end(world.state.applied().0, 1, Succeeded, b"");
+            let wanted = format!(r#"200 | ~ "due_times":[] | ~ "lost":{lost}"#);
+            world.talk(&[("GET /v1/jobs/child/rerun", &wanted)]);
+        }
+    }
+}

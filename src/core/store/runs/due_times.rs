@@ -216,6 +216,18 @@ impl Job {
         DueTimes::new(self, ended.map(Summary::execution))
     }
 
+    /// Whether the work of a result is certainly still wanted. A lost run may have succeeded, and
+    /// other ends were intended.
+    pub fn needs_rerun(&self, ending: &Ending) -> bool {
+        match ending.end {
+            FinalState::Succeeded | FinalState::Skipped => false,
+            FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
+            // The node may have reported its end later.
+            FinalState::Lost => self.facts.ends.is_idempotent() && ending.exit_code != Some(0),
+            FinalState::Killed => ending.is_interrupted(),
+        }
+    }
+
     /// Whether a fire after the parent job has run at `at` without success. A rerun is then for
     /// that one, and not for a skipped one of the same second.
     pub(super) fn has_unsuccessful_child_fire(&self, at: Second) -> bool {
@@ -245,6 +257,14 @@ impl Job {
     }
 }
 
+/// A fire that is no rerun.
+#[derive(Clone, Copy)]
+struct Original {
+    group: Index,
+    trigger: FireTrigger,
+    needs_rerun: bool,
+}
+
 /// Reads a history backwards, so that the newest due times cost the same however long it is.
 struct DueTimes<'a, R: Iterator> {
     job: &'a Job,
@@ -254,7 +274,7 @@ struct DueTimes<'a, R: Iterator> {
     /// The reruns whose original has not been reached, by due time, newest first.
     reruns: BTreeMap<Second, Vec<FireRuns>>,
     /// The other fires by their due time. They are read when the first rerun needs them.
-    originals: Option<BTreeMap<Second, Vec<(Index, FireTrigger)>>>,
+    originals: Option<BTreeMap<Second, Vec<Original>>>,
     /// The rest of a skip, some of whose due times were rerun.
     ready: VecDeque<DueTime<'a>>,
 }
@@ -338,22 +358,30 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         runs
     }
 
-    /// Several fires may have the same second. A rerun then belongs to one that needed it, and to a
-    /// manual one last.
+    /// Several fires may have the same second. A rerun then belongs to one that needed it, else to
+    /// one without a success, and to a manual one last.
     fn read_fire(&mut self, last: Execution) -> DueTime<'a> {
         let at = last.due_second();
         let mut due = DueTime { runs: self.fire_of(last), ..DueTime::new(at, None) };
         let Some(mut reruns) = self.reruns.remove(&at) else { return due };
-        let older = self.originals_at(at).iter().filter(|(group, _)| *group < last.group);
-        let older: Vec<FireTrigger> = older.map(|(_, trigger)| *trigger).collect();
-        let was_due = older.iter().any(|it| *it != FireTrigger::Manual) || self.job.was_rerun(at);
-        let yields = last.trigger == FireTrigger::Manual && was_due;
-        while !yields
-            && (older.is_empty() || due.outcome() != Some(FinalState::Succeeded))
+        let older = self.originals_at(at).iter().filter(|it| it.group < last.group);
+        let older: Vec<Original> = older.copied().collect();
+        let were_due = older.iter().filter(|it| it.trigger != FireTrigger::Manual);
+        let was_due = were_due.clone().next().is_some() || self.job.was_rerun(at);
+        let left = if last.trigger == FireTrigger::Manual && was_due {
+            reruns.len()
+        } else if due.results().any(|(_, ending)| self.job.needs_rerun(&ending)) {
+            0
+        } else {
+            were_due.filter(|it| it.needs_rerun).count()
+        };
+        let mut left = reruns.split_off(reruns.len().saturating_sub(left));
+        while (older.is_empty() || due.outcome() != Some(FinalState::Succeeded))
             && let Some(rerun) = reruns.pop()
         {
             due.add_rerun(rerun);
         }
+        reruns.append(&mut left);
         if !reruns.is_empty() {
             self.reruns.insert(at, reruns);
         }
@@ -366,7 +394,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         let rerun = self.reruns.range(skip.first..).map(|(at, _)| *at);
         let rerun: Vec<Second> = rerun.take_while(|at| *at <= skip.until).collect();
         for at in rerun {
-            if self.originals_at(at).iter().all(|(_, trigger)| *trigger == FireTrigger::Manual) {
+            if self.originals_at(at).iter().all(|it| it.trigger == FireTrigger::Manual) {
                 let due = self.with_reruns(DueTime::new(at, Some(entry)));
                 self.ready.push_front(due);
             }
@@ -385,19 +413,22 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         due
     }
 
-    fn originals_at(&mut self, at: Second) -> &[(Index, FireTrigger)] {
+    fn originals_at(&mut self, at: Second) -> &[Original] {
         let job = self.job;
         let originals = self.originals.get_or_insert_with(|| originals_of(job));
         originals.get(&at).map_or(&[], Vec::as_slice)
     }
 }
 
-fn originals_of(job: &Job) -> BTreeMap<Second, Vec<(Index, FireTrigger)>> {
-    let mut originals = BTreeMap::<Second, Vec<_>>::new();
-    let mut group = None;
-    for run in job.executions() {
-        if run.trigger != FireTrigger::Rerun && group.replace(run.group) != Some(run.group) {
-            originals.entry(run.due_second()).or_default().push((run.group, run.trigger));
+fn originals_of(job: &Job) -> BTreeMap<Second, Vec<Original>> {
+    let mut originals = BTreeMap::<Second, Vec<Original>>::new();
+    for execution in job.executions().filter(|it| it.trigger != FireTrigger::Rerun) {
+        let Execution { group, trigger, run, .. } = execution;
+        let needs_rerun = !run.retried && run.outcome().is_some_and(|it| job.needs_rerun(&it));
+        let fires = originals.entry(execution.due_second()).or_default();
+        match fires.last_mut() {
+            Some(fire) if fire.group == group => fire.needs_rerun |= needs_rerun,
+            Some(_) | None => fires.push(Original { group, trigger, needs_rerun }),
         }
     }
     originals
