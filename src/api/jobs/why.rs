@@ -122,10 +122,21 @@ impl WhyQuestion<'_> {
                 explained.text += &self.last_problem().unwrap_or_default();
                 (self, explained)
             }
-            (None, None) => {
-                let explained = self.deleted().unwrap_or_else(|| self.never());
-                (self, explained)
-            }
+            (None, None) => match (self.deleted(), self.passed_unrun()) {
+                (Some(explained), _) => (self, explained),
+                (None, Some(due)) => {
+                    let question = self.about(due, 1);
+                    let mut explained = question.explanation();
+                    explained
+                        .text
+                        .insert_str(0, &format!("It was due at {}. ", question.show(due)));
+                    (question, explained)
+                }
+                (None, None) => {
+                    let explained = self.never();
+                    (self, explained)
+                }
+            },
         }
     }
 
@@ -224,6 +235,13 @@ impl WhyQuestion<'_> {
             .or_else(|| self.obstacle())
             .or_else(|| self.without_due_times())
             .or_else(|| self.not_due())
+    }
+
+    /// The first due time of a job without any history, if that has passed.
+    fn passed_unrun(&self) -> Option<Second> {
+        let first = self.job.updated.second().plus(1);
+        let decided = self.job.decided_until.min(self.view.now.wall.second());
+        skipped::scheduled(self.view, self.job, &(first..=decided)).next()
     }
 
     /// Why a job without any history has never run.

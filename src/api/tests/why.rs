@@ -285,6 +285,16 @@ fn jobs_without_due_times_of_their_own_say_when_they_run() {
 }
 
 #[test]
+fn a_job_whose_only_due_time_was_in_a_pause_says_so() {
+    let mut world = world();
+    let once = define("a", r#""schedule":"@at 2026-06-01T13:00:00Z""#);
+    world.talk(&[(&once, "201"), ("POST /v1/pause", "200")]);
+    pass(&mut world, 90);
+    world.talk(&[("POST /v1/unpause", "200")]);
+    check(&mut world, "", "paused", &["It was due at 2026-06-01 13:00. The cluster was paused"]);
+}
+
+#[test]
 fn a_deleted_job_is_still_explained() {
     let mut world = world();
     world.talk(&[(&hourly(""), "201")]);
