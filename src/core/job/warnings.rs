@@ -212,7 +212,6 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
             spec.catchup_window.is_some() && spec.catchup == Catchup::Skip,
             "another value of catchup",
         ),
-        ("idempotent", spec.idempotent && spec.retries == 0, "retries"),
         (
             "queue_max",
             spec.queue_max > 1 && spec.concurrency != Concurrency::Queue,

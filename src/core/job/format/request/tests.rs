@@ -976,7 +976,7 @@ fn new_jobs_get_warnings_about_probable_mistakes() {
             r#""catchup_window":"1h","catchup":"skip""#,
             "catchup_window: has no effect without another value of catchup",
         ),
-        (r#""idempotent":true"#, "idempotent: has no effect without retries"),
+        (r#""idempotent":true"#, ""),
         (r#""retry_backoff":"5s""#, "retry_backoff: has no effect without retries"),
         (r#""retry_backoff":"5s","idempotent":true,"retries":1"#, ""),
         (
