@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::Second;
-use bellwether_core::job::Spec;
+use bellwether_core::job::{Feature, Spec};
 use bellwether_core::run::dispatch::BY_HAND_MAX;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
-    NODES_WITHIN, NodeReach, TargetChoice, choose_targets, fits, why_no_node,
+    NODES_WITHIN, NodeReach, TargetChoice, choose_targets, fits, wanted_nodes, why_no_node,
 };
 use bellwether_core::store::{
     Claim, FireTrigger, Job, Overlap, Reason, RunState, State, TARGETS_MAX,
@@ -128,18 +128,33 @@ pub(crate) fn claim_rerun(
 ) -> Result<Claim, ApiError> {
     let claim = check_not_paused(view, force).and_then(|()| claim(view, job, Some(rerun)));
     let mut claim = claim.map_err(|error| error.of_job(&*job.name))?;
-    if view.state.may_target_drained(job, claim.trigger) {
-        let tags = stored_spec(job)?.tags;
-        let is_owed = |node| {
-            rerun.nodes.contains(&node) && view.state.is_drained(node)
-                || rerun.is_whole && view.state.is_drained_after(node, due)
-        };
-        let drained = view.state.members().filter(|it| is_owed(it.id) && fits(it, &tags));
-        let room = TARGETS_MAX - claim.targets.len();
-        claim.targets.extend(drained.map(|it| it.id).take(room));
+    if view.state.supports(Feature::Outcomes) {
+        let spec = stored_spec(job)?;
+        let drained = drained_nodes(view.state, &spec, due, rerun, claim.targets.len());
+        claim.targets.extend(drained);
         claim.targets.sort_unstable();
     }
     Ok(Claim { due: Some(due), ..claim })
+}
+
+/// The drained nodes that owe the work of `rerun`, and whose place none of its `found` nodes takes.
+fn drained_nodes(
+    state: &State,
+    spec: &Spec,
+    due: Second,
+    rerun: &Rerun,
+    found: usize,
+) -> BTreeSet<NodeId> {
+    let mut wanted = wanted_nodes(spec).min(TARGETS_MAX);
+    if !rerun.is_whole {
+        wanted = wanted.min(rerun.nodes.len());
+    }
+    let is_owed = |node| {
+        rerun.nodes.contains(&node) && state.is_drained(node)
+            || rerun.is_whole && state.is_drained_after(node, due)
+    };
+    let drained = state.members().filter(|it| is_owed(it.id) && fits(it, &spec.tags));
+    drained.map(|it| it.id).take(wanted.saturating_sub(found)).collect()
 }
 
 /// Whether `job` has nodes, but none for `rerun`, even if all of them respond.
@@ -150,17 +165,19 @@ pub(crate) fn lacks_node(view: &ApiView<'_>, job: &Job, rerun: &Rerun) -> bool {
 }
 
 /// The nodes on which `rerun` is wanted but will not run, even if all nodes respond.
-pub(crate) fn left_out_nodes(view: &ApiView<'_>, job: &Job, rerun: &Rerun) -> BTreeSet<NodeId> {
+pub(crate) fn left_out_nodes(
+    view: &ApiView<'_>,
+    job: &Job,
+    due: Second,
+    rerun: &Rerun,
+) -> BTreeSet<NodeId> {
     let Ok(spec) = stored_spec(job) else { return BTreeSet::new() };
-    let mut repeated = rerun.nodes.clone();
-    if rerun.is_whole && spec.runs_on_each() {
-        repeated.extend(view.state.members().filter(|it| fits(it, &spec.tags)).map(|it| it.id));
-    }
     let targets = choose(view.state, job, &spec, Some(rerun), &|_| true).targets;
-    if targets.len() >= repeated.len() {
-        return BTreeSet::new();
+    let mut left_out = drained_nodes(view.state, &spec, due, rerun, targets.len());
+    if targets.len() < rerun.nodes.len() {
+        left_out.extend(rerun.nodes.iter().filter(|node| targets.binary_search(node).is_err()));
     }
-    &repeated - &targets.into_iter().collect()
+    left_out
 }
 
 fn check_not_paused(view: &ApiView<'_>, force: bool) -> Result<(), ApiError> {

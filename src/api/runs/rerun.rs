@@ -208,7 +208,7 @@ fn add_left_out(
     repeated: Repeated<'_, '_>,
     preview: &mut RerunPreview,
 ) {
-    for node in left_out_nodes(view, job, &rerun_of(job, due, repeated)) {
+    for node in left_out_nodes(view, job, due.at, &rerun_of(job, due, repeated)) {
         // Only its runs still have the name of a removed node.
         let name = match repeated.0.iter().find(|shown| shown.node() == Some(node)) {
             Some(shown) => node_of(view, shown),

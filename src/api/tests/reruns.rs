@@ -4,6 +4,7 @@ use super::why::{at, define, hourly, pass, world};
 use super::*;
 use crate::runs::rerun::RERUNS_MAX;
 use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
+use bellwether_core::run::session::{SessionBody, SessionMessage};
 use bellwether_core::store::Operation;
 
 /// Claims the due time so many hours after noon on as many nodes as there are `ends`.
@@ -36,6 +37,16 @@ pub(super) fn miss(world: &mut World, first: i64, last: i64) {
     pass(world, 60 * last + 1);
     let skip = Skip { job, clock_era: 0, after, until, first, count, more, reason, parent: None };
     world.apply(Record::Skip(skip));
+}
+
+/// Adds a worker that responds, so that a job can choose it.
+fn connect_worker(world: &mut World, id: u32) {
+    let worker = Member { server: false, ..member(id, &format!("n{id}")) };
+    let body = SessionBody::Greeting(Box::new(worker.clone()));
+    world.apply(Record::Node(worker));
+    let greeting = SessionMessage { epoch: Epoch(0), session: 5, number: 0, body };
+    world.sessions.receive(node(id), greeting, world.now.mono);
+    assert!(world.sessions.welcome(node(id), world.now.mono).is_some());
 }
 
 /// The hours after noon of the due times that `rerun --since` would repeat.
@@ -379,28 +390,30 @@ fn a_due_time_is_owed_to_a_node_that_was_drained_after_it() {
     let failed: fn(&mut World) = |world| fire(world, 1, &[Failed, Failed]);
     let missed: fn(&mut World) = |world| miss(world, 1, 1);
     let succeeded: fn(&mut World) = |world| fire(world, 1, &[Succeeded, Succeeded]);
-    for (what, keep, is_drained_before, target, outcome) in [
-        (missed, 100, false, "rerun?at=13:00", "missed"),
-        (missed, 100, false, "rerun?all&at=13:00", "missed"),
-        (succeeded, 100, false, "rerun?all&at=13:00", "missed"),
-        (missed, 100, true, "rerun?at=13:00", "succeeded"),
-        (failed, 100, false, "rerun?at=13:00", "failed"),
+    let two = r#","run_on":2"#;
+    for (what, keys, is_drained_before, target, outcome) in [
+        (missed, "", false, "rerun?at=13:00", "missed"),
+        (missed, "", false, "rerun?all&at=13:00", "missed"),
+        (succeeded, "", false, "rerun?all&at=13:00", "missed"),
+        (missed, two, false, "rerun?at=13:00", "missed"),
+        (missed, two, true, "rerun?at=13:00", "succeeded"),
+        (missed, "", true, "rerun?at=13:00", "succeeded"),
+        (failed, "", false, "rerun?at=13:00", "failed"),
         // The next due time takes the place of the original in the history.
-        (failed, 1, false, "rerun?at=13:00", "missed"),
+        (failed, r#","keep":1"#, false, "rerun?at=13:00", "missed"),
+        (failed, r#","keep":1,"run_on":2"#, false, "rerun?at=13:00", "missed"),
     ] {
         let mut world = world();
-        let worker = Member { server: false, schema: store::SCHEMA, ..member(2, "n2") };
-        world.apply(Record::Node(worker));
-        world.talk(&[
-            (&hourly(&format!(r#","keep":{keep}"#)), "201"),
-            (&define("child", r#""parent_job":"a""#), "201"),
-        ]);
+        connect_worker(&mut world, 2);
+        world.talk(&[(&hourly(keys), "201"), (&define("child", r#""parent_job":"a""#), "201")]);
         let drain = |is_drained| Record::Operation(Operation::Drain(node(2), is_drained));
         world.apply(drain(is_drained_before));
         what(&mut world);
         let before = world.state.chained().count();
         let children = |world: &World| world.state.chained().count() - before;
         world.apply(drain(true));
+        let preview = world.body(&format!("GET /v1/jobs/a/{target}"), 200);
+        assert_eq!(preview["left_out_nodes"].is_null(), is_drained_before, "{keys}: {preview}");
         let (group, _) = rerun(&mut world, target);
         world.end(group, 1, Succeeded, b"");
         assert_eq!(world.state.open_runs().count(), 0, "a drained node gets no run");
@@ -424,8 +437,7 @@ fn a_due_time_is_owed_to_a_node_that_was_drained_after_it() {
 fn a_repeated_backfill_stays_on_the_node_that_a_job_has_chosen() {
     let mut world = world();
     for id in 2..=5 {
-        let worker = Member { server: false, ..member(id, &format!("n{id}")) };
-        world.apply(Record::Node(Member { schema: store::SCHEMA, ..worker }));
+        connect_worker(&mut world, id);
     }
     world.talk(&[(&hourly(r#","run_on":"any""#), "201")]);
     let mut used = Vec::new();
@@ -436,6 +448,8 @@ fn a_repeated_backfill_stays_on_the_node_that_a_job_has_chosen() {
     }
     assert_eq!(used, [used[0]; 6]);
     world.talk(&[("GET /v1/jobs/a/outcomes", r#"200 | ~ "nodes":1,"succeeded_nodes":1"#)]);
+    let others = (1..=10).map(|hour| rerun(&mut world, &format!("rerun?all&at={hour:02}:00")).1);
+    assert!(others.collect::<Vec<_>>().iter().any(|nodes| nodes[0] != used[0]), "it has a choice");
 }
 
 #[test]

@@ -216,8 +216,8 @@ fn warn_of_nodes(preview: &RerunPreview) {
     if !names.is_empty() {
         let names = escape_control(&listed(&names));
         log::warn!(
-            "not rerun on {names}: drained, or no longer a node of the job; rerun again after \
-             bellwether node undrain NODE"
+            "not rerun on {names}: drained, or no longer a node of the job; if it is drained, \
+             undrain it and rerun again"
         );
     }
 }

@@ -50,13 +50,7 @@ pub fn choose(
 ) -> TargetChoice {
     let fitting = state.members().filter(|member| may_run(state, member, spec));
     let candidates = fitting.map(|member| member.id);
-    let count = match (spec.counted_tag(), spec.run_on) {
-        (Some((_, count)), _) | (None, RunOn::Count(count)) => {
-            usize::try_from(count).unwrap_or(usize::MAX)
-        }
-        (None, RunOn::Any) => 1,
-        (None, RunOn::All) => TARGETS_MAX,
-    };
+    let count = wanted_nodes(spec);
     let mut known = 0;
     let counted = candidates.inspect(|_| known += 1);
     let mut targets: Vec<NodeId> = if spec.runs_on_each() {
@@ -71,6 +65,17 @@ pub fn choose(
         targets.sort_unstable();
     }
     TargetChoice { targets, missing }
+}
+
+/// On how many nodes a fire runs, if there are enough.
+pub fn wanted_nodes(spec: &Spec) -> usize {
+    match (spec.counted_tag(), spec.run_on) {
+        (Some((_, count)), _) | (None, RunOn::Count(count)) => {
+            usize::try_from(count).unwrap_or(usize::MAX)
+        }
+        (None, RunOn::Any) => 1,
+        (None, RunOn::All) => TARGETS_MAX,
+    }
 }
 
 /// Chooses another node for a fire of `job` from those for which `is_free` returns true. If runs of

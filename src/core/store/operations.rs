@@ -9,8 +9,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::interruptions::Paused;
-use super::jobs::Job;
-use super::record::{FinalState, FireTrigger, Operation, Reason};
+use super::record::{FinalState, Operation, Reason};
 use super::runs::fires::{Fire, Killed, RunState};
 use super::{State, StateChange, rules};
 use crate::job::Feature;
@@ -34,12 +33,6 @@ impl State {
     /// Whether the node has been drained since the due time `due`, so that it still owes that work.
     pub fn is_drained_after(&self, node: NodeId, due: Second) -> bool {
         self.drain_times.get(&node).is_some_and(|&drained| drained >= due)
-    }
-
-    /// Whether a fire of `job` may have drained nodes as targets. Its runs there are missed, so
-    /// that no other node's success passes for that of the due time.
-    pub fn may_target_drained(&self, job: &Job, trigger: FireTrigger) -> bool {
-        trigger == FireTrigger::Rerun && job.facts.per_node && self.supports(Feature::Outcomes)
     }
 
     /// Whether an operator asked to end the run and it may still be alive.

@@ -8,8 +8,9 @@ use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::Wall;
 
 use super::State;
-use super::record::{Claim, Entry, Finished, Reason, Retry, Skip};
+use super::record::{Claim, Entry, Finished, FireTrigger, Reason, Retry, Skip};
 use super::runs::fires::Queue;
+use crate::job::Feature;
 
 impl State {
     /// Whether `claim` has an effect. The leader decided it from an earlier state, and the records
@@ -20,8 +21,12 @@ impl State {
         let is_due = claim.decides().is_none_or(|due| due > job.decided_until);
         let is_owed = claim.parent.is_none_or(|end| self.chains.owes(claim.job, end));
         let is_paused = claim.decides().is_some_and(|due| self.owed_until(due) < due);
-        let is_drained = claim.targets.iter().any(|&node| self.is_drained(node))
-            && !self.may_target_drained(job, claim.trigger);
+        let drained = claim.targets.iter().filter(|&&node| self.is_drained(node)).count();
+        // Such a rerun is missed there, so that no other node's success passes for the whole.
+        let is_partial = claim.trigger == FireTrigger::Rerun
+            && drained < claim.targets.len()
+            && self.supports(Feature::Outcomes);
+        let is_drained = drained > 0 && !is_partial;
         is_current && is_due && is_owed && !is_paused && !is_drained
     }
 

@@ -46,7 +46,8 @@ impl Oracle {
         self.counts.claims += 1;
         assert_eq!(claim.parent.is_some(), claim.trigger == FireTrigger::Parent);
         // `admit` checks that such a run of a rerun has ended at once.
-        let may_name = claim.trigger == FireTrigger::Rerun && job.facts.per_node;
+        let may_name = claim.trigger == FireTrigger::Rerun
+            && claim.targets.iter().any(|&node| !self.state.is_drained(node));
         let drained = claim.targets.iter().find(|&&node| self.state.is_drained(node));
         assert!(drained.is_none() || may_name, "{}: a drained node gets nothing new", job.name);
         if let Some(end) = claim.parent {
