@@ -106,6 +106,40 @@ token_faults() {
     check "restart" systemctl restart bellwether
 }
 
+# rejected TEXT SETTING...: check-config fails with these settings, and prints the text.
+rejected() {
+    printf '%s\n' "${@:2}" | cat /tmp/conf - >$conf
+    check "check-config fails" fails bellwether check-config
+    check "check-config says why" prints "$1" bellwether check-config
+}
+
+check_config() {
+    step "check-config sees what the service would see, and does not disturb it"
+    local dir agent drop_in=/etc/systemd/system/bellwether.service.d/port.conf
+    agent=$(property bellwether MainPID)
+    install -d -m 700 /etc/private
+    install -d -m 755 /home/shared
+    for dir in /etc/private /home/shared; do
+        install -m 640 -g bellwether /dev/null $dir/tokens
+        rejected "$dir/tokens: cannot be read" "token-file = $dir/tokens"
+    done
+    rejected 'is for an agent with own-launcher' 'spool-dir = /var/spool/bellwether'
+    rejected 'cannot listen on 127.0.0.1:443' 'http-addr = 127.0.0.1:443'
+    printf '%s\n' '[Service]' {CapabilityBoundingSet,AmbientCapabilities}=CAP_NET_BIND_SERVICE >$drop_in
+    systemctl daemon-reload
+    check "a drop-in counts" prints 'bellwether.service: OK' bellwether check-config
+    check "a member is told what is left out" prints 'only root' runuser -u member bellwether check-config
+    check "the agent is the same" test "$(property bellwether MainPID)" = "$agent"
+    check "its socket is still there" test -S /run/bellwether/api.sock
+    check "no copy is left" fails compgen -G '/run/systemd/system/bellwether_check_*'
+    check "it starts after OK" systemctl restart bellwether
+    check "its own port counts as free" bellwether check-config
+    rm $drop_in
+    cp /tmp/conf $conf
+    systemctl daemon-reload
+    check "restart" systemctl restart bellwether
+}
+
 credentials() {
     step "credentials of systemd: a secret of a job, and the tokens of the agent"
     local unit units=/etc/systemd/system
@@ -129,6 +163,9 @@ credentials() {
     check "also after a reload" prints HUNTER2 run_as secret
     check "its files are removed" fails compgen -G '/run/bellwether-secrets.*'
     check "no data file has it" fails grep -r hunter2 /var/lib/bellwether
+    check "check-config finds the credentials" bellwether check-config
+    rm /root/db
+    check "and misses one" prints 'LoadCredential: /root/db: No such' bellwether check-config
     rm $units/bellwether*.service.d/cred.conf
     cp /tmp/policy $policy
     cp /tmp/conf $conf
@@ -192,6 +229,7 @@ first_boot() {
 
     policy_faults
     token_faults
+    check_config
     credentials
 
     step "reboot, while a job runs and another one is due each minute"

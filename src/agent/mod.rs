@@ -5,6 +5,7 @@
 //! decisions about the cluster, schedules and runs. The event loop never waits for a disk.
 
 pub(crate) mod certificates;
+pub(crate) mod check;
 mod disk;
 mod event_loop;
 mod metrics;

@@ -49,10 +49,7 @@ pub(super) fn node_settings(
         warnings.push("anonymous");
     }
     let peers = settings.peers.as_ref();
-    let default_zone = match &settings.values.timezone {
-        Some(name) => name.clone(),
-        None => system_zone(zones)?,
-    };
+    let default_zone = default_zone(settings.values.timezone.as_deref(), zones)?;
     Ok(node::NodeSettings {
         values: settings.values.clone(),
         name: settings.node_name.clone(),
@@ -74,6 +71,11 @@ pub(super) fn node_settings(
         warnings,
         notifications: notifications(settings)?,
     })
+}
+
+/// The time zone of new jobs: that of the setting `timezone`, or else that of the system.
+pub(super) fn default_zone(setting: Option<&str>, zones: &FileZones) -> Result<String, String> {
+    setting.map_or_else(|| system_zone(zones), |name| Ok(name.to_owned()))
 }
 
 /// The name of the user of this process, or else its ID. A name service may hang.

@@ -66,6 +66,8 @@ pub enum Invocation {
     /// Run an agent with these flags. The environment variables and the configuration file have not
     /// been read yet.
     Agent(Vec<GivenSetting>),
+    /// Check whether an agent with these flags could start.
+    CheckAgent(Vec<GivenSetting>),
     /// Run a launcher, perhaps with a policy file.
     Launcher(launcher::LauncherSettings, Option<PathBuf>),
     /// Run a command that sends requests to an agent.
@@ -177,6 +179,7 @@ pub fn run(
             Ok(code) => Ok(code),
             Err(errors) => Ok(refuse(errors).report(err)),
         },
+        Invocation::CheckAgent(given) => Ok(check_config::run_for_agent(given, world, out, err)),
         Invocation::Launcher(settings, policy) => Ok(run_launcher(&settings, policy)),
         Invocation::Remote(line) => match table::find(line.command.name).map(|row| row.action) {
             Some(Action::Remote(handler)) => Ok(commands::run(handler, &line, world, out)),
@@ -279,10 +282,13 @@ impl fmt::Display for UsageError {
 }
 
 fn agent_action(words: &[String]) -> Result<Invocation, String> {
-    let parsed = args::parse(settings::all(), words)?;
+    // This is no setting: in a file or a variable, it would keep the agent from ever starting.
+    let options: Vec<String> = words.iter().filter(|word| *word != "--check").cloned().collect();
+    let parsed = args::parse(settings::all(), &options)?;
     match parsed.free.first() {
         _ if parsed.wants_help => Ok(Invocation::Help(Some("agent"))),
         Some(word) => Err(format!("{} is not an option; an option starts with --", quoted(word))),
+        None if options.len() < words.len() => Ok(Invocation::CheckAgent(parsed.given)),
         None => Ok(Invocation::Agent(parsed.given)),
     }
 }

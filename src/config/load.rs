@@ -23,7 +23,7 @@ use bellwether_notification::NotificationSettings;
 use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::notify_value::split_headers;
 use super::value::{Value, Values};
-use super::{World, dkron, file, listen, pass_env, value};
+use super::{World, credentials, dkron, file, listen, pass_env, value};
 use crate::agent;
 use crate::agent::AgentSettings;
 
@@ -57,7 +57,17 @@ const RUN_MARK: &str = "BELLWETHER_EXECUTION_ID";
 /// # Errors
 /// All errors, one clause each.
 pub fn load(given: Vec<GivenSetting>, world: &World) -> Result<AgentSettings, Vec<String>> {
-    Sum::gather(given, world).settle(world).map(|(settings, _)| settings)
+    load_with_path(given, world).map(|(settings, _)| settings)
+}
+
+/// Like [`load`], with the path of the configuration file, which need not exist.
+pub(crate) fn load_with_path(
+    given: Vec<GivenSetting>,
+    world: &World,
+) -> Result<(AgentSettings, PathBuf), Vec<String>> {
+    let sum = Sum::gather(given, world);
+    let file = sum.file.clone();
+    sum.settle(world).map(|(settings, _)| (settings, file))
 }
 
 /// Runs an agent with the flags `given`, and returns its exit code.
@@ -152,6 +162,7 @@ impl Sum {
     fn gather(given: Vec<GivenSetting>, world: &World) -> Self {
         let mut sum = Self { given, ..Self::default() };
         sum.add_variables(&world.variables);
+        credentials::follow(&mut sum.given, world);
         // Flags come before variables in this list, so the first match has the highest priority.
         let named = sum.given.iter().find(|given| given.setting.name == "config");
         match named.map(|given| given.text.clone()).filter(|path| !path.is_empty()) {
@@ -167,6 +178,7 @@ impl Sum {
                 }
             }
         }
+        credentials::follow(&mut sum.given, world);
         sum
     }
 

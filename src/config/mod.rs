@@ -5,6 +5,7 @@
 //! says. `listen`, `tls`, `peers`, `notify` and `pass_env` check and combine the settings that
 //! depend on each other. `dkron` translates those of Dkron.
 
+pub(crate) mod credentials;
 mod dkron;
 pub(crate) mod file;
 pub mod given;

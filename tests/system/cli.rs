@@ -174,7 +174,13 @@ fn file(home: &Path, name: &str, text: &str) -> String {
 fn check_config_prints_ok_or_all_errors() {
     let home = tempfile::tempdir().expect("a directory can be made");
     let good = file(home.path(), "good", "# nothing but\nnode-name = alpha\nserver = true\n");
-    check(&mut program(&["check-config", &good]), 0, &format!("{good}: OK\n"), "");
+    let alone = |file: &str| {
+        format!(
+            "bellwether: warning: {file}: was checked without the user, sandbox, options, \
+             directories and addresses of the service: it is not the file of the service\n"
+        )
+    };
+    check(&mut program(&["check-config", &good]), 0, &format!("{good}: OK\n"), &alone(&good));
 
     let odd = file(home.path(), "odd", "ui = true\nhttp-addr = :80\n");
     let err = format!(
@@ -182,7 +188,7 @@ fn check_config_prints_ok_or_all_errors() {
          bellwether: warning: {odd}:2:13: http-addr: listens on 127.0.0.1:80 only, because \
          neither token-file nor anonymous is set; write 127.0.0.1:80 to say so\n"
     );
-    check(&mut program(&["check-config", &odd]), 0, &format!("{odd}: OK\n"), &err);
+    check(&mut program(&["check-config", &odd]), 0, &format!("{odd}: OK\n"), &(err + &alone(&odd)));
 
     let text = "node_name = a\n\n  tag = a=1, b # half\nmax-running = 1\nmax-running = 2\n";
     let bad = file(home.path(), "bad", text);
@@ -198,7 +204,7 @@ fn check_config_prints_ok_or_all_errors() {
 
     // The environment variables belong to the agent, not to the configuration file.
     let mut command = program(&["check-config", &good]);
-    check(command.env("BELLWETHER_MAX_RUNNING", "x"), 0, &format!("{good}: OK\n"), "");
+    check(command.env("BELLWETHER_MAX_RUNNING", "x"), 0, &format!("{good}: OK\n"), &alone(&good));
 }
 
 #[test]

@@ -209,8 +209,9 @@ pub(super) const AGENT: &[Row] = &[
         .help(
             "Checks FILE, which may be a configuration file, a policy file or a token file, and
 prints OK or every error in it. Without FILE, checks bellwether.conf and launcher.conf in
-/etc/bellwether. Environment variables are ignored. The key and token files that the configuration
-names are read, too, so run this as the user of the agent. The exit code is 0 or 2.",
+/etc/bellwether. As root under systemd, checks these two with the user, the sandbox and the options
+of their services; otherwise a warning says what was not checked. The environment variables of the
+caller are ignored. The exit code is 0 or 2.",
         )
         .local(cli::check_config_action),
     changes("reload", "make the agent or launcher read its files again")

@@ -27,6 +27,7 @@ fn each_verb_has_its_action() {
         (&["next", "@daily"], Invocation::Next(command_line("next @daily"))),
         (&["job", "--help"], Invocation::Help(Some("job"))),
         (&["help", "job"], Invocation::Help(Some("job"))),
+        (&["agent", "--check"], Invocation::CheckAgent(Vec::new())),
         (&["check-config"], Invocation::CheckConfig(None)),
         (&["check-config", "a.conf"], Invocation::CheckConfig(Some("a.conf".into()))),
         (&["check-config", "-h"], Invocation::Help(Some("check-config"))),

@@ -4,6 +4,7 @@
 // A helper of a test fails as a test does.
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
+mod check;
 mod container;
 mod logging;
 mod proxy;

@@ -88,7 +88,8 @@ fn wrong_settings_and_files_prevent_the_start() {
     }
     let open = "cert-file = tls.crt\nkey-file = tls.key\ntoken-file = tokens\nhttp-addr = :1\n";
     site.write("agent.conf", open);
-    assert_eq!(site.check("bellwether check-config agent.conf", 0, ""), "agent.conf: OK\n");
+    let others = "bellwether check-config agent.conf 2>&1 | grep -v 'checked without'";
+    assert_eq!(site.check(others, 0, ""), "agent.conf: OK\n");
     site.write("agent.conf", &format!("{open}trusted-ca-file = x\nclient-cert-auth = false"));
     site.check("bellwether check-config agent.conf", 0, "has no effect, because client-cert-auth");
 }

@@ -22,9 +22,9 @@ use crate::cli::commands::{check_config, keygen};
 use crate::cli::context::Context;
 use crate::cli::datadir::shown;
 use crate::cli::replace::replace;
+use crate::config::credentials::AGENT_UNIT;
 use crate::config::load;
 
-const UNIT: &str = "bellwether.service";
 /// The name of the file with the key, beside the configuration file.
 const KEY_FILE: &str = "cluster.key";
 
@@ -152,7 +152,7 @@ impl Installation {
         if cx.line.is_dry_run() {
             return cx.report("", &format!("move the data in {} aside", escape_control(&dir)));
         }
-        run(Command::new("systemctl").args(["stop", UNIT]))?;
+        run(Command::new("systemctl").args(["stop", AGENT_UNIT]))?;
         crate::cli::datadir::reset::move_aside(Path::new(&dir)).map_err(Failure::refused)
     }
 
@@ -197,7 +197,7 @@ impl Installation {
         }
         if key.is_some() || has_changed || is_stale {
             if is_real {
-                run(Command::new("systemctl").args(["restart", UNIT]))?;
+                run(Command::new("systemctl").args(["restart", AGENT_UNIT]))?;
             }
             cx.report("Restarted the agent.", "restart the agent")?;
         }
