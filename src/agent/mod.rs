@@ -69,6 +69,8 @@ pub struct AgentSettings {
     pub guests: Guests<Account>,
     /// The node's name.
     pub node_name: String,
+    /// Whether that is the name of the host, which gives way to the one in the data directory.
+    pub is_named_by_host: bool,
     /// Its tags, sorted by key.
     pub tags: Vec<(String, String)>,
     /// The variables of the agent's environment that jobs get, sorted by name. Those of a job

@@ -21,7 +21,7 @@ use bellwether_sys::{random, tcp, unix_socket, user};
 
 use super::disk::datadir;
 use super::disk::datadir::lone::{self, Past};
-use super::disk::datadir::{BootError, OpenDirectory};
+use super::disk::datadir::{BootError, OpenDirectory, name};
 use super::net::dns;
 use super::net::listener::Listener;
 use super::net::peers::{PeerSockets, Port};
@@ -42,7 +42,6 @@ pub(super) const FIRST_LISTENER: usize = 16;
 pub(super) fn node_settings(
     settings: &AgentSettings,
     zones: &FileZones,
-    seed: u64,
     mut warnings: Vec<&'static str>,
 ) -> Result<node::NodeSettings, String> {
     if settings.guests.anonymous.is_some() {
@@ -67,7 +66,7 @@ pub(super) fn node_settings(
         schema: bellwether_core::store::SCHEMA,
         read_at_once: bellwether_core::schedule::READ_AT_ONCE,
         restored_at_once: bellwether_core::store::RESTORED_AT_ONCE,
-        seed,
+        seed: random::u64().map_err(|error| format!("cannot draw a random number: {error}"))?,
         warnings,
         notifications: notifications(settings)?,
     })
@@ -75,7 +74,7 @@ pub(super) fn node_settings(
 
 /// The time zone of new jobs: that of the setting `timezone`, or else that of the system.
 pub(super) fn default_zone(setting: Option<&str>, zones: &FileZones) -> Result<String, String> {
-    setting.map_or_else(|| system_zone(zones), |name| Ok(name.to_owned()))
+    setting.map_or_else(|| system_zone(zones), |zone| Ok(zone.to_owned()))
 }
 
 /// The name of the user of this process, or else its ID. A name service may hang.
@@ -99,9 +98,20 @@ fn notifications(settings: &AgentSettings) -> Result<NotificationSettings, Strin
     Ok(notifications)
 }
 
+/// Opens the data directory unless it is `opened`, and writes the name of its node into `settings`.
+pub(super) fn directory(
+    settings: &mut AgentSettings,
+    opened: Option<OpenDirectory>,
+) -> Result<OpenDirectory, StartupError> {
+    let opened = opened.map_or_else(|| open_directory(settings), Ok)?;
+    keep_name(settings, &opened);
+    spool(settings, &opened.dir)?;
+    Ok(opened)
+}
+
 /// Opens the data directory. A single node that has never had a job gives up its cluster if it is
 /// to join another one.
-pub(super) fn directory(settings: &AgentSettings) -> Result<OpenDirectory, StartupError> {
+fn open_directory(settings: &AgentSettings) -> Result<OpenDirectory, StartupError> {
     let opened = datadir::open(&settings.values.data_dir, settings.birth());
     let opened = opened.and_then(|opened| {
         if lone::past(&opened.found) != Past::Unused || !is_to_join(settings) {
@@ -111,6 +121,25 @@ pub(super) fn directory(settings: &AgentSettings) -> Result<OpenDirectory, Start
         datadir::start_over(opened)
     });
     opened.map_err(|error| unusable(settings, &error))
+}
+
+/// Writes the name that the node has had so far into `settings`, unless they give it one.
+fn keep_name(settings: &mut AgentSettings, opened: &OpenDirectory) {
+    let is_worker = settings.peers.as_ref().is_some_and(|peers| !peers.server);
+    if settings.is_named_by_host
+        && let Some(last) = name::last(opened, is_worker)
+        && last != settings.node_name
+    {
+        let host = std::mem::replace(&mut settings.node_name, last.clone());
+        log::info!(name = last, host; "the node keeps its name; node-name sets another one");
+        settings.notifications.node_name = last;
+        // Clients reach the API by the name of the host.
+        settings.hosts.names.push(host.to_ascii_lowercase());
+    }
+    // A full disk must not prevent the start.
+    if is_worker && let Err(why) = name::store(opened, &settings.node_name) {
+        log::warn!(why:%; "cannot store the name of the node; it may change with that of the host");
+    }
 }
 
 /// Logs and returns what to do about a single node that cannot follow its settings without losing
@@ -149,7 +178,7 @@ fn is_own(node: &NodeAddress, peers: &Peers) -> bool {
 }
 
 /// Lets the own launcher of an agent write output into the directory that the settings name.
-pub(super) fn spool(settings: &AgentSettings, dir: &Dir) -> Result<(), StartupError> {
+fn spool(settings: &AgentSettings, dir: &Dir) -> Result<(), StartupError> {
     if !settings.values.has_own_launcher {
         return Ok(());
     }

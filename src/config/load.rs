@@ -299,6 +299,7 @@ impl Sum {
             notifications: NotificationSettings { node_name: node_name.clone(), ..notifications },
             mail_password_file: values.text("mail-password-file").map(PathBuf::from),
             node_name,
+            is_named_by_host: values.given("node-name").is_none(),
             tags,
             job_env,
             stops_jobs: values.settings.stop_jobs.unwrap_or(world.is_first_process),

@@ -3,6 +3,7 @@
 
 mod init;
 pub(in crate::agent) mod lone;
+pub(in crate::agent) mod name;
 
 use std::fmt;
 use std::fs::File;

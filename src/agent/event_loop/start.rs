@@ -18,7 +18,7 @@ use bellwether_node::{Input, Node};
 use bellwether_sys::clock::{self, WallTimer};
 use bellwether_sys::file::Dir;
 use bellwether_sys::signal::SignalPipe;
-use bellwether_sys::{limits, process, random};
+use bellwether_sys::{limits, process};
 
 use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
@@ -40,6 +40,7 @@ use crate::agent::secrets::Reader;
 use crate::agent::systemd::ServiceManager;
 use crate::agent::timezone::FileZones;
 use crate::agent::{programs, startup};
+use crate::tls::Server;
 
 /// Number of descriptors that are reserved for everything except API connections.
 const DESCRIPTORS_KEPT: u64 = 64;
@@ -55,9 +56,9 @@ impl<'a> Agent<'a> {
         let (signals, files_max) = prepare_process()?;
         let poll = Poll::new().map_err(failed("wait for events"))?;
         let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(failed("make a waker"))?);
-        let conns = connections(settings, files_max, &waker)?;
-        let opened = opened.map_or_else(|| startup::directory(settings), Ok)?;
-        startup::spool(settings, &opened.dir)?;
+        let tls = tls_server(settings)?;
+        let opened = startup::directory(settings, opened)?;
+        let conns = connections(settings, tls, files_max, &waker);
         let accounts = SocketAccounts::start(&settings.guests.of_socket, &waker);
         let listeners = startup::listen(settings, &opened.dir, &poll)?;
         let now = clock::now();
@@ -71,8 +72,7 @@ impl<'a> Agent<'a> {
         let (disk, audit) =
             disk_threads(settings, opened.files, &waker).map_err(failed("start a thread"))?;
         let zones = Rc::new(FileZones::system());
-        let seed = random::u64().map_err(failed("draw a random number"))?;
-        let node_settings = startup::node_settings(settings, &zones, seed, opened.warnings)?;
+        let node_settings = startup::node_settings(settings, &zones, opened.warnings)?;
         let path = node_settings.notifications.path.clone();
         let mut node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
         node.check_programs_with(Box::new(programs::checker(path)));
@@ -178,13 +178,20 @@ fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink
     Ok(link)
 }
 
+/// Reads the files of TLS. An expired certificate must not keep the jobs from running.
+fn tls_server(settings: &AgentSettings) -> Result<Option<Rc<dyn Server>>, StartupError> {
+    let tls = settings.tls.as_ref().map(|files| files.read(Reader::Myself)).transpose();
+    Ok(tls.map_err(|why| StartupError { why, is_lasting: true })?.map(Rc::from))
+}
+
 /// The connections to the API. Their maximum number is the value in `settings`, but at most half of
 /// the descriptors that are not reserved.
 fn connections(
     settings: &AgentSettings,
+    tls: Option<Rc<dyn Server>>,
     descriptors: u64,
     waker: &Arc<Waker>,
-) -> Result<Conns, StartupError> {
+) -> Conns {
     let room = usize::try_from(descriptors.saturating_sub(DESCRIPTORS_KEPT) / 2);
     let max = settings.values.connections_max.min(room.unwrap_or(usize::MAX)).max(1);
     let http = http::ListenerSettings {
@@ -194,10 +201,7 @@ fn connections(
     // No token and no account is accepted until the event loop has read them.
     let guests = Guests { anonymous: settings.guests.anonymous, of_socket: Vec::new() };
     let tokens = settings.values.token_file.as_ref().map(|_| TokenCheck::default());
-    // An expired certificate must not keep the jobs from running.
-    let tls = settings.tls.as_ref().map(|files| files.read(Reader::Myself)).transpose();
-    let tls = tls.map_err(|why| StartupError { why, is_lasting: true })?.map(Rc::from);
     let users = LocalUsers::new(&settings.node_name, waker);
     let hosts = settings.hosts.clone();
-    Ok(Conns::new(http, max, ApiAccess { users, guests, tokens, hosts, tls }))
+    Conns::new(http, max, ApiAccess { users, guests, tokens, hosts, tls })
 }

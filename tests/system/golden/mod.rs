@@ -17,6 +17,7 @@ mod first_release;
 mod frames;
 mod meaning;
 mod mixed;
+mod names;
 mod notes;
 mod records;
 mod restore;

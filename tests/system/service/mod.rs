@@ -6,6 +6,7 @@
 
 mod check;
 mod container;
+mod host;
 mod logging;
 mod proxy;
 

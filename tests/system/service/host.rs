@@ -1,0 +1,77 @@
+//! The agent on a host that gets another name.
+
+use crate::common::{Agent, Builder, DEADLINE, Net, has_root_for, wait_until};
+use serde_json::json;
+use std::fs;
+use std::path::Path;
+
+/// An agent on a host whose name is in the file `name`.
+fn on_host(name: &Path) -> Builder {
+    let name = name.display();
+    Agent::builder().through(&format!(
+        "exec unshare --uts sh -c 'cat {name} >/proc/sys/kernel/hostname && exec \"$@\"' sh \"$@\""
+    ))
+}
+
+#[track_caller]
+fn check_name(agent: &mut Agent, file: &Path, host: &str, wanted: &str) {
+    fs::write(file, host).unwrap();
+    agent.restart();
+    assert_eq!(agent.unix().get("/v1/").json()["agent"]["name"], wanted, "on {host}");
+}
+
+/// Runs a job that names `node`.
+#[track_caller]
+fn run_on(server: &Agent, node: &str) {
+    let job =
+        json!({"name": node, "schedule": "@manually", "command": "true", "tags": {"node": node}});
+    server.post("/v1/jobs", job).expect(201);
+    wait_until(DEADLINE, "the job has run", || {
+        let runs = server.post(&format!("/v1/jobs/{node}/run?wait=10s"), "").json();
+        (runs[0]["state"] == "succeeded").then_some(())
+    });
+}
+
+#[test]
+fn a_server_keeps_its_name_from_its_first_job_on_unless_it_is_given_one() {
+    if !has_root_for("another host name") {
+        return;
+    }
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "image").unwrap();
+    let mut agent = on_host(file.path()).start();
+    check_name(&mut agent, file.path(), "first", "first");
+    run_on(&agent, "first");
+    check_name(&mut agent, file.path(), "db1.example.com", "first");
+    assert!(agent.log().contains("the node keeps its name"), "{}", agent.log());
+    let request = "GET /v1/jobs HTTP/1.1\r\nHost: db1.example.com\r\nConnection: close\r\n\r\n";
+    assert!(agent.raw(request.as_bytes()).starts_with(b"HTTP/1.1 200"));
+    agent.add_flag("--node-name", "given");
+    check_name(&mut agent, file.path(), "db2", "given");
+}
+
+#[test]
+fn a_worker_keeps_its_name_until_it_is_reset() {
+    if !has_root_for("another host name") {
+        return;
+    }
+    let home = tempfile::tempdir().unwrap();
+    let net = Net::draw();
+    let servers = net.found(2, home.path(), |server| server);
+    let file = home.path().join("hostname");
+    fs::write(&file, "first").unwrap();
+    let key = home.path().join("key").display().to_string();
+    let worker = on_host(&file).args(["--server=false", "--encrypt-file", &key]);
+    let mut worker =
+        worker.flag("--bind-addr", &net.address(3)).flag("--join", &net.address(1)).launch();
+    worker.wait_until_ready_again();
+    check_name(&mut worker, &file, "db1", "first");
+    run_on(&servers[0], "first");
+    worker.stop();
+    let mut reset = std::process::Command::new(crate::common::program());
+    reset.args(["reset", "--yes"]).arg(worker.data_dir()).env("BELLWETHER_ADDR", "/nowhere");
+    assert!(reset.output().unwrap().status.success());
+    worker.relaunch();
+    worker.wait_until_ready_again();
+    assert_eq!(worker.unix().get("/v1/").json()["agent"]["name"], "db1");
+}
