@@ -114,6 +114,8 @@ pub(super) struct Agent<'a> {
     expiry: ExpiryTimer,
     /// The time zones of the node, which are read again on SIGHUP.
     zones: Rc<FileZones>,
+    /// The setting, which overrides the time zone of the system.
+    timezone: Option<String>,
     publisher: Publisher,
     now: Now,
     manager: ServiceManager,

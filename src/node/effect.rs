@@ -78,6 +78,8 @@ pub enum Input {
     ClockSet,
     /// The time zones on disk may have changed.
     ZonesChanged,
+    /// New jobs that name no time zone get this one from now on.
+    DefaultZone(String),
     /// The password of the mail server has changed to this one.
     MailPassword(String),
     /// The launcher has reported the state of its policy.

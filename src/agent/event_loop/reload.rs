@@ -9,15 +9,15 @@ use bellwether_node::Input;
 
 use super::super::RELOAD_SOCKET;
 use super::Agent;
-use crate::agent::secrets;
+use crate::agent::{secrets, startup};
 
 impl Agent<'_> {
     /// Handles SIGHUP.
     pub(super) fn reload(&mut self) {
-        self.zones.forget();
-        self.input(Input::ZonesChanged);
+        let zone_error = self.read_zones();
         self.accounts.look_up_again();
         let mut report = self.compare_settings();
+        report.errors.extend(zone_error);
         report.errors.extend(self.read_keys());
         report.errors.extend(self.read_tokens("the tokens were read again"));
         report.errors.extend(self.read_mail_password());
@@ -57,6 +57,18 @@ impl Agent<'_> {
             }
             self.report(ProblemKind::TokenExpires, messages);
         }
+    }
+
+    /// Reads the rules of the time zones again, and which of them the system has.
+    fn read_zones(&mut self) -> Option<String> {
+        self.zones.forget();
+        let default = startup::default_zone(self.timezone.as_deref(), &self.zones);
+        match &default {
+            Ok(name) => self.input(Input::DefaultZone(name.clone())),
+            Err(why) => error!(why; "new jobs still get the old time zone"),
+        }
+        self.input(Input::ZonesChanged);
+        default.err()
     }
 
     fn read_keys(&mut self) -> Vec<String> {

@@ -106,6 +106,7 @@ impl<'a> Agent<'a> {
             tls_files: settings.tls.clone(),
             expiry: ExpiryTimer::default(),
             zones,
+            timezone: settings.values.timezone.clone(),
             publisher: Publisher::default(),
             now,
             manager: ServiceManager::of_environment(now.mono),

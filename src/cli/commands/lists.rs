@@ -143,7 +143,7 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
 
 /// The name of the zone in which the schedule of `job` is read, unless that names its own.
 pub(super) fn zone_name(job: &Job) -> &str {
-    if job.timezone.is_empty() { job.zone.raw() } else { job.timezone.raw() }
+    if job.zone.is_empty() { job.timezone.raw() } else { job.zone.raw() }
 }
 
 /// The zone of `job`, if its clocks show another time than those of this host.

@@ -61,6 +61,7 @@ impl Node {
                 self.requests.overview().forget();
                 self.schedule.zones_changed(&self.local, self.replica.state());
             }
+            Input::DefaultZone(name) => self.local.settings.default_zone = name,
             Input::MailPassword(password) => {
                 self.local.settings.notifications.set_mail_password(password);
             }

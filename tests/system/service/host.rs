@@ -1,9 +1,11 @@
-//! The agent on a host that gets another name.
+//! The agent on a host that gets another name or another time zone.
 
-use crate::common::{Agent, Builder, DEADLINE, Net, has_root_for, wait_until};
+use crate::common::{Agent, Builder, DEADLINE, Net, has_root_for, program, wait_until};
 use serde_json::json;
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::process::Command;
 
 /// An agent on a host whose name is in the file `name`.
 fn on_host(name: &Path) -> Builder {
@@ -68,10 +70,47 @@ fn a_worker_keeps_its_name_until_it_is_reset() {
     check_name(&mut worker, &file, "db1", "first");
     run_on(&servers[0], "first");
     worker.stop();
-    let mut reset = std::process::Command::new(crate::common::program());
+    let mut reset = Command::new(program());
     reset.args(["reset", "--yes"]).arg(worker.data_dir()).env("BELLWETHER_ADDR", "/nowhere");
     assert!(reset.output().unwrap().status.success());
     worker.relaunch();
     worker.wait_until_ready_again();
     assert_eq!(worker.unix().get("/v1/").json()["agent"]["name"], "db1");
+}
+
+#[test]
+fn a_reload_gives_new_jobs_the_new_zone_of_the_host() {
+    let home = tempfile::tempdir().unwrap();
+    let link = home.path().join("localtime");
+    let set_zone = |zone: &str| {
+        let _ = fs::remove_file(&link);
+        symlink(Path::new("/usr/share/zoneinfo").join(zone), &link).unwrap();
+    };
+    let run = |agent: &Agent, line: &str| {
+        let mut command = Command::new(program());
+        command.args(line.split(' ')).current_dir(agent.data_dir());
+        command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock")).output().unwrap()
+    };
+    for (flags, wanted) in [
+        (&[][..], ["Asia/Tokyo", "Europe/Berlin", "Europe/Berlin"]),
+        (&["--timezone", "Asia/Kolkata"], ["Asia/Kolkata"; 3]),
+    ] {
+        set_zone("Asia/Tokyo");
+        let builder = Agent::builder().env("TZ", link.to_str().unwrap());
+        let agent = builder.args(flags.iter().copied()).start();
+        for (name, zone, timezone, is_reloaded) in [
+            ("a", "Asia/Tokyo", "", true),
+            ("b", "Europe/Berlin", "Local", true),
+            ("c", "Mars/Base", "", !flags.is_empty()),
+        ] {
+            set_zone(zone);
+            assert_eq!(run(&agent, "reload --data-dir .").status.success(), is_reloaded, "{zone}");
+            let mut job = json!({"name": name, "schedule": "@daily", "command": "true"});
+            job["timezone"] = timezone.into();
+            agent.post("/v1/jobs", job).expect(201);
+        }
+        let list = String::from_utf8(run(&agent, "jobs -o wide").stdout).unwrap();
+        let zones = list.lines().skip(1).filter_map(|row| row.split_whitespace().nth_back(2));
+        assert_eq!(zones.collect::<Vec<_>>(), wanted, "{list}");
+    }
 }
