@@ -148,9 +148,11 @@ pub(super) fn join_problem(settings: &AgentSettings, opened: &OpenDirectory) -> 
     if lone::past(&opened.found) != Past::Jobs || !is_to_join(settings) {
         return None;
     }
-    let why = "this node is a cluster of its own that has or had jobs, so it joins no other; let \
-               the other nodes join it, or give up its jobs with: bellwether cluster join ADDRESS \
-               --reset";
+    // No record tells a recovered cluster from a node that has always been alone.
+    let why = "this node is a cluster of its own that has or had jobs, so it joins no other; after \
+               cluster recover, it has the only copy of them: reset each other node, and let it \
+               join this one; otherwise let the other nodes join it, or give up its jobs with: \
+               bellwether cluster join ADDRESS --reset";
     log::warn!(why; "the setting join has no effect");
     Some(why.to_owned())
 }
