@@ -14,9 +14,10 @@ use mio::Waker;
 use bellwether_base::ident::RequestId;
 use bellwether_base::time::{Mono, Wall};
 use bellwether_core::metrics::SystemMeasures;
-use bellwether_launcher::spool_bytes;
 use bellwether_sys::file::Dir;
 use bellwether_sys::{clock, limits, process};
+
+use super::processes::spool::spool_bytes;
 
 /// How long a request waits for new values.
 const WAIT_MAX: Duration = Duration::from_secs(1);

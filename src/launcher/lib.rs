@@ -28,7 +28,7 @@ mod secret_source;
 mod secrets;
 mod service;
 mod slot;
-mod spool;
+pub mod spool;
 mod table;
 #[cfg(test)]
 mod testing;
@@ -43,7 +43,6 @@ pub use reload::ReloadReport;
 pub use secret_source::SecretGrant;
 pub use spool::SpoolLimits;
 pub use spool::directories::choose_spool;
-pub use spool::reading::{read_output, read_output_end, spool_bytes};
 pub use upgrade_state::UpgradeState;
 
 use std::ffi::CString;

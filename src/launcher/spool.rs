@@ -2,13 +2,12 @@
 //!
 //! Its directory has files named `RUN.OFFSET`. A file contains what the run has printed after its
 //! first OFFSET bytes, so that names and lengths tell which parts are missing. The table in
-//! [`layout`] decides which files there are; this module only writes them. Nothing waits for the
+//! `layout` decides which files there are; this module only writes them. Nothing waits for the
 //! disk to store them, because no decision depends on output. If a write fails, the output is
 //! dropped, and the run continues.
 
 pub(super) mod directories;
 mod layout;
-pub(super) mod reading;
 
 use std::collections::BTreeSet;
 use std::fs::{File, Permissions};
@@ -25,8 +24,9 @@ use bellwether_sys::file::{Access, Dir};
 
 use super::rights::FileRights;
 
-use directories::{DIRECTORY, SpoolDirectories, file_name};
-use layout::{SpoolFile, SpoolLayout, SpoolPlace};
+pub use directories::{DIRECTORY, SpoolDirectories, file_name};
+pub use layout::{FILE_BYTES, SpoolFile};
+use layout::{SpoolLayout, SpoolPlace};
 
 /// How long output is dropped after a failed write, before the next attempt.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);

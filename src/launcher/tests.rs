@@ -741,14 +741,13 @@ fn a_launcher_is_started_detached() {
 
 /// What the spool has of a run, from its start on.
 fn spooled(rig: &Rig, number: u64) -> Vec<u8> {
+    let directory = rig.dir.magic_path().join(spool::DIRECTORY);
+    let path = |offset| directory.join(spool::file_name(run_id(number), offset as u64));
     let mut found = Vec::new();
-    loop {
-        let part = read_output(&rig.dir, run_id(number), found.len() as u64, true).unwrap();
-        if part.bytes.is_empty() || part.start != part.wanted {
-            return found;
-        }
-        found.extend(part.bytes);
+    while let Some(bytes) = std::fs::read(path(found.len())).ok().filter(|it| !it.is_empty()) {
+        found.extend(bytes);
     }
+    found
 }
 
 #[test]

@@ -10,11 +10,11 @@ use bellwether_base::ident::{Index, NodeId, RunId, StreamId};
 use bellwether_consensus::cluster::APPEND_MAX_BYTES;
 use bellwether_consensus::journal::{Journal, OpenError, RawRecord, SnapshotReader};
 use bellwether_core::store::output_in;
-use bellwether_launcher as launcher;
 use bellwether_node::{CHUNK_BYTES, PART_BYTES, SnapshotPart};
 use bellwether_sys::process::ProcessEnd;
 
 use super::storage::FileStorage;
+use crate::agent::processes::spool;
 
 /// A request to read durable data.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,7 +56,7 @@ pub(super) fn output_of<'a>(record: &RawRecord<&'a [u8]>) -> Option<&'a [u8]> {
 /// missing.
 pub(in crate::agent) fn spool(storage: &FileStorage, question: &OutputQuestion) -> OutputPart {
     let OutputQuestion { run, offset, looks_around, .. } = *question;
-    launcher::read_output(storage.top(), run, offset, looks_around).unwrap_or_else(|error| {
+    spool::read_output(storage.top(), run, offset, looks_around).unwrap_or_else(|error| {
         warn!(run:%, why:% = error; "the output of a run cannot be read");
         let wanted = offset;
         let looked_around = looks_around;
@@ -67,7 +67,7 @@ pub(in crate::agent) fn spool(storage: &FileStorage, question: &OutputQuestion) 
 /// The end of a process that had no launcher any more. Unreadable output is logged and treated as
 /// missing.
 pub(super) fn orphan_end(storage: &FileStorage, run: RunId, end: ProcessEnd) -> OrphanEnd {
-    let read = launcher::read_output_end(storage.top(), run).unwrap_or_else(|error| {
+    let read = spool::read_output_end(storage.top(), run).unwrap_or_else(|error| {
         warn!(run:%, why:% = error; "the output of a run cannot be read");
         (0, Vec::new())
     });

@@ -12,10 +12,10 @@ use bellwether_api::{
 };
 use bellwether_base::time::{Mono, Now};
 use bellwether_http::Request;
-use bellwether_sys::tcp::{self, SocketOwner};
-use bellwether_sys::{unix_socket, user};
+use bellwether_sys::{tcp, unix_socket, user};
 
 use super::local_users::{LocalUser, LocalUsers};
+use super::owner::{SocketOwner, owner_of_peer};
 use super::socket::ClientSocket;
 use super::tls::TlsSocket;
 use crate::tls::Server;
@@ -176,7 +176,7 @@ impl Listener {
 
 /// The user that owns the client's socket. `None` if the kernel does not know the owner.
 fn owner(stream: &TcpStream, from: SocketAddr) -> Option<u32> {
-    match tcp::owner_of_peer(stream.local_addr().ok()?, from) {
+    match owner_of_peer(stream.local_addr().ok()?, from) {
         Ok(SocketOwner::Uid(uid)) => Some(uid),
         Ok(SocketOwner::NotFound) => None,
         Err(error) => {

@@ -1,8 +1,9 @@
 //! The agent's side of the processes of jobs.
 //!
 //! `launcher_client` sends orders to the launcher, `orphans` watches the processes whose launcher
-//! is gone, and `output_log` copies their output to logs.
+//! is gone, `spool` reads their output, and `output_log` copies it to logs.
 
 pub(super) mod launcher_client;
 pub(super) mod orphans;
 pub(super) mod output_log;
+pub(super) mod spool;

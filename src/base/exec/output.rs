@@ -76,63 +76,6 @@ pub fn logged_lines(tail: &[u8], total: u64) -> Vec<String> {
     lines[lines.len().saturating_sub(LINES_MAX)..].iter().map(|&line| line.into()).collect()
 }
 
-/// Joins the parts of an output to a string. One line stands for each missing part.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct OutputText {
-    /// The offset of the next byte.
-    next: u64,
-    /// The offset at which the text ends.
-    end: u64,
-    /// Whether the last line is not complete.
-    is_in_line: bool,
-}
-
-impl OutputText {
-    /// The text of the bytes from `start` to `end`.
-    pub fn new(start: u64, end: u64) -> Self {
-        Self { next: start, end, is_in_line: false }
-    }
-
-    /// The offset of the byte that comes next.
-    pub fn next(&self) -> u64 {
-        self.next
-    }
-
-    /// Whether all bytes were added.
-    pub fn is_complete(&self) -> bool {
-        self.next >= self.end
-    }
-
-    /// Sets the offset at which the text ends.
-    pub fn end_at(&mut self, end: u64) {
-        self.end = end;
-    }
-
-    /// Appends the bytes at `start` to `out`, except for those that are already in the text.
-    pub fn add(&mut self, start: u64, bytes: &[u8], out: &mut Vec<u8>) {
-        let known = usize::try_from(self.next.saturating_sub(start)).unwrap_or(usize::MAX);
-        let Some(new) = bytes.get(known..).filter(|new| !new.is_empty()) else { return };
-        self.skip_to(start, out);
-        let room = usize::try_from(self.end.saturating_sub(self.next)).unwrap_or(usize::MAX);
-        let new = &new[..new.len().min(room)];
-        out.extend_from_slice(new);
-        self.next += new.len() as u64;
-        self.is_in_line = new.last().map_or(self.is_in_line, |last| *last != b'\n');
-    }
-
-    /// Appends a line about the bytes that are missing before `offset`, if there are any.
-    pub fn skip_to(&mut self, offset: u64, out: &mut Vec<u8>) {
-        let missing = offset.min(self.end).saturating_sub(self.next);
-        if missing > 0 {
-            let line = if self.is_in_line { "\n" } else { "" };
-            let text = format!("{line}[{missing} bytes of the output are not kept]\n");
-            out.extend_from_slice(text.as_bytes());
-            self.next += missing;
-            self.is_in_line = false;
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -150,28 +93,5 @@ mod tests {
         let many = (0..=LINES_MAX).map(|line| format!("{line}\n")).collect::<String>();
         let lines = logged_lines(many.as_bytes(), 0);
         assert_eq!((lines.len(), &*lines[0]), (LINES_MAX, "1"));
-    }
-
-    #[test]
-    fn one_line_stands_for_each_part_that_is_missing() {
-        let gap = |bytes: u64| format!("[{bytes} bytes of the output are not kept]\n");
-        for (end, parts, wanted) in [
-            (9, &[(0, "ab\n"), (3, "c")][..], "ab\nc".to_owned()),
-            (9, &[(0, "abc"), (1, "bcd"), (0, "a")], "abcd".into()),
-            (9, &[(0, "abc"), (5, "f")], format!("abc\n{}f", gap(2))),
-            (20, &[(0, "ab\n"), (5, "f\n"), (8, "x")], format!("ab\n{}f\n{}x", gap(2), gap(1))),
-            (9, &[(4, "e")], format!("{}e", gap(4))),
-            (9, &[(4, "")], String::new()),
-            (3, &[(0, "abcd")], "abc".into()),
-            (3, &[(0, "a"), (7, "b")], format!("a\n{}", gap(2))),
-        ] {
-            let mut text = OutputText::new(0, end);
-            let mut out = Vec::new();
-            for (at, bytes) in parts.iter() {
-                text.add(*at, bytes.as_bytes(), &mut out);
-            }
-            assert_eq!(String::from_utf8(out).unwrap(), wanted, "{parts:?}");
-            assert_eq!(text.is_complete(), end == 3, "{parts:?}");
-        }
     }
 }

@@ -16,14 +16,14 @@ use bellwether_sys::file::{Access, Dir};
 use super::layout::SpoolFile;
 
 /// The name of the usual directory in the data directory.
-pub(super) const DIRECTORY: &str = "spool";
+pub const DIRECTORY: &str = "spool";
 /// The name of the link to another directory.
 const LINK: &str = "spool-dir";
 /// The same while the link is made.
 const NEW_LINK: &str = "spool-dir.tmp";
 
 /// The name of the file whose first byte has this offset in the output of the run.
-pub(super) fn file_name(run: RunId, offset: u64) -> String {
+pub fn file_name(run: RunId, offset: u64) -> String {
     format!("{run}.{offset}")
 }
 
@@ -40,14 +40,14 @@ pub(super) fn read_name(name: &str) -> Option<(RunId, u64)> {
 
 /// The directories that exist.
 #[derive(Debug, Default)]
-pub(super) struct SpoolDirectories {
+pub struct SpoolDirectories {
     chosen: Option<Dir>,
     usual: Option<Dir>,
 }
 
 impl SpoolDirectories {
     /// The directories of the data directory `data`, as its links say.
-    pub(super) fn find(data: &Dir) -> io::Result<Self> {
+    pub fn find(data: &Dir) -> io::Result<Self> {
         Self::new(data, existing(Dir::open(&data.magic_path().join(LINK)))?)
     }
 
@@ -73,7 +73,7 @@ impl SpoolDirectories {
     }
 
     /// Opens an existing file; `None` if there is none.
-    pub(super) fn file(&self, name: &str, access: Access) -> io::Result<Option<File>> {
+    pub fn file(&self, name: &str, access: Access) -> io::Result<Option<File>> {
         for dir in self.all() {
             if let Some(file) = existing(dir.file(name, access))? {
                 return Ok(Some(file));
@@ -89,10 +89,7 @@ impl SpoolDirectories {
 
     /// The files of the runs that `is_wanted` accepts, and when each was changed last, in seconds
     /// since 1970.
-    pub(super) fn list(
-        &self,
-        is_wanted: &dyn Fn(RunId) -> bool,
-    ) -> io::Result<Vec<(i64, SpoolFile)>> {
+    pub fn list(&self, is_wanted: &dyn Fn(RunId) -> bool) -> io::Result<Vec<(i64, SpoolFile)>> {
         let mut found = Vec::new();
         for dir in self.all() {
             for name in dir.list()? {

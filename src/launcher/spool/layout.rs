@@ -17,7 +17,7 @@ use std::time::Duration;
 use bellwether_base::ident::RunId;
 
 /// The length of a full file. Each file ends at the next multiple of this or earlier.
-pub(super) const FILE_BYTES: u64 = 1024 * 1024;
+pub const FILE_BYTES: u64 = 1024 * 1024;
 /// Most files, so that the table and the directory stay small.
 const FILES_MAX: usize = 32_768;
 /// Most files that only repeat what the journal has. They serve readers who ask for the output
@@ -30,11 +30,12 @@ const BLOCK_BYTES: u64 = 4_096;
 
 /// A file with output of one run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct SpoolFile {
+pub struct SpoolFile {
     pub(super) run: RunId,
     /// How many bytes the run had printed before the first byte of this file.
-    pub(super) offset: u64,
-    pub(super) length: u64,
+    pub offset: u64,
+    /// Its size in bytes.
+    pub length: u64,
 }
 
 impl SpoolFile {

@@ -5,10 +5,12 @@
 //! Questions are repeated, because messages may get lost. The end of the output is also in the
 //! journal: a short output comes from there, and so does what is left when the files are gone.
 
+mod text;
+
 use std::time::Duration;
 
 use bellwether_api::{self as api, OutputRequest};
-use bellwether_base::exec::output::{OutputPart, OutputQuestion, OutputText};
+use bellwether_base::exec::output::{OutputPart, OutputQuestion};
 use bellwether_base::ident::{NodeId, RequestId, StreamId};
 use bellwether_base::time::Mono;
 use bellwether_core::run::launch::node_name;
@@ -19,6 +21,7 @@ use super::{Requests, Responder, Stream};
 use crate::effect::{Effect, PeerMessage, Produced};
 use crate::output_reader::OutputsFor;
 use crate::unavailable::{not_upgraded, overloaded_by};
+use text::OutputText;
 
 /// Most clients that read outputs at the same time.
 const READERS_MAX: usize = 256;

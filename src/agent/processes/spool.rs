@@ -8,10 +8,8 @@ use std::os::unix::fs::FileExt;
 use bellwether_base::exec::order::TAIL_MAX_BYTES;
 use bellwether_base::exec::output::{OutputPart, PIECE_BYTES, RANGES_MAX};
 use bellwether_base::ident::RunId;
+use bellwether_launcher::spool::{FILE_BYTES, SpoolDirectories, file_name};
 use bellwether_sys::file::{Access, Dir};
-
-use super::directories::{SpoolDirectories, file_name};
-use super::layout::FILE_BYTES;
 
 /// Reads the output of `run` from `offset` on, at most [`PIECE_BYTES`]. If there is nothing at this
 /// offset, the answer is empty; if `looks_around`, it then has what follows later, and it always
@@ -19,7 +17,7 @@ use super::layout::FILE_BYTES;
 ///
 /// # Errors
 /// Those of open(2), read(2) and readdir(3). A missing spool or file is no error.
-pub fn read_output(
+pub(in crate::agent) fn read_output(
     data: &Dir,
     run: RunId,
     offset: u64,
@@ -49,7 +47,7 @@ pub fn read_output(
 ///
 /// # Errors
 /// Those of [`read_output`].
-pub fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
+pub(in crate::agent) fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
     let directories = SpoolDirectories::find(data)?;
     let Some(first) = directories.file(&file_name(run, 0), Access::Read)? else {
         return Ok((0, Vec::new()));
@@ -72,7 +70,7 @@ pub fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
 ///
 /// # Errors
 /// Those of [`read_output`].
-pub fn spool_bytes(data: &Dir) -> io::Result<u64> {
+pub(in crate::agent) fn spool_bytes(data: &Dir) -> io::Result<u64> {
     let files = SpoolDirectories::find(data)?.list(&|_| true)?;
     Ok(files.iter().map(|(_, file)| file.length).sum())
 }
@@ -118,9 +116,14 @@ fn read_some(file: &File, at: u64, max: usize) -> io::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::directories::DIRECTORY;
+    use bellwether_base::ident::{Index, NodeId};
+    use bellwether_launcher::spool::DIRECTORY;
+
     use super::*;
-    use crate::testing::run;
+
+    fn run(number: u64) -> RunId {
+        RunId { group: Index(number), node: NodeId::new(7).unwrap(), attempt: 1 }
+    }
 
     /// Each row has the question, the answer, and the number of kept ranges.
     #[test]
