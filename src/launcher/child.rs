@@ -12,15 +12,16 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use bellwether_base::codec::fields;
 use bellwether_base::exec::order::{Process, Program, SpawnOrder, StartStage};
-use bellwether_base::exec::{NICE_MAX, OUTPUT_FILE, ProcessLimits};
+use bellwether_base::exec::{NICE_MAX, OUTPUT_FILE, ProcessLimits, is_delivery};
 use bellwether_base::ident::{BootId, RunId};
 use bellwether_sys::limits::Resource;
 use bellwether_sys::process::{self, Pid};
 use bellwether_sys::spawn::{
-    self, Containment, Image, SpawnReport, SpawnStep, Spawned, StartError,
+    self, Containment, Image, OrRoot, SpawnReport, SpawnStep, Spawned, StartError,
 };
 use bellwether_sys::{file, limits, signal};
 
+use super::mounts;
 use super::policy::Policy;
 use super::rights::FileRights;
 use super::secrets::RunSecrets;
@@ -91,9 +92,12 @@ impl Surroundings {
             words: texts(words)?,
             env: texts(env.iter().map(|(name, value)| format!("{name}={value}")))?,
             directory: CString::new(directory)?,
-            // If the home directory is missing, use `/`. A directory that the job requests must
-            // exist.
-            or_root: order.cwd.is_none(),
+            or_root: match order.cwd {
+                Some(_) => OrRoot::Never,
+                // A request needs no directory, and a notification may be about this one.
+                None if is_delivery(order.run) || order.program.sends_request() => OrRoot::Always,
+                None => OrRoot::IfAbsent,
+            },
             umask: JOB_UMASK,
             descriptors: self.descriptors,
             limits: limits_of(&order.extras.limits),
@@ -115,6 +119,9 @@ impl Surroundings {
         };
         let user = self.policy.user(order).map_err(|why| (StartStage::User, 0, why))?;
         let mut image = self.image(order, &user).map_err(at(StartStage::Refused))?;
+        if image.or_root == OrRoot::IfAbsent {
+            mounts::check(&user.home).map_err(|why| (StartStage::Directory, 0, why))?;
+        }
         let handed = secrets.hand_over(order, &user, &self.policy, &mut image.env);
         handed.map_err(|why| (StartStage::Refused, 0, why))?;
         // The process can open its standard descriptors again only if they belong to its user.
@@ -163,18 +170,9 @@ impl Surroundings {
         let words = texts(["sh", "-c", COPY, file]).map_err(at(SpawnStep::Exec))?;
         let env = texts([format!("PATH={DEFAULT_PATH}")]).map_err(at(SpawnStep::Exec))?;
         let directory = c"/".into();
-        let or_root = true;
         let paths = vec![spawn::SHELL.into()];
-        let image = Image {
-            paths,
-            words,
-            env,
-            directory,
-            or_root,
-            umask,
-            limits: Vec::new(),
-            ..job.clone()
-        };
+        let image =
+            Image { paths, words, env, directory, umask, limits: Vec::new(), ..job.clone() };
         let pipe = self.policy.rights().as_job(job.user.as_ref(), io::pipe);
         let (reader, writer) = pipe.and_then(|made| made).map_err(at(SpawnStep::Pipe))?;
         let Spawned { report, .. } = spawn::spawn(image, reader.as_fd(), output)?;

@@ -18,6 +18,7 @@ mod explain;
 mod grants;
 mod link;
 mod mask;
+mod mounts;
 mod policy;
 mod policy_file;
 pub mod programs;
@@ -56,7 +57,7 @@ use std::time::Duration;
 
 use bellwether_sys::file::{Access, Dir};
 use bellwether_sys::process::{self, Pid};
-use bellwether_sys::spawn::{Image, SpawnStep, StartError};
+use bellwether_sys::spawn::{Image, OrRoot, SpawnStep, StartError};
 use bellwether_sys::{self as sys, file, limits, signal, spawn, unix_socket, user};
 
 /// The name of the launcher's socket in the data directory.
@@ -206,7 +207,7 @@ pub fn start(exe: &Path, dir: &Path) -> Result<Pid, StartError> {
         ],
         env: Vec::new(),
         directory: c"/".into(),
-        or_root: true,
+        or_root: OrRoot::Never,
         umask: 0o077,
         descriptors: limits::original_descriptors().map_err(at(SpawnStep::Limits))?,
         limits: Vec::new(),

@@ -12,11 +12,13 @@
 //! ([`direct`]).
 
 use std::cell::Cell;
-use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::ffi::{CStr, CString, OsStr, c_char, c_int, c_void};
 use std::fs::File;
 use std::io::{self, Read};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use std::ptr::NonNull;
 
 use super::limits::Resource;
@@ -37,8 +39,8 @@ pub struct Image {
     pub env: Vec<CString>,
     /// The working directory.
     pub directory: CString,
-    /// Whether to use `/` if that directory cannot be entered.
-    pub or_root: bool,
+    /// When to use `/` because that directory cannot be entered.
+    pub or_root: OrRoot,
     /// Permission bits that new files do not get, umask(2).
     pub umask: u32,
     /// The limit on open descriptors.
@@ -51,6 +53,17 @@ pub struct Image {
     pub user: Option<Identity>,
     /// The signals whose default actions must be restored.
     pub signals: signal::Changed,
+}
+
+/// When a child starts in `/` instead of its working directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OrRoot {
+    /// The start fails instead.
+    Never,
+    /// If there is no such directory, and neither a broken link nor autofs stands for it.
+    IfAbsent,
+    /// After any error.
+    Always,
 }
 
 /// How the descendants of a child can be found later.
@@ -302,6 +315,8 @@ struct ChildPlan {
     words: Vec<Cell<*const c_char>>,
     env: Vec<*const c_char>,
     paths: Vec<*const c_char>,
+    /// The working directory, and then each directory above it.
+    ancestors: Vec<CString>,
     input: RawFd,
     output: RawFd,
     report: RawFd,
@@ -316,7 +331,10 @@ impl ChildPlan {
         // The child replaces its standard descriptors first, so these descriptors must have other
         // numbers. The Rust runtime makes sure that 0, 1 and 2 are open at the start of a process.
         assert!(input.min(output).min(report) > 2, "a standard descriptor was closed");
+        let directory = Path::new(OsStr::from_bytes(image.directory.to_bytes()));
+        let ancestors = directory.components().as_path().ancestors();
         Self {
+            ancestors: ancestors.flat_map(|it| CString::new(it.as_os_str().as_bytes())).collect(),
             words: [SHELL.as_ptr()]
                 .into_iter()
                 .chain(pointers(&image.words))
@@ -418,7 +436,7 @@ fn arrange(plan: &ChildPlan, report: &mut RawFd) -> Result<(), StartError> {
     if let Some(user) = &image.user {
         user.take_on().map_err(at(SpawnStep::User))?;
     }
-    change_directory(image).map_err(at(SpawnStep::Directory))?;
+    change_directory(plan).map_err(at(SpawnStep::Directory))?;
     image.signals.set_defaults().map_err(at(SpawnStep::Exec))
 }
 
@@ -450,16 +468,45 @@ pub(super) fn close_above(last: RawFd) {
     }
 }
 
-fn change_directory(image: &Image) -> Result<(), i32> {
-    let change_to = |directory: &CStr| {
-        // SAFETY: reads a text that ends with NUL.
-        unsafe {
-            direct::call(libc::SYS_chdir, [directory.as_ptr().expose_provenance(), 0, 0, 0, 0])
-        }
+fn change_directory(plan: &ChildPlan) -> Result<(), i32> {
+    let Err(errno) = change_to(&plan.image.directory) else { return Ok(()) };
+    match plan.image.or_root {
+        OrRoot::Always => change_to(c"/"),
+        OrRoot::IfAbsent if is_absent(&plan.ancestors, errno) => change_to(c"/"),
+        OrRoot::IfAbsent | OrRoot::Never => Err(errno),
+    }
+}
+
+fn change_to(directory: &CStr) -> Result<(), i32> {
+    // SAFETY: reads a text that ends with NUL.
+    unsafe { direct::call(libc::SYS_chdir, [directory.as_ptr().expose_provenance(), 0, 0, 0, 0]) }
         .map(drop)
-    };
-    let changed = change_to(&image.directory);
-    if changed.is_err() && image.or_root { change_to(c"/").or(changed) } else { changed }
+}
+
+/// Whether nothing stands for the first of `ancestors`, where chdir(2) has failed with `errno`.
+/// Changes the working directory.
+fn is_absent(ancestors: &[CString], mut errno: i32) -> bool {
+    const AUTOFS_SUPER_MAGIC: u64 = 0x0187;
+    // A `struct statfs`, which begins with the type of the file system.
+    let mut buffer = [0_u64; size_of::<libc::statfs>() / 8];
+    let at = buffer.as_mut_ptr().expose_provenance();
+    for pair in ancestors.windows(2) {
+        let args = [libc::AT_FDCWD as usize, pair[0].as_ptr().expose_provenance(), at, 1, 0];
+        // This finds a link or a mount point of autofs without following it.
+        // SAFETY: reads a text that ends with NUL, and writes at most one byte to `buffer`.
+        let read_link = || unsafe { direct::call(libc::SYS_readlinkat, args) };
+        if errno != libc::ENOENT || read_link() != Err(errno) {
+            return errno == libc::ENOTDIR;
+        }
+        let Err(next) = change_to(&pair[1]) else {
+            let args = [c".".as_ptr().expose_provenance(), at, 0, 0, 0];
+            // SAFETY: reads a text that ends with NUL, and writes one statfs to `buffer`.
+            let _ = unsafe { direct::call(libc::SYS_statfs, args) };
+            return buffer[0] != AUTOFS_SUPER_MAGIC;
+        };
+        errno = next;
+    }
+    true
 }
 
 /// Tries the paths in order. Returns the most helpful errno if none of them can be executed.
@@ -590,7 +637,7 @@ mod tests {
             words: texts(words),
             env: texts(&["A=1"]),
             directory: c"/".into(),
-            or_root: false,
+            or_root: OrRoot::Never,
             umask: 0o022,
             descriptors: limits::original_descriptors().unwrap(),
             limits: Vec::new(),
@@ -624,17 +671,42 @@ mod tests {
         assert_eq!(run(&env), Ok("A=1\n".into()), "the next directory is tried");
         let file = tempfile::NamedTempFile::new().unwrap();
         let plain = file.path().to_str().unwrap();
-        for (paths, directory, or_root, wanted) in [
-            (&["/nowhere/env"][..], c"/", false, Err((SpawnStep::Exec, libc::ENOENT))),
-            (&[plain, "/nowhere/x"][..], c"/", false, Err((SpawnStep::Exec, libc::EACCES))),
-            (&["/bin/env"][..], c"/nowhere", false, Err((SpawnStep::Directory, libc::ENOENT))),
-            (&["/bin/env"][..], c"/dev/null", false, Err((SpawnStep::Directory, libc::ENOTDIR))),
-            (&["/bin/env"][..], c"/nowhere", true, Ok("A=1\n")),
+        for (paths, directory, wanted) in [
+            (&["/nowhere/env"][..], c"/", (SpawnStep::Exec, libc::ENOENT)),
+            (&[plain, "/nowhere/x"][..], c"/", (SpawnStep::Exec, libc::EACCES)),
+            (&["/bin/env"][..], c"/nowhere", (SpawnStep::Directory, libc::ENOENT)),
+            (&["/bin/env"][..], c"/dev/null", (SpawnStep::Directory, libc::ENOTDIR)),
         ] {
-            let image = Image { directory: directory.into(), or_root, ..image(&["env"], paths) };
-            let wanted =
-                wanted.map(String::from).map_err(|(step, errno)| StartError { step, errno });
-            assert_eq!(run(&image), wanted, "{paths:?} {directory:?}");
+            let image = Image { directory: directory.into(), ..image(&["env"], paths) };
+            let (step, errno) = wanted;
+            assert_eq!(run(&image), Err(StartError { step, errno }), "{paths:?} {directory:?}");
+        }
+    }
+
+    #[test]
+    fn a_directory_is_absent_only_if_nothing_stands_for_it() {
+        let temp = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("/nowhere", temp.path().join("broken")).unwrap();
+        std::os::unix::fs::symlink("loop", temp.path().join("loop")).unwrap();
+        std::os::unix::fs::symlink(".", temp.path().join("link")).unwrap();
+        for (name, errno) in [
+            ("none", None),
+            ("none/a/b", None),
+            ("link/none", None),
+            ("/dev/null", None),
+            ("/dev/null/a", None),
+            ("broken", Some(libc::ENOENT)),
+            ("broken/", Some(libc::ENOENT)),
+            ("broken/a/b", Some(libc::ENOENT)),
+            ("loop", Some(libc::ELOOP)),
+        ] {
+            let directory = CString::new(temp.path().join(name).as_os_str().as_bytes()).unwrap();
+            let image = Image { directory, ..image(&["pwd"], &["/bin/pwd"]) };
+            let always = Image { or_root: OrRoot::Always, ..image.clone() };
+            assert_eq!(run(&always), Ok("/\n".into()), "{name}");
+            let error = errno.map(|errno| StartError { step: SpawnStep::Directory, errno });
+            let wanted = error.map_or(Ok("/\n".into()), Err);
+            assert_eq!(run(&Image { or_root: OrRoot::IfAbsent, ..image }), wanted, "{name}");
         }
     }
 

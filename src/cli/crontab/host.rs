@@ -96,6 +96,18 @@ impl Host<'_> {
             remarks
                 .push(format!("HOME is {}, which this host lacks; the job needs it", quoted(dir)));
         }
+        if self.rules.dialect == Dialect::Cronie
+            && job.get("cwd").is_none()
+            && let Some(user) = self.account(&job.user)
+            && let home = user.home.to_string_lossy()
+            && !self.has(&home)
+        {
+            remarks.push(format!(
+                "the home directory {} is missing, so cronie does not run this line; the job \
+                 runs in /, unless it gets a cwd",
+                quoted(&home)
+            ));
+        }
         let words = job.get("command").and_then(|command| command.split_once([' ', '\t']));
         if let Some((first, _)) = words.filter(|it| !self.rules.is_system && !it.0.contains('/')) {
             let is_user = USUAL_USERS.contains(&first) || self.account(first).is_some();

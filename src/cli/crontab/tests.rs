@@ -427,8 +427,23 @@ fn accounts_and_limits_of_the_host_are_considered() {
     let rules = ImportRules { is_system: true, ..cronie() };
     let text = b"@daily no-such-user a\n@daily root b\nCRON_TZ=No/Where\n@daily root c\n";
     let mut crontab = read_crontab(text, &rules);
-    check_on_host(&mut crontab, system(&[]).path(), &rules, true);
+    check_on_host(&mut crontab, system(&[("root/.profile", "")]).path(), &rules, true);
     assert_eq!(brief(&crontab), "[b] @daily | b | run_as_user=root");
     let remarks: Vec<_> = crontab.remarks.into_iter().map(|remark| remark.text).collect();
     check_remarks(&remarks, &["there is no user", "no time zone"]);
+}
+
+#[test]
+fn a_line_that_cronie_does_not_run_for_lack_of_a_home_gets_a_remark() {
+    for (dialect, text, wanted) in [
+        (Dialect::Cronie, "@daily root a\n", &["\"/root\" is missing, so cronie"][..]),
+        (Dialect::Cronie, "HOME=/\n@daily root a\n", &[]),
+        (Dialect::Debian, "@daily root a\n", &[]),
+    ] {
+        let rules = ImportRules { is_system: true, dialect, ..cronie() };
+        let mut crontab = read_crontab(text.as_bytes(), &rules);
+        check_on_host(&mut crontab, system(&[]).path(), &rules, true);
+        let remarks: Vec<_> = crontab.remarks.into_iter().map(|remark| remark.text).collect();
+        check_remarks(&remarks, wanted);
+    }
 }

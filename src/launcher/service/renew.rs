@@ -14,7 +14,7 @@ use std::time::Duration;
 use bellwether_base::time::Mono;
 use bellwether_sys::file::{FileVersion, check_of_root};
 use bellwether_sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
-use bellwether_sys::spawn::{Image, SpawnReport, spawn};
+use bellwether_sys::spawn::{Image, OrRoot, SpawnReport, spawn};
 use bellwether_sys::{clock, limits, signal};
 
 use super::super::table::Table;
@@ -141,7 +141,7 @@ impl Service {
             words: words(Resume::Check)?,
             env: Vec::new(),
             directory: c".".into(),
-            or_root: true,
+            or_root: OrRoot::Always,
             umask: 0o077,
             descriptors: limits::original_descriptors()?,
             limits: Vec::new(),

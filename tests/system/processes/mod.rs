@@ -5,6 +5,7 @@ mod crashes;
 mod demands;
 mod descendants;
 mod faults;
+mod homes;
 mod leftovers;
 mod own;
 pub(crate) mod programs;
