@@ -144,6 +144,7 @@ export const GROUPS = [
     fields: [
       field("timeout", "Timeout", duration, { empty: "None", hint: "Such as 90s, 10m or 1h30m." }),
       field("kill_grace", "Grace period", duration, { hint: "From SIGTERM to SIGKILL." }),
+      field("kill_leftovers", "End the processes that a run leaves behind", checkbox),
       field("retries", "Retries", number),
       field("retry_backoff", "Wait before a retry", duration, { hint: "It doubles each time." }),
       field("success_codes", "Successful exit codes", controls.numbers,

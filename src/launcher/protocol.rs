@@ -31,8 +31,8 @@ use super::spool::SpoolLimits;
 /// version 3, a launcher does not say [`LauncherReply::Policy`]. In version 4, a launcher says
 /// neither [`LauncherReply::Tracking`] nor [`LauncherReply::OrphanEnded`], and does not report a
 /// lack of memory. An agent neither gives an order with secrets or limits of the whole run nor says
-/// [`LauncherCommand::KillOrphan`].
-pub const VERSION: u32 = 5;
+/// [`LauncherCommand::KillOrphan`]. In version 5, nothing is said about leftover processes.
+pub const VERSION: u32 = 6;
 /// The first version whose launchers find all processes of a run.
 pub const TRACKING_VERSION: u32 = 5;
 /// The first version with [`LauncherRequest::Spool`].

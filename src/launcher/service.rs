@@ -366,7 +366,7 @@ impl Service {
                 Ok(_) | Err(_) => {
                     if let Some(run) = self.children.output_ended(serial) {
                         self.finish_output(run);
-                        self.table.output_ended(run);
+                        self.table.output_ended(run, clock::mono());
                     }
                     return;
                 }

@@ -72,6 +72,8 @@ pub(super) struct Table {
     tails_bytes: usize,
     /// The runs that were ordered since the launcher was asked to stop.
     unwanted: Option<Vec<RunId>>,
+    /// The open runs whose other processes must still be ended when the first one has exited.
+    pub(super) kills_leftovers: BTreeSet<RunId>,
 }
 
 /// Returns the process of a run, if it has one.
@@ -103,6 +105,7 @@ impl Table {
             alive: 0,
             tails_bytes: 0,
             unwanted: None,
+            kills_leftovers: BTreeSet::new(),
         }
     }
 
@@ -241,14 +244,15 @@ impl Table {
     pub(super) fn stops_reading(&self, run: RunId, now: Mono) -> bool {
         let slot = self.slots.get(&run).filter(|it| matches!(it.state, SlotState::Draining(..)));
         slot.and_then(|slot| slot.deadline).is_some_and(|at| at <= now)
+            && !self.kills_leftovers.contains(&run)
     }
 
     /// Notes the end of the run's output: no process can write to it any more.
-    pub(super) fn output_ended(&mut self, run: RunId) {
+    pub(super) fn output_ended(&mut self, run: RunId, now: Mono) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         slot.has_writer = false;
         if let SlotState::Draining(cause, end, at) = slot.state {
-            self.finish(run, cause, end, at);
+            self.finish(run, cause, end, at, now);
         }
     }
 
@@ -301,7 +305,7 @@ impl Table {
     /// launcher that stops keeps its own deadlines.
     pub(super) fn restart_grace(&mut self, run: RunId, now: Mono) {
         let Some(slot) = self.slots.get(&run) else { return };
-        let is_waiting = matches!(slot.state, SlotState::Terminating(_));
+        let is_waiting = matches!(slot.state, SlotState::Terminating(_) | SlotState::Lingering(..));
         if is_waiting && !slot.kill_grace.is_zero() && self.unwanted.is_none() {
             self.arm(run, now + slot.kill_grace);
         }
@@ -375,6 +379,9 @@ impl Table {
         } else {
             self.slots.insert(run, RunSlot::new(&order, now));
             self.alive += 1;
+            if order.extras.kills_leftovers {
+                self.kills_leftovers.insert(run);
+            }
             self.arm(run, now.mono + START_WAIT);
             self.effects.push_back(LauncherEffect::Spawn(Box::new(order)));
         }
@@ -410,7 +417,7 @@ impl Table {
                 self.effects.push_back(LauncherEffect::Signal(run, FatalSignal::Kill));
                 self.arm(run, now.mono + KILL_AGAIN);
             }
-            SlotState::Draining(cause, end, at) => self.finish(run, cause, end, at),
+            SlotState::Draining(cause, end, at) => self.finish(run, cause, end, at, now.mono),
             SlotState::Killed(_) | SlotState::Ended(..) | SlotState::Failed(..) => {
                 unreachable!("has no deadline")
             }
@@ -432,6 +439,7 @@ impl Table {
     fn terminate(&mut self, run: RunId, cause: EndCause, now: Mono) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         slot.state = SlotState::Terminating(cause);
+        self.kills_leftovers.remove(&run);
         let at = now + slot.kill_grace;
         self.effects.push_back(LauncherEffect::Signal(run, FatalSignal::Terminate));
         self.arm(run, at);
@@ -445,13 +453,18 @@ impl Table {
             slot.state = SlotState::Draining(cause, end, now);
             self.arm(run, now.mono + OUTPUT_WAIT);
         } else {
-            self.finish(run, cause, end, now);
+            self.finish(run, cause, end, now, now.mono);
         }
     }
 
-    /// Ends the run, whose processes have ended at `now`.
-    fn finish(&mut self, run: RunId, cause: EndCause, end: LeaderExit, now: Now) {
+    /// Ends the run, whose first process has ended `at`, or first the processes that it has left.
+    fn finish(&mut self, run: RunId, cause: EndCause, end: LeaderExit, at: Now, now: Mono) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
+        if self.kills_leftovers.contains(&run) && !matches!(slot.failure, Some(Failure::Start(_))) {
+            self.terminate(run, cause, now);
+            self.slots.entry(run).and_modify(|slot| slot.state = SlotState::Lingering(cause, end));
+            return;
+        }
         slot.state = match slot.failure {
             Some(Failure::Start(failure)) if !slot.is_reported => {
                 SlotState::Failed(failure, slot.tail.take())
@@ -461,8 +474,8 @@ impl Table {
                     status: end.status,
                     cause,
                     started: slot.started.wall,
-                    finished: now.wall,
-                    duration_ms: u64::try_from(now.mono.since(slot.started.mono).as_millis())
+                    finished: at.wall,
+                    duration_ms: u64::try_from(at.mono.since(slot.started.mono).as_millis())
                         .unwrap_or(u64::MAX),
                     cpu_ms: end.cpu_ms,
                     max_rss_bytes: end.max_rss_bytes,
@@ -470,6 +483,12 @@ impl Table {
                     tail: slot.tail.take(),
                 };
                 match failure {
+                    // This would replace the exit status, which decides the result.
+                    Some(Failure::End(AbnormalEnd::SignalRefused(_), _))
+                        if cause == EndCause::Own =>
+                    {
+                        SlotState::Ended(exit, None)
+                    }
                     Some(Failure::End(how, at)) => SlotState::Ended(exit, Some((how, at))),
                     Some(Failure::Start(_)) | None => SlotState::Ended(exit, None),
                 }
@@ -484,6 +503,7 @@ impl Table {
             slot.deadline = None;
         }
         self.alive -= 1;
+        self.kills_leftovers.remove(&run);
         self.announce(run);
     }
 

@@ -48,7 +48,7 @@ pub(super) struct Tracker {
 pub(super) struct TrackedRun {
     /// The first process, and the number of its group; 0 if that may be another group by now.
     leader: u32,
-    tree: ProcessTree,
+    pub(super) tree: ProcessTree,
     phase: Phase,
     pub(super) has_cgroup: bool,
     /// The limit on the memory of all processes, in bytes.
@@ -98,6 +98,11 @@ impl Tracker {
     /// What is known about a run.
     pub(super) fn get(&self, run: RunId) -> Option<&TrackedRun> {
         self.runs.get(&run)
+    }
+
+    /// The same, to change it.
+    pub(super) fn get_mut(&mut self, run: RunId) -> Option<&mut TrackedRun> {
+        self.runs.get_mut(&run)
     }
 
     /// All runs.

@@ -103,6 +103,11 @@ impl ProcessTree {
         self.found.push(tie);
     }
 
+    /// Forgets all that a later process may have too, because no list is made for some time.
+    pub(super) fn forget_sessions(&mut self) {
+        self.found.retain(|tie| matches!(tie, Tie::Process(..)));
+    }
+
     /// Returns the processes of the run in `list`, and remembers them for the next list.
     pub(super) fn find<'l>(&mut self, list: &'l ProcessList) -> Vec<&'l ListedProcess> {
         let mut waiting: Vec<Tie> = self.found.drain(..).chain(self.roots.clone()).collect();
@@ -222,5 +227,14 @@ mod tests {
                 assert_eq!(found, *wanted, "{case}: {processes}");
             }
         }
+    }
+
+    #[test]
+    fn a_number_that_is_reused_between_two_lists_does_not_lead_to_the_run() {
+        let mut tree = ProcessTree::new(vec![Tie::Mark(ProcessMark(1))]);
+        assert_eq!(tree.find(&list("11 5 10 mark login, 12 11 12, 13 11 13")).len(), 3);
+        tree.forget_sessions();
+        let later = list("12 5 12, 13 1 13 later, 20 1 10, 21 1 21 login");
+        assert_eq!(tree.find(&later).iter().map(|it| it.pid.get()).collect::<Vec<_>>(), [12]);
     }
 }

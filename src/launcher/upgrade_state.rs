@@ -4,6 +4,7 @@
 //! new program gets this state in a file in memory, and finds the descriptors open under the same
 //! numbers.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::net::UnixListener;
@@ -20,8 +21,7 @@ use super::tracker::TrackedRun;
 /// The state.
 #[derive(Debug)]
 pub struct UpgradeState {
-    /// [`UpgradeState::FORMAT`].
-    pub(super) format: u32,
+    pub(super) head: Head,
     /// The launcher stays the same for its agent.
     pub(super) instance: Instance,
     /// The table.
@@ -46,7 +46,7 @@ pub struct UpgradeState {
 }
 
 fields!(UpgradeState {
-    format,
+    head,
     instance,
     slots,
     children,
@@ -58,7 +58,32 @@ fields!(UpgradeState {
     has_earlier_ends,
     tracked: IfAny,
     secrets: IfSome,
-} check UpgradeState::check);
+});
+
+/// The beginning of the state.
+#[derive(Debug, Default)]
+pub(super) struct Head {
+    /// [`UpgradeState::FORMAT`]. Before format 3, nothing else is here.
+    pub(super) format: u32,
+    pub(super) kills_leftovers: BTreeSet<RunId>,
+}
+
+impl Codec for Head {
+    fn encode(&self, out: &mut Encoder) {
+        out.put(&self.format);
+        if self.format >= 3 {
+            out.put(&self.kills_leftovers);
+        }
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        match input.get()? {
+            format @ 1..3 => Ok(Self { format, ..Self::default() }),
+            format @ 3 => Ok(Self { format, kills_leftovers: input.get()? }),
+            _ => Err(DecodeError::Invalid("number of its format")),
+        }
+    }
+}
 
 /// A list at the end of the state. An empty one has no bytes.
 enum IfAny {}
@@ -97,7 +122,7 @@ impl IfSome {
 impl UpgradeState {
     /// The number of this format. Raise it with each change of these fields, or of those inside
     /// them: a program that can't read the state does not take over.
-    pub const FORMAT: u32 = 2;
+    pub const FORMAT: u32 = 3;
 
     /// Reads the state, as [`UpgradeState::write`] wrote it.
     ///
@@ -132,9 +157,5 @@ impl UpgradeState {
     /// Those of memfd_create(2).
     pub(super) fn write(&self) -> io::Result<File> {
         file::in_memory(&self.to_bytes())
-    }
-
-    fn check(&self) -> Result<(), &'static str> {
-        if (1..=Self::FORMAT).contains(&self.format) { Ok(()) } else { Err("number of its format") }
     }
 }

@@ -102,6 +102,8 @@ pub struct SpawnExtras {
     /// The secrets without which it must not start, at most
     /// [`SECRETS_MAX`](super::secret::SECRETS_MAX).
     pub secrets: Vec<SecretRequest>,
+    /// Whether the other processes of the run are ended when the first one has exited.
+    pub kills_leftovers: bool,
 }
 
 impl SpawnExtras {
@@ -113,6 +115,7 @@ impl SpawnExtras {
     /// The oldest version of the launcher protocol that has these properties.
     pub fn version(&self) -> u16 {
         match self {
+            Self { kills_leftovers: true, .. } => 6,
             Self { run_limits, .. } if *run_limits != RunLimits::default() => 5,
             Self { secrets, .. } if !secrets.is_empty() => 5,
             Self { user, .. } if !user.is_empty() => 3,
@@ -124,6 +127,7 @@ impl SpawnExtras {
     /// The oldest schema of records whose nodes can read an order with these properties.
     pub fn schema(&self) -> u16 {
         match self.version() {
+            6 => 9,
             5 => 7,
             same => same,
         }
@@ -359,7 +363,9 @@ impl Codec for SpawnExtras {
         if self.version() >= 5 {
             out.put(&self.run_limits);
         }
-        if !self.secrets.is_empty() {
+        if self.kills_leftovers {
+            out.put(&self.secrets).put(&true);
+        } else if !self.secrets.is_empty() {
             out.put(&self.secrets);
         }
     }
@@ -378,7 +384,10 @@ impl Codec for SpawnExtras {
         if has_secrets {
             extras.secrets = input.get()?;
         }
-        if extras.version() < version || has_secrets && extras.secrets.is_empty() {
+        if input.remaining() > 0 {
+            (extras.kills_leftovers, version) = (input.get()?, 6);
+        }
+        if extras.version() < version || version < 6 && has_secrets && extras.secrets.is_empty() {
             Err(DecodeError::Invalid("last extra"))
         } else {
             Ok(extras)
@@ -542,7 +551,11 @@ mod tests {
         assert!(SpawnExtras::from_bytes(&[limited.to_bytes(), vec![0; 4]].concat()).is_err());
         let secrets = vec![SecretRequest { name: "a".into(), variable: None }];
         let secret = SpawnExtras { secrets, ..SpawnExtras::default() };
+        let killing = SpawnExtras { kills_leftovers: true, ..SpawnExtras::default() };
+        assert!(SpawnExtras::from_bytes(&[secret.to_bytes(), vec![0]].concat()).is_err());
         for (extras, version) in [
+            (SpawnExtras { kills_leftovers: true, ..secret.clone() }, 6),
+            (killing, 6),
             (SpawnExtras::default(), 1),
             (old, 2),
             (new, 3),

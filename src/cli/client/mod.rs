@@ -231,8 +231,13 @@ impl<'a> ApiClient<'a> {
 
     /// The same for the `keys` of a job, if it has any that such a server must not ignore.
     pub(super) fn require_keys(&self, keys: &Map<String, Value>) -> Result<(), Failure> {
-        let key = Draft::of(keys.clone()).key_beyond(Feature::Controls.schema() - 1);
-        key.map_or(Ok(()), |key| self.require_upgrade(key))
+        let draft = Draft::of(keys.clone());
+        for feature in [Feature::Controls, Feature::Leftovers] {
+            if let Some(key) = draft.key_beyond(feature.schema() - 1) {
+                self.require_feature(feature, key)?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether the agent's description of its API has the parameter `dry-run`.

@@ -51,6 +51,8 @@ pub enum Feature {
     /// A silence may be planned.
     /// That a recipient knows of missed due times is kept apart from the alert of the job.
     Outcomes,
+    /// The key `kill_leftovers` of a job. A node lists and ends what its ended runs have left.
+    Leftovers,
 }
 
 impl Feature {
@@ -71,7 +73,7 @@ impl Feature {
             | Self::RunLimits
             | Self::Tracking => 7,
             Self::Controls => 8,
-            Self::Outcomes => 9,
+            Self::Outcomes | Self::Leftovers => 9,
         }
     }
 

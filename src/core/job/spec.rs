@@ -350,6 +350,10 @@ job_fields! {
     /// How long a run may wait for the lock; after that it is recorded as missed.
     lock_timeout: Duration = DAY, SECOND..=7 * DAY, "\"24h0m0s\"", schema = |_| 8,
         example = r#""2h""#;
+    /// Whether the other processes of a run are ended when its first process has exited. By default
+    /// they continue, so that a job can start a service.
+    kill_leftovers: bool = false, (), "false", schema = |_| Feature::Leftovers.schema(),
+        example = "true";
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new

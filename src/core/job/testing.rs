@@ -111,6 +111,7 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
         lock_slots: 1 + rng.below(3),
         lock_scope: if rng.chance(1, 2) { LockScope::Node } else { LockScope::Cluster },
         lock_timeout: seconds(rng, 90_000),
+        kill_leftovers: rng.chance(1, 2),
         sent: SentValues::default(),
     };
     if spec.disabled {

@@ -144,6 +144,7 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
             user: spec.run_as_user.clone(),
             run_limits: spec.limits.run,
             secrets: spec.secrets.requests(),
+            kills_leftovers: spec.kill_leftovers,
         }),
     })
 }

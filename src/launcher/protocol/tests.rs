@@ -36,6 +36,7 @@ fn commands() -> Vec<LauncherCommand> {
                 name: "a".into(),
                 variable: None,
             }],
+            kills_leftovers: true,
         }),
         ..order(2, Program::Shell("exit 1".into()))
     };

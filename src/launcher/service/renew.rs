@@ -22,7 +22,7 @@ use super::super::users::LOOKUP_TIMEOUT;
 use super::super::{RELOAD_SOCKET, ReloadReport, Resume};
 use super::Service;
 use crate::programs::LAUNCHER_PROGRAM;
-use crate::upgrade_state::UpgradeState;
+use crate::upgrade_state::{Head, UpgradeState};
 
 /// How long a program may take to answer before another one may be asked.
 const CHECK_WAIT: Duration = Duration::from_secs(10);
@@ -44,6 +44,7 @@ impl Service {
         let delay = if is_complete { Duration::ZERO } else { 2 * LOOKUP_TIMEOUT };
         self.report_by = Some(clock::mono() + delay);
         self.table = Table::resumed(upgrade_state.instance, upgrade_state.slots);
+        self.table.kills_leftovers = upgrade_state.head.kills_leftovers;
         self.spool.resume(upgrade_state.spool, &self.table.open_runs());
         for held in upgrade_state.children {
             let serial = self.children.resume(&held)?;
@@ -163,7 +164,10 @@ impl Service {
     fn upgrade_state(&self, secrets: Option<u32>) -> UpgradeState {
         let descriptors = self.surroundings.descriptors;
         UpgradeState {
-            format: UpgradeState::FORMAT,
+            head: Head {
+                format: UpgradeState::FORMAT,
+                kills_leftovers: self.table.kills_leftovers.clone(),
+            },
             instance: self.table.instance(),
             slots: self.table.slots(),
             children: self.children.held(),

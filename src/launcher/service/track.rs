@@ -64,6 +64,12 @@ impl Service {
             self.table.lacks_memory(run, how, clock::now());
         }
         self.table.reaped(run, end.with(self.usage_of(run)), clock::now());
+        // The run waits for its output first, and the number of its session may be reused by then.
+        if self.table.kills_leftovers.contains(&run)
+            && let Some(tracked) = self.tracker.get_mut(run)
+        {
+            tracked.tree.forget_sessions();
+        }
     }
 
     /// Forgets the processes of a run that has ended.

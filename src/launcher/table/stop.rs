@@ -77,9 +77,9 @@ impl Table {
         let latest = now.mono + STOP_GRACE_MAX;
         for run in self.slots.keys().copied().collect::<Vec<_>>() {
             let Some(slot) = self.slots.get_mut(&run) else { continue };
+            slot.kill_grace = slot.kill_grace.min(STOP_GRACE_MAX);
             match slot.state {
                 SlotState::Starting | SlotState::Running => {
-                    slot.kill_grace = slot.kill_grace.min(STOP_GRACE_MAX);
                     let stopped = Failure::End(AbnormalEnd::LauncherStopped, now.wall);
                     slot.failure.get_or_insert(stopped);
                     self.terminate(run, EndCause::Killed, now.mono);

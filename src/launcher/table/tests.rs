@@ -63,7 +63,7 @@ impl Bench {
 
     /// Reaps the leader of a run, whose output has ended.
     fn reap(&mut self, number: u64, group_lives: bool) {
-        self.table.output_ended(run(number));
+        self.table.output_ended(run(number), at(self.now).mono);
         self.table.reaped(run(number), end(0), at(self.now));
         if !group_lives {
             self.table.all_gone(run(number), Usage::default(), at(self.now));
@@ -126,6 +126,34 @@ fn show(reply: &LauncherReply) -> String {
 }
 
 const NONE: [&str; 0] = [];
+
+#[test]
+fn leftovers_are_ended_after_their_output_and_the_first_process_decides_the_result() {
+    let wait = OUTPUT_WAIT.as_millis() as u64;
+    for (closed_at, resists) in [(Some(10), false), (None, false), (None, true)] {
+        let mut bench = Bench::new();
+        let mut order = order(1, Program::Shell("x".into()));
+        order.extras.kills_leftovers = true;
+        bench.table.command(LauncherCommand::Spawn(order), at(0));
+        bench.table.reaped(run(1), end(3), at(0));
+        assert_eq!(bench.effects(), ["spawn 1"]);
+        assert!(!bench.table.stops_reading(run(1), at(wait).mono), "a secret may go on");
+        let since = closed_at.unwrap_or(wait);
+        bench.advance(since);
+        bench.table.output_ended(run(1), at(since).mono);
+        bench.advance(since + 9_999);
+        assert_eq!(bench.effects(), ["Terminate 1"]);
+        bench.advance(since + 10_000);
+        assert_eq!((bench.effects(), bench.replies().len()), (vec!["Kill 1".into()], 0));
+        if resists {
+            bench.table.signal_refused(run(1), 1, at(bench.now));
+        }
+        bench.table.all_gone(run(1), Usage::default(), at(bench.now));
+        assert_eq!(bench.effects(), ["release 1"]);
+        assert_eq!(bench.replies(), ["run 1 ended Code(3) Own"]);
+        assert!(bench.table.kills_leftovers.is_empty());
+    }
+}
 
 #[test]
 fn a_run_that_ends_by_itself_is_kept_until_it_is_acknowledged() {
@@ -283,7 +311,7 @@ fn a_run_ends_with_its_leader_and_its_output_is_read_a_little_longer() {
         match closed_at {
             Some(closed_at) => {
                 bench.advance(closed_at);
-                bench.table.output_ended(run(1));
+                bench.table.output_ended(run(1), at(bench.now).mono);
             }
             None => {
                 bench.advance(reported_at + 49);
@@ -469,7 +497,7 @@ fn a_start_that_hangs_counts_as_running_and_can_then_only_end() {
             assert_eq!(bench.replies(), ["welcome", "list 1 running", "listed"]);
         }
         bench.table.exec_failed(run(1), StartStage::Exec, 2, at(bench.now));
-        bench.table.output_ended(run(1));
+        bench.table.output_ended(run(1), at(bench.now).mono);
         bench.table.reaped(run(1), end(127), at(bench.now));
         bench.table.all_gone(run(1), Usage::default(), at(bench.now));
         let cause = if by_time { "TimedOut" } else { "Own" };
@@ -635,7 +663,7 @@ fn shuffle(seed: u64) {
             8 if alive.remove(&number) => {
                 let lives = bench.table.ending().iter().any(|(ending, _)| *ending == run(number));
                 if rng.chance(1, 2) {
-                    bench.table.output_ended(run(number));
+                    bench.table.output_ended(run(number), at(bench.now).mono);
                 }
                 bench.table.reaped(run(number), end(0), at(bench.now));
                 if lives {

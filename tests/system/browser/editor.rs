@@ -191,8 +191,14 @@ const TYPED: &[(&str, &str, &str)] = &[
     ("owner_email", "ann@example.org", r#""ann@example.org""#),
     ("note", "a\nb", r#""a\nb""#),
 ];
-const TICKED: [&str; 5] =
-    ["ephemeral", "disabled", "idempotent", "processors.syslog", "processors.files"];
+const TICKED: [&str; 6] = [
+    "ephemeral",
+    "disabled",
+    "idempotent",
+    "kill_leftovers",
+    "processors.syslog",
+    "processors.files",
+];
 
 #[test]
 fn every_control_stores_its_value_shows_it_again_and_is_duplicated() {
@@ -228,6 +234,7 @@ fn every_control_stores_its_value_shows_it_again_and_is_duplicated() {
     let mail = json!({"mail": "ops@example.org", "on": ["failure", "recovery", "missed", "long"]});
     let wanted = json!({
         "ephemeral": true, "disabled": true, "idempotent": true, "shell": "/bin/bash", "run_on": 3,
+        "kill_leftovers": true,
         "env": {"A": "b=c, d"}, "tags": {"role": "web"}, "metadata": {"team": "shop"},
         "secrets": {"cert": "file", "pw": "env:PASSWORD"},
         "notify": [mail, {"command": "true", "after": 2, "remind": "1m30s"}],

@@ -71,6 +71,39 @@ fn a_run_stays_open_after_its_timeout_until_all_its_processes_are_gone() {
     wait_until_alone(&agent);
 }
 
+/// Starts a run whose first process exits with 3 once the processes of `case` have escaped and the
+/// file `go` exists. Returns its directory.
+pub(super) fn start_leaving(agent: &Agent, case: &str, kills: bool) -> PathBuf {
+    let dir = agent.home().join(case).display().to_string();
+    let command =
+        format!("sh {WITNESS} {case} {dir} & until [ -e {dir}/go ]; do sleep 0.05; done; exit 3");
+    let keys = json!({"command": command, "shell": true, "success_codes": [3],
+        "kill_grace": "3s", "kill_leftovers": kills});
+    start(agent, case, &keys)
+}
+
+pub(super) fn upgrade_launcher(agent: &mut Agent) {
+    let log = agent.data_dir().join("launcher.log");
+    let count = || Some(fs::read_to_string(&log).ok()?.matches("the launcher is upgraded").count());
+    let before = count();
+    send(agent.launcher_pid(), libc::SIGHUP).expect("it runs");
+    wait_until(DEADLINE, "the upgrade", || (count() > before).then_some(()));
+    agent.wait_until_ready_again();
+}
+
+#[test]
+fn a_job_that_kills_its_leftovers_leaves_none_even_after_an_upgrade_and_keeps_its_result() {
+    let mut agent = Agent::start();
+    let dirs = CASES.map(|case| start_leaving(&agent, case, true));
+    upgrade_launcher(&mut agent);
+    for (case, dir) in CASES.into_iter().zip(&dirs).rev() {
+        assert!(!is_gone(dir), "{case} was ended with another run");
+        fs::write(dir.join("go"), "").expect("written");
+        check_end(&agent, case, dir, &["succeeded"]);
+    }
+    wait_until_alone(&agent);
+}
+
 #[test]
 fn a_replacing_run_starts_when_all_processes_of_the_last_one_are_gone() {
     let agent = Agent::start();
@@ -123,10 +156,7 @@ fn all_processes_are_ended_across_an_upgrade_and_a_crash_of_the_launcher() {
         if accident == Accident::Crash {
             agent.kill9_launcher();
         } else {
-            send(agent.launcher_pid(), libc::SIGHUP).expect("it runs");
-            let log = agent.data_dir().join("launcher.log");
-            let is_upgraded = || fs::read_to_string(&log).ok()?.find("the launcher is upgraded");
-            wait_until(DEADLINE, "the upgrade", is_upgraded);
+            upgrade_launcher(&mut agent);
         }
         agent.wait_until_ready_again();
         if !is_in_grace {

@@ -390,7 +390,8 @@ mod tests {
         r#""retry_backoff":"1s","run_on":"all","queue_max":0,"limits":{},"output_limit":16777216,"#,
         r#""keep":100,"idempotent":false,"notify":[],"expect":"","warn_after":"","note":"","#,
         r#""disabled_reason":"","success_codes":[0],"secrets":{},"disabled_until":null,"#,
-        r#""lock":"","lock_slots":1,"lock_scope":"cluster","lock_timeout":"24h0m0s""#,
+        r#""lock":"","lock_slots":1,"lock_scope":"cluster","lock_timeout":"24h0m0s","#,
+        r#""kill_leftovers":false"#,
     );
 
     #[test]

@@ -119,7 +119,7 @@ impl Draft {
         let is_set = |key: &&str| self.object.get(*key).is_some_and(|it| !requests_nothing(it));
         let is_new =
             |key: &&str| FIELDS.iter().any(|it| it.key == *key && (it.schema)(b"") > schema);
-        ["disabled_until", "lock"].into_iter().filter(is_set).find(is_new)
+        ["disabled_until", "lock", "kill_leftovers"].into_iter().filter(is_set).find(is_new)
     }
 
     /// Sets `key`, or this `part` of the object under `key`, to `value` unless it has a value.

@@ -605,6 +605,20 @@ fn a_node_that_knows_no_secrets_gets_no_order_for_a_job_that_has_one() {
 }
 
 #[test]
+fn a_node_that_would_keep_leftovers_gets_no_order_for_a_job_that_kills_them() {
+    for (schema, is_ordered) in [(8, false), (9, true)] {
+        let spec = Spec { kill_leftovers: true, ..spec() };
+        assert_eq!(crate::job::format::canonical::schema(&spec.to_bytes()), 9);
+        let Leader { mut state, job, run, .. } = leader(&spec);
+        let mut member = state.member(run.node).unwrap().clone();
+        member.schema = schema;
+        apply(&mut state, Record::Node(member), at(11));
+        let order = launch::spawn_order(&state, job, run, &spec).unwrap();
+        assert_eq!(launch::can_be_read(&state, &order), is_ordered, "{schema}");
+    }
+}
+
+#[test]
 fn a_run_that_ended_with_its_nodes_directory_is_settled_and_not_ordered() {
     let Leader { mut state, mut dispatch, job, run } = leader(&spec());
     dispatch.claimed(&state, &Scheduler::default(), job, at(10));
