@@ -58,6 +58,7 @@ pub use response::incremental::IncrementalRead;
 pub use response::stream::{ResponseStream, StreamProgress};
 pub use router::idempotency::{add_key, key_text};
 pub use router::source::{LEADER_WAIT, STALE_FIELD};
+pub use runs::leftovers::{LeftoverQuery, NodeLeftovers};
 pub use runs::output::{OutputRequest, output_head};
 pub use runs::reason::{
     Cause, NODE_UNREACHABLE, is_failed_start, of_skip as why_skipped, of_start as why_not_started,
@@ -186,6 +187,8 @@ pub enum ApiAction {
     Stream(Response, Box<ResponseStream>),
     /// The output of a run, which the node has to read first. See [`output_head`].
     Output(OutputRequest),
+    /// The processes of ended runs, for which the node has to ask the launchers first.
+    Leftovers(Box<LeftoverQuery>),
     /// A page of the audit log, which the node has to search first. See [`audit_page`].
     Audit(Box<AuditQuery>),
     /// The metrics of this node, which the node has to collect first.
@@ -288,6 +291,8 @@ pub enum OnApplied {
     },
     /// A response that was prepared before the change.
     Fixed(Response),
+    /// What the launcher of a run says, which the node has to ask first.
+    Leftovers(Box<LeftoverQuery>),
     /// The voters as JSON.
     Voters {
         /// Whether the JSON is indented for people (`?pretty`).
@@ -301,7 +306,7 @@ impl OnApplied {
         let is_pretty = match self {
             Self::Stored(stored) => stored.is_pretty,
             Self::Claimed { is_pretty, .. } | Self::Voters { is_pretty } => *is_pretty,
-            Self::Fixed(_) => false,
+            Self::Fixed(_) | Self::Leftovers(_) => false,
         };
         if is_pretty {
             pretty::indent(&mut response);
@@ -515,6 +520,7 @@ fn attach_key(action: &mut ApiAction, key: Option<RequestKey>) {
         ApiAction::Now(_)
         | ApiAction::Stream(..)
         | ApiAction::Output(_)
+        | ApiAction::Leftovers(_)
         | ApiAction::Audit(_)
         | ApiAction::Metrics
         | ApiAction::LeaderMetrics

@@ -18,6 +18,7 @@ mod health;
 mod jobs;
 mod keys;
 mod lanes;
+mod leftovers;
 mod lists;
 mod locks;
 mod metadata;
@@ -226,6 +227,7 @@ impl World {
                 head
             }
             ApiAction::Output(wanted) => return self.output(&wanted),
+            ApiAction::Leftovers(query) => self.leftovers(&query),
             ApiAction::Audit(_) => {
                 return audit_page(Ok(bellwether_core::audit::AuditPage::default()));
             }
@@ -364,6 +366,9 @@ impl World {
             let job = lock.job(&self.state).unwrap();
             let claim = claim_manually(&self.view(), job).unwrap();
             self.apply(keyed(claim, key));
+        }
+        if let OnApplied::Leftovers(query) = &then {
+            return self.leftovers(query);
         }
         applied(&self.view().within(&scope), &lock, then, self.state.applied())
     }

@@ -38,6 +38,8 @@ const DELEGATED: [&str; 2] = ["user.delegate", "trusted.delegate"];
 /// The attribute with the limits of a run. The kernel forgets the limits themselves when the
 /// controllers are disabled, as they are between two launchers.
 const LIMITS: &str = "user.bellwether.limits";
+/// The attribute that tells the next launcher to which run the processes belong.
+const ORIGIN: &str = "user.bellwether.origin";
 /// The period of `cpu.max`, in microseconds: the default of the kernel.
 const CPU_PERIOD_US: u64 = 100_000;
 /// The time between two attempts to remove the cgroups in which ended runs have left processes.
@@ -64,6 +66,13 @@ impl Cgroups {
             Ok((_, path)) => log::info!(cgroup = path.as_str(); "each run gets a cgroup"),
             Err(why) => log::info!(why = why.as_str(); "runs are tracked by their sessions"),
         }
+        Self { rights, root, unused: BTreeSet::new(), remove_at: None, is_failing: false }
+    }
+
+    /// No cgroups, whatever this process has.
+    #[cfg(test)]
+    pub(super) fn none(rights: FileRights) -> Self {
+        let root = Err(String::new());
         Self { rights, root, unused: BTreeSet::new(), remove_at: None, is_failing: false }
     }
 
@@ -119,6 +128,16 @@ impl Cgroups {
         let Some(cgroup) = self.of(run) else { return };
         // The file is missing without the controller, which then does not separate the runs either.
         let _ = self.rights.as_root(|| cgroup.write("cpu.weight.nice", &nice.to_string()));
+    }
+
+    /// Keeps `origin` with the cgroup of `run`, for [`Cgroups::origins`]. The run does not need it.
+    pub(super) fn set_origin(&self, run: RunId, origin: &[u8]) {
+        self.rights.as_root(|| self.of(run).map(|cgroup| cgroup.set_attribute(ORIGIN, origin)));
+    }
+
+    /// What is kept with the cgroups that belong to no open run.
+    pub(super) fn origins(&self) -> impl Iterator<Item = Vec<u8>> {
+        self.unused.iter().filter_map(|it| self.root.as_ref().ok()?.0.child(it).attribute(ORIGIN))
     }
 
     /// Sends SIGKILL to all processes in the cgroup of `run`, even to those that are forking.

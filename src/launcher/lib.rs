@@ -16,6 +16,7 @@ pub mod command;
 mod ends;
 mod explain;
 mod grants;
+mod leftovers;
 mod link;
 mod mask;
 mod mounts;

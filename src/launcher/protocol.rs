@@ -11,11 +11,12 @@ use std::fmt;
 use bellwether_base::buffer::Buffer;
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use bellwether_base::exec::Tracking;
+use bellwether_base::exec::leftover::Leftover;
 use bellwether_base::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder,
 };
 use bellwether_base::exec::policy::PolicyStatus;
-use bellwether_base::ident::{Instance, RunId};
+use bellwether_base::ident::{Instance, NodeId, RunId};
 
 use super::spool::SpoolLimits;
 
@@ -151,6 +152,8 @@ pub enum LauncherReply {
     OrphanEnded(RunId),
     /// How the launcher finds the processes of runs. This may come at any time.
     Tracking(Tracking),
+    /// See [`LauncherEvent::Leftovers`]. Only an agent that has asked gets this, at any time.
+    Leftovers((NodeId, u64), Option<Vec<Leftover>>),
 }
 
 impl LauncherReply {
@@ -191,6 +194,7 @@ variants!(LauncherReply "kind" {
     Policy = 73 (status),
     OrphanEnded = 74 (run),
     Tracking = 75 (method),
+    Leftovers = 76 (asker, found),
 });
 
 /// The instance of a launcher, after [`VERSION_MIN`].
@@ -243,6 +247,7 @@ pub fn encode_command(
         LauncherCommand::Spawn(order) => u32::from(order.extras.version()),
         LauncherCommand::EndOrphan(_) => 3,
         LauncherCommand::KillOrphan(..) => TRACKING_VERSION,
+        LauncherCommand::Leftovers(_) => 6,
         LauncherCommand::Kill(_) | LauncherCommand::Ack(_) => 1,
     };
     if version < oldest {
@@ -410,6 +415,9 @@ impl EventReader {
                 (LauncherReply::Policy(status), _) => self.policy = Some(status),
                 (LauncherReply::AnyWriter(users), _) => {
                     return Ok(Some(LauncherEvent::AnyWriter(users)));
+                }
+                (LauncherReply::Leftovers(asker, found), _) => {
+                    return Ok(Some(LauncherEvent::Leftovers(asker, found)));
                 }
                 (LauncherReply::Tracking(method), _) => self.tracking = Some(method),
                 (LauncherReply::OrphanEnded(run), ListingReader::Done) => {

@@ -32,6 +32,7 @@ use bellwether_sys::{clock, limits, random, unix_socket};
 
 use super::cgroups::Cgroups;
 use super::child::{Children, Surroundings};
+use super::leftovers::Leftovers;
 use super::link::AgentLink;
 use super::policy::Policy;
 use super::policy_file::PolicyFile;
@@ -87,6 +88,7 @@ pub(super) struct Service {
     chatty: VecDeque<usize>,
     cgroups: Cgroups,
     tracker: Tracker,
+    leftovers: Leftovers,
     link: Option<AgentLink>,
     surroundings: Surroundings,
     boot: BootId,
@@ -156,6 +158,7 @@ impl Service {
             chatty: VecDeque::new(),
             cgroups: Cgroups::open(policy.rights()),
             tracker: Tracker::default(),
+            leftovers: Leftovers::default(),
             link: None,
             surroundings: Surroundings::new(policy)?,
             boot: clock::boot_id()?,
@@ -177,6 +180,7 @@ impl Service {
             None => service.take_earlier_ends(),
         }
         service.cgroups.adopt_others(&service.table.open_runs(), clock::mono());
+        service.leftovers.adopt(&service.cgroups);
         Ok(Some(service))
     }
 

@@ -135,7 +135,7 @@ impl Table {
             LauncherCommand::KillOrphan(run, process) if !self.has(run) => {
                 self.effects.push_back(LauncherEffect::EndOrphan(Some(run), process));
             }
-            LauncherCommand::KillOrphan(..) => {}
+            LauncherCommand::KillOrphan(..) | LauncherCommand::Leftovers(_) => {}
         }
     }
 

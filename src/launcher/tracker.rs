@@ -234,6 +234,14 @@ impl TrackedRun {
         self.phase = if is_killed { Phase::Killing } else { Phase::Grace };
     }
 
+    /// Notes that the run has ended, so that the numbers of its group and sessions may be reused.
+    /// No further signal is due unless the processes are `ending`.
+    pub(super) fn detach(&mut self, ending: bool) {
+        self.leader = 0;
+        self.tree.forget_sessions();
+        self.phase = if ending { self.phase } else { Phase::Running };
+    }
+
     /// Whether the processes must end.
     pub(super) fn is_ending(&self) -> bool {
         self.phase != Phase::Running

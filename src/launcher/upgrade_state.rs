@@ -14,6 +14,7 @@ use bellwether_base::ident::{Instance, RunId};
 use bellwether_sys::{file, process};
 
 use super::child::HeldChild;
+use super::leftovers::KeptRun;
 use super::slot::RunSlot;
 use super::spool::SpoolLimits;
 use super::tracker::TrackedRun;
@@ -66,20 +67,23 @@ pub(super) struct Head {
     /// [`UpgradeState::FORMAT`]. Before format 3, nothing else is here.
     pub(super) format: u32,
     pub(super) kills_leftovers: BTreeSet<RunId>,
+    pub(super) leftovers: Vec<(RunId, KeptRun)>,
 }
 
 impl Codec for Head {
     fn encode(&self, out: &mut Encoder) {
         out.put(&self.format);
         if self.format >= 3 {
-            out.put(&self.kills_leftovers);
+            out.put(&self.kills_leftovers).put(&self.leftovers);
         }
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
         match input.get()? {
             format @ 1..3 => Ok(Self { format, ..Self::default() }),
-            format @ 3 => Ok(Self { format, kills_leftovers: input.get()? }),
+            format @ 3 => {
+                Ok(Self { format, kills_leftovers: input.get()?, leftovers: input.get()? })
+            }
             _ => Err(DecodeError::Invalid("number of its format")),
         }
     }

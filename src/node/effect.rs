@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bellwether_api::Caller;
 use bellwether_api::host::ProblemKind;
 use bellwether_base::exec::Tracking;
+use bellwether_base::exec::leftover::{Leftover, LeftoverQuestion};
 use bellwether_base::exec::order::{LauncherCommand, LauncherEvent, OrphanEnd, Process};
 use bellwether_base::exec::output::{LoggedRun, OutputPart, OutputQuestion};
 use bellwether_base::exec::policy::PolicyStatus;
@@ -273,6 +274,11 @@ pub enum PeerMessage {
     AuditWanted(LogName, u64),
     /// The response to [`PeerMessage::AuditWanted`].
     AuditExcerpt(LogName, u64, Excerpt),
+    /// A server asks for the processes that ended runs of the receiver have left, or ends them.
+    LeftoversWanted(LeftoverQuestion),
+    /// The response to [`PeerMessage::LeftoversWanted`], with the number of the question; `None` if
+    /// the launcher cannot tell.
+    Leftovers(u64, Option<Vec<Leftover>>),
 }
 
 /// A client's request on its way to the leader.

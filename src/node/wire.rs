@@ -9,7 +9,8 @@ mod requests;
 
 use super::effect::{PeerMessage, SnapshotPart};
 use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder, fields, variants};
-use bellwether_base::exec::output::{PIECE_BYTES, RANGES_MAX};
+use bellwether_base::exec::leftover::{LEFTOVERS_MAX, PIDS_MAX};
+use bellwether_base::exec::output::{LABEL_MAX_BYTES, PIECE_BYTES, RANGES_MAX};
 use bellwether_base::ident::{DIGEST_BYTES, Epoch, Index, NodeId};
 use bellwether_consensus::cluster::Envelope;
 use bellwether_consensus::cluster::wire::{
@@ -33,8 +34,8 @@ const PART_HEAD_BYTES: usize = 8 + 8 + 4 + DIGEST_BYTES + 8 + 1 + 4;
 const _: () =
     assert!(PART_HEAD_BYTES + PART_BYTES + CHUNK_BYTES + CHUNK_MAX_BYTES <= BODY_MAX_BYTES);
 
-/// The kinds of the messages that are listed below.
-const KINDS: RangeInclusive<u8> = 32..=47;
+/// The kinds of the messages that are listed below. The mesh has those in between.
+const KINDS: [RangeInclusive<u8>; 2] = [32..=47, 64..=65];
 
 variants!(PeerMessage "kind" {
     // These two messages have their own formats and kinds, see `PeerMessage::frame`.
@@ -56,6 +57,8 @@ variants!(PeerMessage "kind" {
     OutputPart = 45 (number, part),
     AuditWanted = 46 (log, after),
     AuditExcerpt = 47 (log, after, excerpt),
+    LeftoversWanted = 64 (question),
+    Leftovers = 65 (number, found),
 });
 
 mod elsewhere {
@@ -96,7 +99,9 @@ impl FrameContent {
             return false;
         }
         match &self.message {
-            PeerMessage::WhoLeads | PeerMessage::OutputPart(..) => true,
+            PeerMessage::WhoLeads | PeerMessage::OutputPart(..) | PeerMessage::Leftovers(..) => {
+                true
+            }
             PeerMessage::Session(message) => match &message.body {
                 SessionBody::Greeting(member) => member.name == *name && !member.server,
                 SessionBody::Report(..) | SessionBody::Beat(..) => true,
@@ -122,6 +127,7 @@ impl FrameContent {
             | PeerMessage::ResponsePiece(..)
             | PeerMessage::AuditWanted(..)
             | PeerMessage::AuditExcerpt(..)
+            | PeerMessage::LeftoversWanted(_)
             | PeerMessage::ReadOutput(_) => false,
         }
     }
@@ -132,13 +138,15 @@ impl PeerMessage {
     /// if the receiver is not registered yet.
     pub fn is_for(&self, known: Option<&Member>) -> Option<ProvenRole> {
         match self {
-            Self::Session(_) | Self::Leads(..) | Self::ReadOutput(_) => known.map(|member| {
-                if member.server {
-                    ProvenRole::Server
-                } else {
-                    ProvenRole::Worker(member.name.clone())
-                }
-            }),
+            Self::Session(_) | Self::Leads(..) | Self::ReadOutput(_) | Self::LeftoversWanted(_) => {
+                known.map(|member| {
+                    if member.server {
+                        ProvenRole::Server
+                    } else {
+                        ProvenRole::Worker(member.name.clone())
+                    }
+                })
+            }
             Self::Consensus(_)
             | Self::WhoLeads
             | Self::ReadIndex(_)
@@ -153,6 +161,7 @@ impl PeerMessage {
             | Self::ResponsePiece(..)
             | Self::AuditWanted(..)
             | Self::AuditExcerpt(..)
+            | Self::Leftovers(..)
             | Self::OutputPart(..) => Some(ProvenRole::Server),
         }
     }
@@ -185,7 +194,7 @@ impl PeerMessage {
         let message = if SESSION_KINDS.contains(&kind) {
             let read = |input: &mut Decoder<'_>| SessionMessage::decode(kind, epoch, input);
             Self::Session(header.body(body, read)?)
-        } else if !KINDS.contains(&kind) {
+        } else if !KINDS.iter().any(|kinds| kinds.contains(&kind)) {
             Self::Consensus(Envelope::read(&header, body)?)
         } else if epoch != Epoch(0) {
             return Err(WireError::Header(DecodeError::Invalid("epoch")));
@@ -208,6 +217,13 @@ impl PeerMessage {
                 if part.bytes.len() > PIECE_BYTES || part.kept.len() > RANGES_MAX =>
             {
                 Err("length of an output")
+            }
+            Self::Leftovers(_, Some(runs))
+                if runs.len() > LEFTOVERS_MAX
+                    || runs.iter().any(|it| it.pids.len() > PIDS_MAX)
+                    || runs.iter().any(|it| it.job.len() > LABEL_MAX_BYTES) =>
+            {
+                Err("length of a list of processes")
             }
             Self::SnapshotPart(part) if part.position.index > INDEX_MAX => {
                 Err("index of a snapshot")

@@ -9,7 +9,7 @@ use rustix::fs::XattrFlags;
 /// Where systemd mounts the hierarchy: alone, or beside those of cgroup v1.
 const MOUNTS: [&str; 2] = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"];
 /// Longest extended attribute that is read, in bytes.
-const ATTRIBUTE_MAX_BYTES: usize = 64;
+const ATTRIBUTE_MAX_BYTES: usize = 1_024;
 /// How many levels of cgroups below a cgroup are visited.
 pub const DEPTH_MAX: usize = 8;
 

@@ -153,6 +153,45 @@ fn a_server_and_a_worker_join_and_run_the_existing_jobs() {
 }
 
 #[test]
+fn each_server_lists_and_kills_what_runs_have_left_on_any_node() {
+    let mut cluster = Cluster::found(3);
+    let follower = (cluster.wait_for_a_leader() + 1) % 3;
+    let worker = cluster.builder(&cluster.key()).launch();
+    cluster.agents.push(worker);
+    cluster.wait_until_ready();
+    let job = json!({"name": "bg", "schedule": "@manually", "shell": true, "run_on": "all",
+        "command": "sleep 600 >/dev/null 2>&1 & exit 1"});
+    cluster.agents[0].post("/v1/jobs", job).expect(201);
+    cluster.agents[0].post("/v1/jobs/bg/run", "").expect(200);
+    let listed = |agent: &Agent, count: usize| {
+        let list = || Some(crate::processes::leftovers::listed(agent));
+        wait_until(DEADLINE, "the leftovers", || list().filter(|runs| runs.len() == count))
+    };
+    let runs = cluster.agents[..3].iter().map(|server| listed(server, 4)).collect::<Vec<_>>();
+    let of_worker = runs[0].iter().find(|run| run["node_name"] == "n4").expect("the worker");
+    let id = text(&of_worker["id"]);
+    let follower = &cluster.agents[follower];
+    let pid = of_worker["pids"][0].to_string();
+    for (words, part, left) in [
+        ("leftovers bg", &*pid, 4),
+        ("kill bg --dry-run", "kill 1 leftover process of", 4),
+        (&format!("kill {id}"), &format!("{id} of bg: terminating 1 leftover process"), 3),
+        ("job delete bg --yes", "bg", 3),
+        ("kill bg", "terminating 1 leftover process", 0),
+        ("audit --log runs --action kill --job bg", id, 0),
+    ] {
+        let is_done = || Some(command(follower, words)).filter(|(_, text)| text.contains(part));
+        wait_until(AGAIN_WITHIN, words, is_done);
+        listed(follower, left);
+    }
+    wait_until(DEADLINE, "no process is left", || {
+        cluster.agents.iter().all(|agent| agent.others().is_empty()).then_some(())
+    });
+    cluster.agents[3].kill9();
+    check(&cluster.agents[0], "leftovers", 0, &["processes on n4 are unknown"]);
+}
+
+#[test]
 fn a_client_of_any_server_waits_for_a_run_even_if_the_leader_dies() {
     let mut cluster = Cluster::found(3);
     let gate = cluster.home.path().join("gate");

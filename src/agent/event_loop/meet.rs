@@ -69,6 +69,7 @@ impl Agent<'_> {
         let lane = match message {
             PeerMessage::SnapshotPart(_)
             | PeerMessage::OutputPart(..)
+            | PeerMessage::Leftovers(..)
             | PeerMessage::AuditExcerpt(..) => Lane::Bulk,
             _ => Lane::Talk,
         };

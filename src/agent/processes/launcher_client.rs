@@ -174,6 +174,9 @@ impl LauncherLink {
             }
         }
         let error = protocol::encode_command(&command, *version, out.end()).err()?;
+        if let LauncherCommand::Leftovers(question) = command {
+            return Some(LauncherEvent::Leftovers(question.asker, None));
+        }
         let LauncherCommand::Spawn(order) = command else { return None };
         let failure = StartFailure { stage: StartStage::Refused, errno: 0, at: now.wall };
         let text = error.to_string().into_bytes();

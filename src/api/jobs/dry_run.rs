@@ -35,6 +35,7 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
     let stored = change.lock.job(view.state);
     match (&change.then, &change.record) {
         (OnApplied::Fixed(response), _) => response.clone(),
+        (OnApplied::Leftovers(query), _) => query.response(view.state, &[].into()),
         (OnApplied::Voters { .. }, Record::Config(servers)) => {
             Response::json(200, voters::shown_as(view, servers))
         }

@@ -24,6 +24,7 @@ pub(crate) fn indent_action(action: &mut ApiAction) {
         ApiAction::IncrementalRead(incremental) => incremental.is_pretty = true,
         ApiAction::Restore(restore) => restore.is_pretty = true,
         ApiAction::TestNotifications(test) => test.is_pretty = true,
+        ApiAction::Leftovers(query) => query.is_pretty = true,
         ApiAction::Wait(wait) => wait.is_pretty = true,
         ApiAction::Change(change) => {
             if let Some(response) = &mut change.instead {
@@ -31,6 +32,7 @@ pub(crate) fn indent_action(action: &mut ApiAction) {
             }
             match &mut change.then {
                 OnApplied::Fixed(response) => indent(response),
+                OnApplied::Leftovers(query) => query.is_pretty = true,
                 OnApplied::Stored(stored) => stored.is_pretty = true,
                 OnApplied::Claimed { is_pretty, .. } | OnApplied::Voters { is_pretty } => {
                     *is_pretty = true;

@@ -124,7 +124,7 @@ pub(crate) fn repeat(view: &ApiView<'_>, key: &RequestKey, style: JobStyle) -> O
 pub(crate) fn status_of(then: &OnApplied) -> u16 {
     match then {
         OnApplied::Stored(stored) => stored.status,
-        OnApplied::Claimed { .. } | OnApplied::Voters { .. } => 200,
+        OnApplied::Claimed { .. } | OnApplied::Voters { .. } | OnApplied::Leftovers(_) => 200,
         OnApplied::Fixed(response) => response.status,
     }
 }

@@ -27,12 +27,12 @@ use crate::cluster::operations::{forget, kill};
 use crate::cluster::{audit, operations, voters};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::{edit, notify, preview, silence, trigger, versions, why};
-use crate::runs::{all_jobs, output, rerun};
+use crate::runs::{all_jobs, leftovers, output, rerun};
 use crate::status::{lanes, locks, metadata, summary, suspensions, timeline};
 use crate::types::{
     AllowedMethods, AttentionItem, AuditItem, DueTimeOutcome, Explanation, Health, HeldLock,
-    Identity, JobVersion, JsonStr, Lanes, MetadataSummary, NodeStatus, NotifyResult, PauseState,
-    RerunPreview, RestoredJob, Summary, Suspension, Timeline, UpcomingJob, VoterList,
+    Identity, JobVersion, JsonStr, Lanes, LeftoverList, MetadataSummary, NodeStatus, NotifyResult,
+    PauseState, RerunPreview, RestoredJob, Summary, Suspension, Timeline, UpcomingJob, VoterList,
 };
 use crate::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 
@@ -61,6 +61,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         jobs_routes(),
         timeline_routes(),
         execution_routes(),
+        leftover_routes(),
         overview_routes(),
         control_routes(),
         cluster_routes(),
@@ -210,6 +211,20 @@ fn execution_routes() -> Vec<Route> {
             .does("List the open runs of all jobs", Filtered)
             .takes(&PAGE)
             .takes(&[OPEN_RUN_SORT, OUTPUT_MAX, FIELDS]),
+    ]
+}
+
+fn leftover_routes() -> Vec<Route> {
+    let list = json::<LeftoverList>("the ended runs that still have processes");
+    let path = "/v1/jobs/{job}/leftovers/{id}/kill";
+    let kill = changes(Method::Post, path, Role::Run, list, leftovers::kill);
+    vec![
+        reads("/v1/leftovers", list, leftovers::list)
+            .does("List the processes that ended runs have left", Filtered)
+            .served_by(Source::Copy)
+            .takes(&[JOB]),
+        Route { schema: Feature::Leftovers.schema(), ..kill }
+            .does("End the processes that an ended run has left", Filtered),
     ]
 }
 

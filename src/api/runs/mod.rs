@@ -4,13 +4,14 @@
 //! runs from the `history` of a job. `render` makes an `execution` of each, with the `reason` for a
 //! failure, the `holders` of its lock, or the `contact` with its node. `outcomes` shows what has
 //! become of each due time, and `rerun` repeats those that lack a success, also single ones of a
-//! range that was `skipped`.
+//! range that was `skipped`. `leftovers` lists and ends the processes of ended runs.
 
 pub(super) mod all_jobs;
 pub(super) mod contact;
 mod execution;
 pub(super) mod history;
 pub(super) mod holders;
+pub(super) mod leftovers;
 pub(super) mod outcomes;
 pub(super) mod output;
 pub(super) mod query;

@@ -43,6 +43,8 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
     ("GET /v1/jobs/a/executions/4-n1-1/output", "read", 200, "GET, HEAD"),
     ("POST /v1/jobs/a/executions/4-n1-1/kill", "run", 200, "POST"),
     ("POST /v1/jobs/a/executions/4-n1-1/forget", "write", 409, "POST"),
+    ("GET /v1/leftovers", "read", 200, "GET, HEAD"),
+    ("POST /v1/jobs/a/leftovers/4-n1-1/kill", "run", 409, "POST"),
     ("GET /v1/jobs/a/versions", "read", 200, "GET, HEAD, DELETE"),
     ("DELETE /v1/jobs/a/versions", "write", 200, ""),
     ("POST /v1/jobs/a/rollback", "write", 409, "POST"),

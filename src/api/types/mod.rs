@@ -12,6 +12,7 @@ mod controls;
 mod error;
 mod jobs;
 mod keyword;
+mod leftovers;
 mod outcomes;
 mod reruns;
 mod runs;
@@ -29,6 +30,7 @@ pub use controls::{
 pub use error::{AllowedMethods, ErrorBody, NestedErrors};
 pub use jobs::{DeletedJob, Explanation, Job, NotifyResult, SchedulePreview};
 pub use keyword::Keyword;
+pub use leftovers::{LeftoverList, LeftoverRun, UnknownNode};
 pub use outcomes::{DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName};
 pub use reruns::{Backfill, PastDueTime, RerunPreview};
 pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};

@@ -6,10 +6,11 @@
 
 use std::time::Duration;
 
+use super::leftover::{Leftover, LeftoverQuestion};
 use super::secret::SecretRequest;
 use super::{ProcessLimits, RunLimits};
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
-use crate::ident::{BootId, Instance, RunId};
+use crate::ident::{BootId, Instance, NodeId, RunId};
 use crate::time::{Mono, Wall};
 
 /// Most words in the command line of an order.
@@ -316,6 +317,8 @@ pub enum LauncherCommand {
     EndOrphan(Process),
     /// Like `EndOrphan`, for all processes of the run. [`LauncherEvent::OrphanEnded`] follows.
     KillOrphan(RunId, Process),
+    /// List or end what ended runs have left. [`LauncherEvent::Leftovers`] may follow.
+    Leftovers(LeftoverQuestion),
 }
 
 /// A message from a launcher to its agent.
@@ -336,6 +339,8 @@ pub enum LauncherEvent {
     AnyWriter(Vec<String>),
     /// No process is left of the run of a [`LauncherCommand::KillOrphan`].
     OrphanEnded(RunId),
+    /// The response for a [`LeftoverQuestion::asker`]; `None` if the launcher cannot tell.
+    Leftovers((NodeId, u64), Option<Vec<Leftover>>),
     /// The connection has ended.
     Gone,
 }
@@ -473,6 +478,7 @@ variants!(LauncherCommand "kind" {
     Ack = 4 (run),
     EndOrphan = 8 (process),
     KillOrphan = 9 (run, process),
+    Leftovers = 10 (question),
 });
 
 fields!(StartFailure { stage, errno, at });

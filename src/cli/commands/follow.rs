@@ -18,7 +18,7 @@ use bellwether_sys::file::wait_readable;
 use bellwether_sys::random;
 use bellwether_sys::signal::{Signal, SignalPipe};
 
-use super::selection;
+use super::{leftovers, selection};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
 use crate::cli::client::{Request, in_path, job_path, read_json};
@@ -403,22 +403,31 @@ fn incomplete(error: io::Error) -> Failure {
     Failure::new(NO_RESPONSE, format!("the output is incomplete: {error}"))
 }
 
-/// Ends runs, or all open runs of jobs.
+/// Ends runs, or all open runs of jobs. Where none is open, it ends what ended runs have left.
 pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let action = if cx.line.has("forget") { "forget" } else { "kill" };
     let busy: Vec<Execution> = cx.client.get("/v1/busy?output_size_limit=0")?;
     let mut runs = Vec::new();
     let mut idle = Vec::new();
+    let mut left = Vec::new();
     for word in &cx.line.args {
         let before = runs.len();
         let is_meant = |run: &&Execution| run.job_name == word.as_str() || run.id == word.as_str();
         runs.extend(busy.iter().filter(is_meant).cloned());
-        if runs.len() == before {
-            match run_with_id(cx, word)? {
-                Some(run) => runs.push(run),
-                None => idle.push(format!("{} has no open run", cx.client.job(word)?.name)),
-            }
+        if runs.len() > before {
+            continue;
         }
+        let found =
+            if action == "kill" { leftovers::find(cx, word, is_run(word))? } else { Vec::new() };
+        match run_with_id(cx, word) {
+            // Its retry may still have to be cancelled.
+            Ok(Some(run)) => runs.push(run),
+            // Processes may outlive the history of their run, and their job.
+            _ if !found.is_empty() => {}
+            Ok(None) => idle.push(format!("{} has no open run", cx.client.job(word)?.name)),
+            Err(failure) => return Err(failure),
+        }
+        left.extend(found);
     }
     let mut seen = BTreeSet::new();
     for run in runs.iter().filter(|run| seen.insert(&run.id)) {
@@ -430,6 +439,10 @@ pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let planned = if is_open(run) { action } else { "stop no process for the ended run" };
         let done = format!("{id} of {job}: {}", after.state);
         cx.report(&done, &format!("{planned} {id} of {job}"))?;
+    }
+    let mut seen = BTreeSet::new();
+    for run in left.iter().filter(|run| seen.insert(&run.id)) {
+        leftovers::kill(cx, run)?;
     }
     // A run that has just ended by itself is no reason to let the others continue.
     if idle.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Failure::refused(idle.join("\n"))) }

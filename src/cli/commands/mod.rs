@@ -13,6 +13,7 @@ pub(super) mod edit;
 pub(super) mod follow;
 pub(super) mod jobs;
 pub mod keygen;
+pub(super) mod leftovers;
 pub(super) mod lists;
 pub(super) mod locks;
 pub(super) mod next;

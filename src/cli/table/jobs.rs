@@ -4,7 +4,8 @@ use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::cli::Invocation;
 use crate::cli::command::{Arg, DRY_RUN, Kind, Opt};
 use crate::cli::commands::{
-    apply, cluster, edit, follow, jobs, lists, locks, rerun, silence, status, ui, versions,
+    apply, cluster, edit, follow, jobs, leftovers, lists, locks, rerun, silence, status, ui,
+    versions,
 };
 use crate::cli::crontab::{self, migrate};
 
@@ -171,6 +172,17 @@ times come last:
   bellwether locks",
         )
         .remote(locks::locks),
+    reads("leftovers", "list the processes that ended runs have left")
+        .args(&[JOB.optional()])
+        .takes(&[OUTPUT_JSON, NO_HEADER])
+        .help(
+            "Lists the ended runs that still have processes, on all nodes:
+  bellwether leftovers
+
+The command kill ends these processes, and the key kill_leftovers of a job ends them with
+each run.",
+        )
+        .remote(leftovers::leftovers),
     serves("ui", "show the dashboard in a browser on this host")
         .guesses(&["dashboard", "web"])
         .help(
@@ -249,7 +261,9 @@ are too many, it prints the command with which to continue.",
         .help(
             "Ends runs with SIGTERM, and after the job's kill_grace with SIGKILL:
   bellwether kill 8123-db1-1
-  bellwether kill backup",
+  bellwether kill backup
+
+For an ended run, or a job without an open run, it ends the leftover processes.",
         )
         .remote(follow::kill),
     changes("pause", "suspend the schedules of all jobs")

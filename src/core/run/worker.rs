@@ -228,7 +228,7 @@ impl Worker {
             LauncherEvent::Refused(run) => self.step(run, RunEvent::Refused, now),
             LauncherEvent::Gone => self.launcher_gone(),
             LauncherEvent::OrphanEnded(run) => self.orphan_ended(run, now),
-            LauncherEvent::AnyWriter(_) => {}
+            LauncherEvent::AnyWriter(_) | LauncherEvent::Leftovers(..) => {}
         }
     }
 

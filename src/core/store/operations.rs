@@ -51,6 +51,7 @@ impl State {
     ) -> StateChange {
         match operation {
             Operation::Kill(run) => self.kill(run, index, wall),
+            Operation::KillLeftovers(..) => StateChange::Noted,
             Operation::Remove(node) => {
                 if let Some(member) = self.members.remove(&node) {
                     self.keep_name(node, member.name, index);

@@ -62,6 +62,7 @@ impl Record {
             | Self::Notifications(_)
             | Self::Operation(
                 Operation::Kill(_)
+                | Operation::KillLeftovers(..)
                 | Operation::Silence(..)
                 | Operation::PlanSilence(..)
                 | Operation::Unsilence(_)

@@ -34,6 +34,10 @@ impl Service {
                 self.waiting.remove(&run);
                 self.table.refuse(run);
             }
+            LauncherCommand::Leftovers(question) => {
+                self.leftovers.ask(question, now.mono);
+                self.tracker.request_sweep();
+            }
             command => self.table.command(command, now),
         }
     }

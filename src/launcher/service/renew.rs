@@ -45,6 +45,9 @@ impl Service {
         self.report_by = Some(clock::mono() + delay);
         self.table = Table::resumed(upgrade_state.instance, upgrade_state.slots);
         self.table.kills_leftovers = upgrade_state.head.kills_leftovers;
+        self.leftovers.runs.extend(upgrade_state.head.leftovers);
+        // Some of them may be in their grace period.
+        self.tracker.request_sweep();
         self.spool.resume(upgrade_state.spool, &self.table.open_runs());
         for held in upgrade_state.children {
             let serial = self.children.resume(&held)?;
@@ -167,6 +170,7 @@ impl Service {
             head: Head {
                 format: UpgradeState::FORMAT,
                 kills_leftovers: self.table.kills_leftovers.clone(),
+                leftovers: self.leftovers.runs.clone().into_iter().collect(),
             },
             instance: self.table.instance(),
             slots: self.table.slots(),

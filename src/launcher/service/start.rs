@@ -48,6 +48,7 @@ impl Service {
                 let mut tracked = TrackedRun::new(run, child.pid, cgroup.is_some(), limits.memory);
                 tracked.add_traces(order, child);
                 self.tracker.insert(run, tracked, clock::mono());
+                self.leftovers.started(order, &self.cgroups);
             }
             Err(_) => self.cgroups.release(run, clock::mono()),
         }

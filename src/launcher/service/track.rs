@@ -29,7 +29,10 @@ impl Service {
             let list = self.list_processes();
             self.restart_grace_periods();
             let has_survivors = match list {
-                Ok(list) => self.sweep(list.as_ref(), true) | self.sweep_orphans(list.as_ref()),
+                Ok(list) => {
+                    let list = list.as_ref();
+                    self.sweep(list, true) | self.sweep_orphans(list) | self.sweep_leftovers(list)
+                }
                 // Probably the descriptors are used up. Ending the groups of runs frees some.
                 Err(why) => {
                     log::error!(why:%; "cannot list the processes of runs");
@@ -72,10 +75,14 @@ impl Service {
         }
     }
 
-    /// Forgets the processes of a run that has ended.
+    /// Passes the processes of a run that has ended to the leftovers.
     pub(super) fn release_processes(&mut self, run: RunId) {
-        if self.tracker.remove(run).is_some_and(|tracked| tracked.has_cgroup) {
+        let Some(tracked) = self.tracker.remove(run) else { return };
+        if tracked.has_cgroup {
             self.cgroups.release(run, clock::mono());
+        }
+        if self.leftovers.ended(run, tracked) {
+            self.tracker.request_sweep();
         }
     }
 
@@ -138,6 +145,14 @@ impl Service {
             }
         }
         swept.iter().any(|(_, swept)| swept.is_alive)
+    }
+
+    fn sweep_leftovers(&mut self, list: Option<&ProcessList>) -> bool {
+        self.leftovers.sweep((list, &self.cgroups, clock::mono()), |reply| {
+            if let Some(link) = self.link.as_mut().filter(|it| it.greeted && it.has_room()) {
+                link.push(reply);
+            }
+        })
     }
 
     /// Measures the resident memory of the runs, and enforces the limits that no cgroup does.

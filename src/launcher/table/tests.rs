@@ -120,6 +120,7 @@ fn show(reply: &LauncherReply) -> String {
         LauncherReply::Resists(run, errno) => format!("{} resists {errno}", run.group),
         LauncherReply::Policy(status) => format!("{status:?}"),
         LauncherReply::OrphanEnded(run) => format!("orphan {} ended", run.group),
+        LauncherReply::Leftovers(_, found) => format!("{found:?}"),
         LauncherReply::Tracking(method) => method.name().into(),
         LauncherReply::AnyWriter(users) => format!("any writer: {users:?}"),
     }

@@ -285,6 +285,9 @@ impl Leader {
         if let Some(key) = key {
             self.changes.keys.remove(&key.text);
         }
+        if let OnApplied::Leftovers(query) = then {
+            return cx.responder().ask_leftovers(request, query);
+        }
         let response = if is_void {
             api::overtaken()
         } else {

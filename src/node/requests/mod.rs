@@ -9,6 +9,7 @@ mod audit;
 mod failover;
 mod forward;
 mod incremental;
+mod leftovers;
 mod outputs;
 mod pieces;
 mod reads;
@@ -18,6 +19,8 @@ mod streams;
 mod table;
 
 pub(crate) use table::ClientRequest;
+
+use std::collections::BTreeMap;
 
 use bellwether_api::{
     self as api, ApiView, ErrorCode, LeaderView, Overview, ResponseStream, Scope,
@@ -36,6 +39,7 @@ use crate::view::View;
 use failover::Failover;
 use forward::Forwards;
 use incremental::IncrementalReads;
+use leftovers::LeftoverSearch;
 use outputs::OutputReader;
 use pieces::{LongBodies, PassedBody};
 use reads::Reads;
@@ -57,7 +61,9 @@ pub(crate) struct Requests {
     reads: Reads,
     incremental: IncrementalReads,
     run_waits: RunWaits,
-    /// The number of the last question for an output.
+    /// The questions for leftover processes, by their numbers.
+    leftovers: BTreeMap<u64, LeftoverSearch>,
+    /// The number of the last question for these, or for an output.
     last_question: u64,
     /// The refused requests that the audit log has only counted so far.
     refusals: Refusals,
@@ -112,6 +118,7 @@ impl Requests {
             reads: Reads::new(seed.rotate_left(21) >> 2),
             incremental: IncrementalReads::default(),
             run_waits: RunWaits::default(),
+            leftovers: BTreeMap::new(),
             last_question: seed.rotate_left(35) >> 2,
             refusals: Refusals::default(),
             audit_searches: 0,
@@ -128,6 +135,7 @@ impl Requests {
             self.reads.poll_timeout(),
             self.run_waits.poll_timeout(),
             self.outputs_timeout(),
+            self.leftovers_timeout(),
             self.refusals.poll_timeout(),
         ];
         timeouts.into_iter().flatten().min()

@@ -78,6 +78,12 @@ impl Node {
             PeerMessage::OutputPart(number, part) => {
                 self.responder().output_received(from, number, part);
             }
+            PeerMessage::LeftoversWanted(question) => {
+                self.responder().leftovers_wanted(from, question);
+            }
+            PeerMessage::Leftovers(number, found) => {
+                self.responder().leftovers_received(from, number, found);
+            }
             PeerMessage::AuditWanted(log, after) => {
                 let reader = Reader { node: from, log, after };
                 self.effects.push(Effect::Audit(AuditTask::Share(reader)));

@@ -192,6 +192,9 @@ impl Node {
         if let LauncherEvent::AnyWriter(users) = event {
             return self.health.set_any_writer(users);
         }
+        if let LauncherEvent::Leftovers(asker, found) = event {
+            return self.responder().leftovers_found(asker, found);
+        }
         if event == LauncherEvent::Gone {
             self.health.launcher_gone();
         }

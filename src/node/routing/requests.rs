@@ -71,6 +71,7 @@ impl Node {
             ApiAction::Now(response) => self.responder().reply(id, response),
             ApiAction::Stream(head, body) => self.responder().reply_stream(id, head, body),
             ApiAction::Output(wanted) => self.responder().begin_output(id, wanted),
+            ApiAction::Leftovers(query) => self.responder().ask_leftovers(Some(id), query),
             ApiAction::Audit(query) => self.responder().search_audit(id, query),
             ApiAction::Metrics if client.caller.scope.is_limited() => {
                 self.responder().begin_scoped_scrape(id, client.caller.scope);
@@ -132,6 +133,7 @@ impl Node {
         let mut responder = self.responder();
         responder.end_run_waits();
         responder.continue_outputs();
+        responder.continue_leftovers();
         responder.flush_refusals();
     }
 

@@ -230,6 +230,9 @@ impl Launcher {
         match command {
             LauncherCommand::Spawn(order) => self.spawn(order, rng, now),
             LauncherCommand::Kill(run) => self.kill(run, rng, now),
+            LauncherCommand::Leftovers(question) => {
+                self.events.push_back(LauncherEvent::Leftovers(question.asker, Some(Vec::new())));
+            }
             LauncherCommand::EndOrphan(_) => {
                 unreachable!("only the link to an old launcher says so")
             }

@@ -273,6 +273,7 @@ impl Oracle {
             | Operation::PauseUntil(..)
             | Operation::Unpause
             | Operation::Silence(..)
+            | Operation::KillLeftovers(..)
             | Operation::PlanSilence(..)
             | Operation::Unsilence(_)
             | Operation::ClearVersions(_) => {}

@@ -775,6 +775,7 @@ impl World {
             Effect::StopLauncher => 11,
             Effect::Launcher(LauncherCommand::Spawn(order)) => order.run.group.0 << 32,
             Effect::Launcher(LauncherCommand::Kill(run) | LauncherCommand::Ack(run)) => run.group.0,
+            Effect::Launcher(LauncherCommand::Leftovers(question)) => question.asker.1,
             Effect::Watch(_, process)
             | Effect::Launcher(
                 LauncherCommand::EndOrphan(process) | LauncherCommand::KillOrphan(_, process),

@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use bellwether_api::{Caller, Role};
 use bellwether_base::codec::Codec;
+use bellwether_base::exec::leftover::{Leftover, LeftoverQuestion};
 use bellwether_base::exec::order::{
     INPUT_MAX_BYTES, LauncherCommand, LauncherEvent, Program, SpawnExtras, SpawnOrder,
     TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
@@ -287,6 +288,8 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             "0300000000000000 0400000000000000 0500000000000000 01000000 63 02000000 \
              0000000000000000 0200000000000000 0500000000000000 0600000000000000 01",
         ),
+        (kill_leftovers(), 64, 0, LEFTOVER_BYTES[0]),
+        (PeerMessage::Leftovers(3, Some(vec![leftover()])), 65, 0, LEFTOVER_BYTES[1]),
         (PeerMessage::AuditWanted(LogName::Runs, 3), 46, 0, "01 0300000000000000"),
         (
             PeerMessage::AuditExcerpt(LogName::Changes, 3, Excerpt::Lines(b"c".to_vec())),
@@ -311,6 +314,35 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             "",
         ),
     ]
+}
+
+const LEFTOVER_BYTES: [&str; 2] = [
+    "01000000 0300000000000000 01 01000000 61 01 1100000000000000 02000000 01000000",
+    "0300000000000000 01 01000000 1100000000000000 02000000 01000000 01000000 61 02000000 \
+     01000000 07000000 01",
+];
+
+fn kill_leftovers() -> PeerMessage {
+    let job = Some("a".into());
+    PeerMessage::LeftoversWanted(LeftoverQuestion { asker: (node(1), 3), job, kill: Some(run()) })
+}
+
+fn leftover() -> Leftover {
+    Leftover { run: run(), job: "a".into(), count: 2, pids: vec![7], is_ending: true }
+}
+
+#[test]
+fn the_longest_list_of_leftovers_fits_in_a_frame_and_a_longer_one_is_not_sent() {
+    for (runs, pids, name, fits) in [
+        (LEFTOVERS_MAX, PIDS_MAX, LABEL_MAX_BYTES, true),
+        (LEFTOVERS_MAX + 1, 1, 1, false),
+        (1, PIDS_MAX + 1, 1, false),
+        (1, 1, LABEL_MAX_BYTES + 1, false),
+    ] {
+        let one = Leftover { pids: vec![7; pids], job: "a".repeat(name), ..leftover() };
+        let frame = PeerMessage::Leftovers(3, Some(vec![one; runs])).frame(node(1), Index(0));
+        assert_eq!(frame.is_ok(), fits, "{runs} {pids} {name}");
+    }
 }
 
 fn output(part: OutputPart) -> PeerMessage {
@@ -366,6 +398,8 @@ fn a_worker_may_send_only_messages_of_workers() {
         (PeerMessage::ResponseWanted(1, 0), false),
         (PeerMessage::ResponsePiece(1, 0, None), false),
         (output(OutputPart::default()), true),
+        (kill_leftovers(), false),
+        (PeerMessage::Leftovers(1, None), true),
     ] {
         assert_eq!(may(message.clone(), &worker), allowed, "{message:?}");
         assert!(may(message.clone(), &ProvenRole::Server), "{message:?}");

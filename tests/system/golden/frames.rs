@@ -141,6 +141,7 @@ fn from_launcher(bytes: &[u8]) -> Result<Vec<u8>, String> {
             LauncherEvent::Refused(run) => say(LauncherReply::Refused(run)),
             LauncherEvent::AnyWriter(users) => say(LauncherReply::AnyWriter(users)),
             LauncherEvent::OrphanEnded(run) => say(LauncherReply::OrphanEnded(run)),
+            LauncherEvent::Leftovers(asker, found) => say(LauncherReply::Leftovers(asker, found)),
             LauncherEvent::Gone => return Err("a launcher does not say that it is gone".into()),
         }
     }

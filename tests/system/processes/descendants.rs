@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const WITNESS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/testdata/witness.sh");
-const CASES: [&str; 9] =
+pub(super) const CASES: [&str; 9] =
     ["group", "session", "daemon", "unmarked", "bare", "stopped", "handler", "breeder", "hopper"];
 
 /// Starts a run of the job `case`, and returns its directory when its processes have escaped.
@@ -26,7 +26,7 @@ fn start(agent: &Agent, case: &str, keys: &Value) -> PathBuf {
     dir
 }
 
-fn is_gone(dir: &Path) -> bool {
+pub(super) fn is_gone(dir: &Path) -> bool {
     let free = Command::new("flock").arg("-n").arg(dir.join("lock")).arg("true").status();
     free.expect("flock(1) is installed").success()
 }

@@ -1,6 +1,7 @@
 //! What jobs leave behind: helpers that still print, services, processes of other users, and the
 //! ends of runs that no agent has seen.
 
+use super::descendants::{CASES, is_gone, start_leaving, upgrade_launcher};
 use super::{executions, pid_in, run_to_end, text, wait_for_state, wait_until_alone};
 use crate::common::{
     Agent, DEADLINE, NOBODY, Pid, alive, copy_program, has_root_for, send, wait_until,
@@ -34,6 +35,50 @@ fn a_helper_that_outlives_its_job_can_print_and_lives_on() {
         (done == "written\n").then_some(())
     });
     wait_until_alone(&agent);
+}
+
+/// The runs that have left processes, when the node has responded.
+pub(crate) fn listed(agent: &Agent) -> Vec<Value> {
+    wait_until(DEADLINE, "all nodes respond", || {
+        let reply = agent.get("/v1/leftovers");
+        let list = (reply.status == 200).then(|| reply.json())?;
+        list["runs"].as_array().filter(|_| list["unknown"] == json!([])).cloned()
+    })
+}
+
+#[test]
+fn leftovers_are_listed_and_killed_after_an_upgrade_a_restart_and_the_deletion_of_their_job() {
+    let mut agent = Agent::start();
+    // A process that keeps changing its id is not in each list.
+    let cases: Vec<&str> = CASES.into_iter().filter(|case| *case != "hopper").collect();
+    let mut dirs = Vec::new();
+    for case in &cases {
+        let dir = start_leaving(&agent, case, false);
+        assert_eq!(listed(&agent).len(), dirs.len(), "an open run has no leftovers");
+        fs::write(dir.join("go"), "").expect("written");
+        wait_for_state(&agent, case, "succeeded");
+        dirs.push(dir);
+    }
+    agent.delete("/v1/jobs/daemon", "").expect(200);
+    upgrade_launcher(&mut agent);
+    agent.kill9();
+    agent.restart();
+    let runs = listed(&agent);
+    assert_eq!(runs.iter().map(|run| text(run, "job_name")).collect::<Vec<_>>(), cases);
+    for ((case, dir), run) in cases.iter().zip(&dirs).zip(&runs).rev() {
+        assert!(!is_gone(dir), "{case} was ended with another run");
+        let path = format!("/v1/jobs/{case}/leftovers/{}/kill", text(run, "id"));
+        let kill = || Some(agent.post(&path, "")).filter(|reply| reply.status == 200);
+        wait_until(DEADLINE, "the launcher responds", kill);
+        if *case == "daemon" {
+            upgrade_launcher(&mut agent);
+        }
+        wait_until(DEADLINE, &format!("{case} is gone"), || is_gone(dir).then_some(()));
+    }
+    let signals = fs::read_to_string(agent.home().join("handler/signals")).expect("it was asked");
+    assert_eq!(signals, "TERM\ndone\n");
+    wait_until_alone(&agent);
+    assert_eq!(listed(&agent), [Value::Null; 0]);
 }
 
 /// Each job becomes root, as with sudo(8), while the agent is another user.

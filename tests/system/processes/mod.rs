@@ -6,7 +6,7 @@ mod demands;
 mod descendants;
 mod faults;
 mod homes;
-mod leftovers;
+pub(crate) mod leftovers;
 mod own;
 pub(crate) mod programs;
 mod requests;

@@ -226,6 +226,9 @@ impl State {
             Operation::Unsilence(job) => (AuditAction::Unsilence, name(Some(job))),
             Operation::ClearVersions(jobs) => (AuditAction::ClearVersions, name(jobs.last())),
             Operation::Kill(run) => (AuditAction::Kill, self.run_text(*run)),
+            Operation::KillLeftovers(job, run) => {
+                (AuditAction::Kill, format!("{job}/{}", self.run_id_text(*run)))
+            }
             Operation::Remove(node) => (AuditAction::RemoveNode, self.node_text(*node)),
             Operation::Drain(node, true) => (AuditAction::Drain, self.node_text(*node)),
             Operation::Drain(node, false) => (AuditAction::Undrain, self.node_text(*node)),
@@ -277,8 +280,12 @@ impl State {
     fn run_text(&self, run: RunId) -> String {
         let job = [self.open_run(run), self.owed_retry(run), self.lost_run(run)];
         let job = job.into_iter().flatten().find_map(|job| self.job_or_deleted(job));
-        let node = self.name_at(run.node, run.group).unwrap_or_default();
-        let id = format!("{}-{node}-{}", run.group, run.attempt);
+        let id = self.run_id_text(run);
         job.map_or_else(|| id.clone(), |job| format!("{}/{id}", job.name))
+    }
+
+    fn run_id_text(&self, run: RunId) -> String {
+        let node = self.name_at(run.node, run.group).unwrap_or_default();
+        format!("{}-{node}-{}", run.group, run.attempt)
     }
 }

@@ -45,7 +45,7 @@ pub enum StateChange {
     /// A job of a restore was staged.
     Staged,
     /// The leader has noted why it decided nothing for some time, or which notifications it has
-    /// decided or delivered; or former versions of a job were forgotten.
+    /// decided or delivered; or former versions of a job were forgotten; or leftovers are killed.
     Noted,
     /// Jobs were restored; jobs that the restore does not contain may have been removed. The
     /// restored jobs come first, then the removed ones, each in order of name.

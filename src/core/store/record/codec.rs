@@ -116,6 +116,7 @@ impl Record {
                 | Operation::Unsilence(_)
                 | Operation::ClearVersions(_),
             ) => Feature::Controls.schema(),
+            Self::Operation(Operation::KillLeftovers(..)) => Feature::Leftovers.schema(),
             Self::Operation(Operation::PlanSilence(..)) => Feature::Outcomes.schema(),
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,
@@ -362,6 +363,7 @@ variants!(Operation "operation" {
     Unsilence = 7 "unsilence" (job as "job_id"),
     ClearVersions = 8 "clear_versions" (jobs as "job_ids"),
     PlanSilence = 9 "plan_silence" (job as "job_id", from, until, note: PauseNote as (note.show())),
+    KillLeftovers = 10 "kill_leftovers" (job, run),
 });
 
 // The formats below are only used in snapshots.

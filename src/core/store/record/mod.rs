@@ -180,6 +180,9 @@ pub enum Operation {
     /// Forget the former versions of these jobs, which have or had the same name. Deleted ones are
     /// forgotten altogether.
     ClearVersions(Vec<JobId>),
+    /// For the audit trail only: the leader is about to end the processes that this ended run of
+    /// the job with this name has left.
+    KillLeftovers(String, RunId),
 }
 
 /// A change with the idempotency key of the request for it.

@@ -1,0 +1,224 @@
+//! Lists and ends the processes that ended runs have left.
+//!
+//! To know whether a run has left any takes a sweep. So the launcher keeps each ended run, and
+//! looks at them only when it is asked, or after [`LEFTOVERS_MAX`] further ones. A long time may
+//! pass until then, so only ties count that no other process can get.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bellwether_base::codec::{Codec, fields};
+use bellwether_base::exec::is_delivery;
+use bellwether_base::exec::leftover::{LEFTOVERS_MAX, Leftover, LeftoverQuestion, PIDS_MAX};
+use bellwether_base::exec::order::SpawnOrder;
+use bellwether_base::ident::RunId;
+use bellwether_base::time::Mono;
+use bellwether_sys::signal::FatalSignal;
+
+use super::cgroups::Cgroups;
+use super::protocol::LauncherReply;
+use super::tracker::TrackedRun;
+use super::tree::ProcessList;
+
+/// Most questions that wait for a sweep. Servers repeat those that are dropped.
+const QUESTIONS_MAX: usize = 64;
+
+/// The runs that may have processes, now or when they have ended.
+#[derive(Debug, Default)]
+pub(super) struct Leftovers {
+    pub(super) runs: BTreeMap<RunId, KeptRun>,
+    questions: Vec<LeftoverQuestion>,
+    /// How many runs have ended since the last look at all of them.
+    unchecked: usize,
+}
+
+/// One of these runs.
+#[derive(Clone, Debug)]
+pub(super) struct KeptRun {
+    job: String,
+    kill_grace: Duration,
+    /// `None` while the run is open.
+    tracked: Option<TrackedRun>,
+    /// When SIGKILL is due, if the processes are being ended.
+    kill_at: Option<Mono>,
+}
+
+// The next program after an upgrade reads these, and the next launcher from the cgroup of the run.
+fields!(KeptRun { job, kill_grace, tracked, kill_at });
+
+impl Leftovers {
+    /// Notes that the run of `order` has a process.
+    pub(super) fn started(&mut self, order: &SpawnOrder, cgroups: &Cgroups) {
+        if !is_delivery(order.run)
+            && let Some(job) = order.variable("BELLWETHER_JOB_NAME")
+        {
+            let kill_grace = Duration::from_millis(order.kill_grace_ms);
+            let kept = KeptRun { job: job.into(), kill_grace, tracked: None, kill_at: None };
+            cgroups.set_origin(order.run, &(order.run, kept.clone()).to_bytes());
+            self.runs.insert(order.run, kept);
+        }
+    }
+
+    /// Notes that a run has ended. Returns whether a sweep is needed.
+    pub(super) fn ended(&mut self, run: RunId, mut tracked: TrackedRun) -> bool {
+        tracked.detach(false);
+        self.runs.entry(run).and_modify(|kept| kept.tracked = Some(tracked));
+        self.unchecked += 1;
+        self.unchecked >= LEFTOVERS_MAX
+    }
+
+    /// Adds the runs that earlier launchers have left in cgroups.
+    pub(super) fn adopt(&mut self, cgroups: &Cgroups) {
+        for (run, kept) in cgroups.origins().flat_map(|it| <(RunId, KeptRun)>::from_bytes(&it)) {
+            let tracked = Some(TrackedRun::orphan(Some(run), 0, true));
+            self.runs.entry(run).or_insert(KeptRun { tracked, ..kept });
+        }
+    }
+
+    /// Has the next sweep respond to `question`.
+    pub(super) fn ask(&mut self, question: LeftoverQuestion, now: Mono) {
+        if let Some(kept) = question.kill.and_then(|run| self.runs.get_mut(&run))
+            && question.job.as_ref() == Some(&kept.job)
+            && let Some(tracked) = &mut kept.tracked
+        {
+            tracked.signal(FatalSignal::Terminate);
+            kept.kill_at.get_or_insert(now + kept.kill_grace);
+        }
+        if self.questions.len() < QUESTIONS_MAX {
+            self.questions.push(question);
+        }
+    }
+
+    /// Sends the signals that are due, and passes the responses to `reply`. Returns whether
+    /// processes must still end.
+    pub(super) fn sweep(
+        &mut self,
+        (list, cgroups, now): (Option<&ProcessList>, &Cgroups, Mono),
+        mut reply: impl FnMut(LauncherReply),
+    ) -> bool {
+        let looks_at_all = !self.questions.is_empty() || self.unchecked >= LEFTOVERS_MAX;
+        let mut found = Vec::new();
+        self.runs.retain(|&run, KeptRun { job, tracked, kill_at, .. }| {
+            let is_ending = kill_at.is_some();
+            let (Some(tracked), true) = (tracked, looks_at_all || is_ending) else { return true };
+            tracked.detach(is_ending);
+            let swept = tracked.sweep(Some(run), list, false, cgroups);
+            if let Some(errno) = swept.refusal {
+                log::error!(run:%, errno; "cannot end a process that a run has left");
+                *kill_at = None;
+            } else if kill_at.is_some_and(|at| at <= now) {
+                tracked.signal(FatalSignal::Kill);
+            }
+            let members = list.map(|list| tracked.find(list, false)).unwrap_or_default();
+            let alive = members.iter().filter(|member| !member.stat.is_zombie);
+            let mut pids: Vec<u32> = alive.map(|member| member.pid.get()).collect();
+            let count = pids.len() as u32;
+            pids.sort_unstable();
+            pids.truncate(PIDS_MAX);
+            if swept.is_alive {
+                found.push(Leftover { run, job: job.clone(), count, pids, is_ending });
+            }
+            swept.is_alive
+        });
+        for Leftover { run, pids, .. } in found.drain(..found.len().saturating_sub(LEFTOVERS_MAX)) {
+            log::warn!(run:%, pids:?; "too many runs have left processes; this one is forgotten");
+            self.runs.remove(&run);
+        }
+        self.unchecked = if looks_at_all { 0 } else { self.unchecked };
+        for LeftoverQuestion { asker, job, kill } in self.questions.drain(..) {
+            let of_job = found.iter().filter(|it| job.as_ref().is_none_or(|job| *job == it.job));
+            let meant = of_job.filter(|it| kill.is_none_or(|run| run == it.run));
+            reply(LauncherReply::Leftovers(asker, list.map(|_| meant.cloned().collect())));
+        }
+        found.iter().any(|leftover| leftover.is_ending)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bellwether_base::exec::order::Program;
+    use bellwether_sys::process::{Pid, Stat};
+
+    use super::*;
+    use crate::rights::FileRights;
+    use crate::testing::{order, run};
+    use crate::tracker::label_of;
+    use crate::tree::{ListedProcess, Tie};
+
+    /// No process of this machine has such an id, and the tests request no signal.
+    const FIRST_PID: u32 = 1 << 23;
+
+    /// Ends a run of the job `a` that leaves `count` processes. Returns whether a sweep is needed.
+    fn leave(left: &mut Leftovers, all: &mut Vec<ListedProcess>, number: u64, count: u32) -> bool {
+        let env = vec![("BELLWETHER_JOB_NAME".into(), "a".into())];
+        let order = SpawnOrder { env, ..order(number, Program::Shell("x".into())) };
+        left.started(&order, &Cgroups::none(FileRights::OWN));
+        let mark = Tie::Mark(bellwether_sys::procfs::ProcessMark::new(label_of(run(number)), 9));
+        for _ in 0..count {
+            let id = FIRST_PID + all.len() as u32;
+            let stat = Stat {
+                is_zombie: false,
+                parent: 5,
+                group: id,
+                session: id,
+                start_ticks: 1,
+                resident_bytes: 0,
+            };
+            all.push(ListedProcess { pid: Pid::new(id).unwrap(), stat, ties: vec![mark.clone()] });
+        }
+        left.ended(run(number), TrackedRun::orphan(Some(run(number)), 9, false))
+    }
+
+    fn sweep(left: &mut Leftovers, all: &[ListedProcess]) -> Vec<Vec<Leftover>> {
+        let mut responses = Vec::new();
+        let list = ProcessList::new(4, all.to_vec());
+        let context = (Some(&list), &Cgroups::none(FileRights::OWN), Mono(0));
+        let is_ending = left.sweep(context, |reply| match reply {
+            LauncherReply::Leftovers(_, found) => responses.push(found.unwrap()),
+            other => panic!("{other:?}"),
+        });
+        assert!(!is_ending);
+        responses
+    }
+
+    fn question(job: Option<&str>, kill: Option<RunId>) -> LeftoverQuestion {
+        LeftoverQuestion { asker: (run(1).node, 1), job: job.map(String::from), kill }
+    }
+
+    #[test]
+    fn runs_processes_and_questions_are_limited() {
+        let mut left = Leftovers::default();
+        let mut all = Vec::new();
+        let max = LEFTOVERS_MAX as u64;
+        for number in 1..=max {
+            assert_eq!(leave(&mut left, &mut all, number, u32::from(number > 1)), number == max);
+        }
+        sweep(&mut left, &all);
+        assert_eq!(left.runs.len(), LEFTOVERS_MAX - 1, "the first has left nothing");
+        assert!(!leave(&mut left, &mut all, max + 1, 1));
+        leave(&mut left, &mut all, max + 2, PIDS_MAX as u32 + 1);
+        for _ in 0..=QUESTIONS_MAX {
+            left.ask(question(None, None), Mono(0));
+        }
+        let responses = sweep(&mut left, &all);
+        let found = &responses[0];
+        assert_eq!((responses.len(), found.len()), (QUESTIONS_MAX, LEFTOVERS_MAX));
+        assert_eq!((found[0].run, left.runs.len()), (run(3), LEFTOVERS_MAX));
+        let last = found.last().unwrap();
+        assert_eq!((last.count as usize, last.pids.len()), (PIDS_MAX + 1, PIDS_MAX));
+    }
+
+    #[test]
+    fn a_question_about_another_job_neither_shows_nor_ends_a_run() {
+        let mut left = Leftovers::default();
+        let mut all = Vec::new();
+        leave(&mut left, &mut all, 1, 1);
+        for (job, kill, count) in
+            [(Some("a"), None, 1), (Some("b"), None, 0), (Some("b"), Some(run(1)), 0)]
+        {
+            left.ask(question(job, kill), Mono(0));
+            assert_eq!(left.runs[&run(1)].kill_at, None);
+            assert_eq!(sweep(&mut left, &all)[0].len(), count, "{job:?} {kill:?}");
+        }
+    }
+}
