@@ -93,8 +93,8 @@ impl NewestRuns {
             if !self.has_room(group) {
                 return;
             }
-            let is_wanted = || self.wanted.takes(view, &shown) && !is_hidden(&shown);
-            if group <= newest && is_wanted() && follows(&shown) {
+            let is_taken = group <= newest && self.wanted.takes(view, &shown);
+            if is_taken && !is_hidden(&shown, budget) && follows(&shown) {
                 budget.spend(1);
                 self.read += 1;
                 self.found.insert((Reverse(group), self.read), (id, ExecutionItem::of(&shown)));

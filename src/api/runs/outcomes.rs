@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, RunId};
 use bellwether_core::run::launch::node_name;
+use bellwether_core::schedule::Budget;
 use bellwether_core::store::{DueTime, Execution, FinalState, Job, Role};
 
 use super::history::id_of;
@@ -131,8 +132,9 @@ impl<'a> Selection<'a> {
         Self { job, select, found: OnceCell::new() }
     }
 
-    pub(crate) fn contains(&self, shown: &HistoryEntry<'_>) -> bool {
+    pub(crate) fn contains(&self, shown: &HistoryEntry<'_>, budget: &mut Budget) -> bool {
         let read = || {
+            budget.read_outcomes(self.job);
             let selected = self.job.due_times().flat_map(|due| (self.select)(&due));
             selected.map(|shown| key(&shown)).collect()
         };

@@ -95,7 +95,7 @@ impl RunQuery {
         let is_hidden = self.hides(job);
         for shown in newest_first(job) {
             budget.scan_entries(1);
-            if may_be(&shown) && self.takes_otherwise(view, &shown) && !is_hidden(&shown) {
+            if may_be(&shown) && self.takes_otherwise(view, &shown) && !is_hidden(&shown, budget) {
                 return Some(Rank { number: group(&shown), text: Rc::clone(&job.name) });
             }
         }
@@ -103,9 +103,12 @@ impl RunQuery {
     }
 
     /// Tells whether a run of `job` that the query otherwise takes is left out.
-    pub(super) fn hides<'a>(&self, job: &'a Job) -> impl Fn(&HistoryEntry<'_>) -> bool + use<'a> {
+    pub(super) fn hides<'a>(
+        &self,
+        job: &'a Job,
+    ) -> impl Fn(&HistoryEntry<'_>, &mut Budget) -> bool + use<'a> {
         let unaccounted = self.hides_repeated.then(|| Selection::unaccounted(job));
-        move |shown| unaccounted.as_ref().is_some_and(|selection| !selection.contains(shown))
+        move |shown, budget| unaccounted.as_ref().is_some_and(|it| !it.contains(shown, budget))
     }
 
     /// Tells whether runs follow the last one before the page. They must be passed in order.

@@ -70,8 +70,7 @@ fn needing_attention(view: &ApiView<'_>) -> Result<Snapshot, Pending> {
 }
 
 fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> Lane {
-    let mut runs: Vec<_> = period.runs(view, job).collect();
-    budget.scan_entries(job.history_len());
+    let mut runs: Vec<_> = period.runs(view, job, budget).collect();
     budget.spend(runs.len());
     runs.sort_by_key(|run| (run.start, run.shown.group(), run.shown.attempt()));
     if runs.len() > SPANS_MAX {

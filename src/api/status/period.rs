@@ -35,8 +35,7 @@ impl Period {
     /// The place of `job` among the lanes: first the jobs with a bad run in this period, then those
     /// that have a run or a schedule, then the idle ones.
     pub(crate) fn rank(self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Rank {
-        budget.scan_entries(job.history_len());
-        let number = match self.runs(view, job).map(|run| run.severity()).max() {
+        let number = match self.runs(view, job, budget).map(|run| run.severity()).max() {
             Some(Severity::Missed | Severity::Failed) => 0,
             Some(_) => 1,
             None if view.scheduler.coming_runs(view.state, job).is_some() && has_schedule(job) => 1,
@@ -78,13 +77,16 @@ impl Period {
         self,
         view: &ApiView<'_>,
         job: &'a Job,
+        budget: &mut Budget,
     ) -> impl Iterator<Item = Span<'a>> {
+        budget.scan_entries(job.history_len());
         let standing = Selection::standing(job);
         let spans = newest_first(job).map(|shown| Span::of(view, shown)).filter(move |span| {
             span.start.second() <= self.until && span.end.is_none_or(|end| end >= self.from.wall())
         });
         spans.map(move |span| {
-            let is_superseded = span.severity() > Severity::Open && !standing.contains(&span.shown);
+            let is_superseded =
+                span.severity() > Severity::Open && !standing.contains(&span.shown, budget);
             Span { is_superseded, ..span }
         })
     }

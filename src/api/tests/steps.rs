@@ -165,6 +165,18 @@ fn long_histories_are_read_in_steps_also_from_a_cached_list() {
     }
 }
 
+/// Each of these jobs takes a turn in each of the two lists that read its outcomes.
+#[test]
+fn the_outcomes_of_long_histories_are_read_in_steps() {
+    let mut world = world_of(20, |_| scheduled("@manually"));
+    for _ in 0..4_000 {
+        run_all(&mut world, Some(FinalState::Lost));
+    }
+    check(&mut world, "summary", 60);
+    assert_eq!(check(&mut world, "summary", 40)["unstarted"].as_array().unwrap().len(), 20);
+    assert_eq!(check(&mut world, "timeline/lanes", 40)["jobs"], 20);
+}
+
 #[test]
 fn lanes_are_sorted_in_steps_once_and_their_number_is_limited() {
     let mut world = world_of(5_000, |_| scheduled("* * * * * *"));

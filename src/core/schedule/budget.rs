@@ -52,9 +52,14 @@ impl Budget {
         self.scan_entries(job.history_len());
     }
 
-    /// Accounts for reading the outcomes of all due times of `job`, for its state.
+    /// Accounts for deciding the state of `job`.
     pub fn read_state(&mut self, scheduler: &Scheduler, job: &Job) {
         self.read_job(scheduler, job);
+        self.read_outcomes(job);
+    }
+
+    /// Accounts for reading the outcomes of all due times of `job`.
+    pub fn read_outcomes(&mut self, job: &Job) {
         self.spend(2 + job.history_len() / 2);
     }
 }
