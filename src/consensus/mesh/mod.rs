@@ -343,8 +343,8 @@ impl Mesh {
         }
         self.close_late_streams(now.mono);
         for address in std::mem::take(&mut self.hung_up) {
-            let why = "it has closed a stream during the handshake, as a node with other keys \
-                       does; its log says why";
+            let why = "it has closed a stream during the handshake; it may be busy or \
+                       restarting, and if it has refused this node, its log says why";
             self.refused(address, why.into(), now.mono);
         }
         self.run_gossip(None, now);
