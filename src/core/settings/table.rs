@@ -86,7 +86,8 @@ settings! {
         .help("Keeps all data in DIR, which is created if needed. DIR may contain other files.")
         => data_dir: PathBuf = "./bellwether.data".into();
     text("node-name", "NAME", ValueKind::Name)
-        .or_else("the host name, with '-' in place of characters that are not allowed")
+        .or_else("the name that the node has had, or else the host name, with '-' in place of \
+                  characters that are not allowed")
         .help(
             "The name of this node: 1-128 letters a-z and A-Z, digits, '_', '.' and '-', not \
              starting with '.' or '-'.",
