@@ -101,7 +101,7 @@ VIEWS        ?= 1000
 sim:
 	SIM_SEEDS=$(SEEDS) SIM_FAILOVERS=$(FAILOVERS) SIM_HOURS=1 SIM_GATE=15 \
 		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --include-ignored --nocapture
-	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) \
+	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) CONDITION_SEEDS=$(VIEWS) \
 		$(CARGO) test --locked --release -p bellwether-node tests::cluster
 	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::a_node_keeps
 	GOSSIP_SEEDS=$(GOSSIPS) $(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::worlds

@@ -123,6 +123,8 @@ error_codes! {
     Overloaded = "overloaded", 503;
     /// The disk is full.
     DiskFull = "disk_full", 503;
+    /// The server commits no records. Only the field `X-Stale` has this code.
+    NoCommit = "no_commit", 503;
     /// The node is stopping.
     ReadOnly = "read_only", 503;
     /// A server of an older version could not read the change.

@@ -41,7 +41,9 @@ pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, streamed};
 pub use cluster::audit::{LAST_FIELD, NEXT_FIELD, PENDING_FIELD, audit_page};
-pub use cluster::health::{NODE_FAILED, Quorum, REDUNDANCY_LOST, listed};
+pub use cluster::health::{
+    NO_COMMIT, NODE_FAILED, NODE_IMPAIRED, Quorum, REDUNDANCY_LOST, listed, members_by_impairment,
+};
 pub use cluster::members_by_status;
 pub use dashboard::dashboard_page;
 pub use error::{ApiError, ErrorCode, Remedy};

@@ -96,6 +96,12 @@ pub enum InjectedFault {
     UnstartedRunIsLong,
     /// A skipped due time still counts as missed after its rerun.
     RerunLeavesMiss,
+    /// A run moves to another node while the first one still has its order.
+    MoveWithoutWithdrawal,
+    /// An order stays valid until the start deadline, however long its node has been silent.
+    OrderOutlivesLease,
+    /// A node does not report that it cannot start runs.
+    ImpairmentIsHidden,
 }
 
 /// Whether this build has the hooks for tests, which cost time.

@@ -12,7 +12,9 @@ use std::time::Duration;
 use bellwether_api::HostStatus;
 use bellwether_api::host::ProblemKind;
 use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::{Mono, Wall};
+use bellwether_core::store::Impairment;
 
 use crate::effect::{DiskSpace, Effects, Level};
 
@@ -24,6 +26,9 @@ const ON_TIME: Duration = Duration::from_secs(2);
 /// How often the log repeats that runs start late.
 const LATE_AGAIN: Duration = Duration::from_secs(60);
 
+/// How often a node repeats to its leader what is wrong with it.
+pub(crate) const REPORT_EVERY: Duration = Duration::from_secs(2);
+
 /// What is wrong with this node and its host.
 #[derive(Default)]
 pub(crate) struct Health {
@@ -33,6 +38,10 @@ pub(crate) struct Health {
     full_since: Option<Wall>,
     /// When the log has last said that runs start late; `None` while they start on time.
     logged_late: Option<Mono>,
+    /// The last report about this node: to the leader of which epoch, of what, and when.
+    reported: Option<(Epoch, Impairment, Mono)>,
+    /// While records wait for their commit: the last applied one, and since when it is that.
+    stalled: Option<(Index, Mono)>,
 }
 
 /// A change of the free space that a leader acts on.
@@ -121,6 +130,38 @@ impl Health {
         }
     }
 
+    /// Whether the leader of `epoch` must be told now what is wrong with this node.
+    pub(crate) fn take_report(
+        &mut self,
+        epoch: Epoch,
+        cause: Option<Impairment>,
+        now: Mono,
+    ) -> bool {
+        let is_known = self.reported.map(|(to, told, _)| (to, told)) == cause.map(|it| (epoch, it));
+        if is_known && self.next_report().is_none_or(|at| now < at) {
+            return false;
+        }
+        self.reported = cause.map(|cause| (epoch, cause, now));
+        true
+    }
+
+    /// When the last report must be repeated.
+    pub(crate) fn next_report(&self) -> Option<Mono> {
+        self.reported.map(|(.., at)| at + REPORT_EVERY)
+    }
+
+    /// Notes the last applied record while others wait for their commit, or that none waits.
+    pub(crate) fn note_commit(&mut self, waits_after: Option<Index>, now: Mono) {
+        if self.stalled.map(|(index, _)| index) != waits_after {
+            self.stalled = waits_after.map(|index| (index, now));
+        }
+    }
+
+    /// Whether records have waited for too long, and none was committed.
+    pub(crate) fn is_stalled(&self, now: Mono) -> bool {
+        self.stalled.is_some_and(|(_, since)| now.since(since) > OVERDUE)
+    }
+
     /// Handles a report of the disk about its free space.
     pub(crate) fn set_space(
         &mut self,
@@ -139,7 +180,7 @@ impl Health {
             DiskSpace::Low => (
                 Level::Warn,
                 "the disk is nearly full",
-                "changes are rejected until there is space; jobs still run and are recorded",
+                "jobs still run and can be stopped; other changes are rejected",
             ),
             DiskSpace::Full => (
                 Level::Error,
@@ -177,6 +218,7 @@ mod tests {
     };
     use crate::{DiskSpace, Durable, Effect, Input, Node, PeerMessage, RELEASE};
 
+    const DISABLED: &str = r#"{"name":"b","schedule":"@daily","command":"true","disabled":true}"#;
     const NOTE: &str = r#"{"note": "other"}"#;
 
     fn leader(spec: &Spec) -> Node {
@@ -217,7 +259,7 @@ mod tests {
             space(&mut node, room);
             for (method, path, body) in [
                 (Method::Patch, "/v1/jobs/a", NOTE),
-                (Method::Delete, "/v1/jobs/a", ""),
+                (Method::Post, "/v1/jobs", DISABLED),
                 (Method::Post, "/v1/jobs/a/run", ""),
                 (Method::Post, "/v1/leave", ""),
             ] {
@@ -235,6 +277,28 @@ mod tests {
         assert!(!get(&mut node, "/ready").1.contains("disk_full"));
         ask(&mut node, Method::Patch, "/v1/jobs/a", NOTE);
         assert_eq!(sync(&mut node).len(), 1);
+    }
+
+    #[test]
+    fn the_last_space_is_kept_for_changes_that_stop_work() {
+        for (method, path, body) in [
+            (Method::Post, "/v1/jobs/a/executions/RUN/kill", ""),
+            (Method::Patch, "/v1/jobs/a", r#"{"disabled": true}"#),
+            (Method::Post, "/v1/jobs/a/silence", r#"{"for": "1h"}"#),
+            (Method::Delete, "/v1/jobs/a?kill", ""),
+            (Method::Post, "/v1/pause", ""),
+            (Method::Post, "/v1/members/n/drain", ""),
+        ] {
+            let mut node = leader(&every_second());
+            node.handle(Input::Tick, at(1));
+            sync(&mut node);
+            space(&mut node, DiskSpace::Low);
+            let (run, _) = node.state().open_runs().next().unwrap();
+            let id = bellwether_core::run::launch::execution_id(node.state(), run);
+            ask(&mut node, method, &path.replace("RUN", &id), body);
+            let statuses: Vec<u16> = sync(&mut node).iter().map(|it| it.status).collect();
+            assert!(matches!(statuses[..], [200 | 201]), "{path}: {statuses:?}");
+        }
     }
 
     #[test]

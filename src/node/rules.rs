@@ -49,3 +49,8 @@ pub(super) fn is_correction(step_ms: i64) -> bool {
 pub(super) fn wrong_clock_is_believed() -> bool {
     !is_injected(InjectedFault::FutureClockBlocks)
 }
+
+/// Whether a node tells the leader what keeps it from working.
+pub(super) fn impairment_is_reported() -> bool {
+    !is_injected(InjectedFault::ImpairmentIsHidden)
+}

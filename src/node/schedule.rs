@@ -83,6 +83,7 @@ impl Schedule {
             | StateChange::Members
             | StateChange::Ended(..)
             | StateChange::Retried(..)
+            | StateChange::Moved(..)
             | StateChange::Killed(..)
             | StateChange::Cleared(_)
             | StateChange::Silenced(_)

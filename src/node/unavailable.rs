@@ -30,8 +30,9 @@ pub(super) fn clock_untrusted() -> Response {
 }
 
 pub(super) fn disk_full() -> Response {
-    let message = "the disk of this node is full, so nothing was changed; jobs continue as long \
-                    as they can be recorded, and changes resume when there is space";
+    let message = "the disk of this node is full, so nothing was changed; free space on it; as \
+                    long as runs can be recorded, jobs continue, and kill, job disable, pause and \
+                    node drain work";
     api::unavailable(api::ErrorCode::DiskFull, message)
 }
 

@@ -9,7 +9,7 @@ use bellwether_base::ident::{Boot, Epoch, NodeId};
 use bellwether_base::time::Now;
 use bellwether_core::run::tracking;
 use bellwether_core::schedule::Scheduler;
-use bellwether_core::store::{Member, MemberState, State};
+use bellwether_core::store::{Impairment, Member, MemberState, State};
 
 use crate::clock::ClockGuard;
 use crate::effect::DiskSpace;
@@ -18,6 +18,7 @@ use crate::lifecycle::{Lifecycle, Stage};
 use crate::local::Local;
 use crate::peers::Peers;
 use crate::replication::Replica;
+use crate::rules;
 use crate::runner::Runner;
 
 /// How long a node needs after its start to learn which voters are alive.
@@ -152,6 +153,17 @@ impl<'a> View<'a> {
         }
     }
 
+    /// What keeps this node from working, or soon will.
+    pub(crate) fn impairment(&self) -> Option<Impairment> {
+        match self.health.space() {
+            _ if !rules::impairment_is_reported() => None,
+            DiskSpace::Full => Some(Impairment::DiskFull),
+            _ if !self.runner.worker().has_launcher() => Some(Impairment::NoLauncher),
+            DiskSpace::Low => Some(Impairment::DiskLow),
+            DiskSpace::Enough => None,
+        }
+    }
+
     /// The reasons why this node runs no jobs, or may soon stop running them, as codes for
     /// `/ready`. Empty if the node is healthy.
     pub(crate) fn not_ready(&self) -> Vec<&'static str> {
@@ -165,7 +177,7 @@ impl<'a> View<'a> {
     }
 
     /// All codes of [`Self::not_ready`], each with whether it holds.
-    pub(crate) fn readiness(&self) -> [(bool, &'static str); 13] {
+    pub(crate) fn readiness(&self) -> [(bool, &'static str); 14] {
         let problem = |kind: ProblemKind| (self.health.has_problem(kind), kind.code());
         let knows_leader = self.known_leader().is_some();
         let is_starting = self.local.settings.server && self.replica.is_starting();
@@ -181,9 +193,16 @@ impl<'a> View<'a> {
             (self.scheduler.unreadable_jobs() > 0, DEFINITION_UNREADABLE),
             (self.undecided_for() > OVERDUE, "overdue"),
             (self.health.space() != DiskSpace::Enough, api::DISK_FULL),
+            (self.commits_nothing(), api::NO_COMMIT),
             (self.lifecycle.is_leaving(), "leaving"),
             problem(ProblemKind::Superseded),
         ]
+    }
+
+    /// The leader soon sends no further records to a follower that stores none.
+    fn commits_nothing(&self) -> bool {
+        let follows = self.local.settings.server && self.other_leader().is_some() && !self.leads();
+        self.health.is_stalled(self.now.mono) || follows && self.health.space() == DiskSpace::Full
     }
 
     /// How long the oldest of the runs has been waiting that this node is to decide on or to start.

@@ -1,7 +1,7 @@
 //! The bytes of all messages between nodes.
 //!
 //! [`bellwether_consensus::cluster::wire`] defines the frames, and the messages of the consensus,
-//! which have the kinds 1–9. The messages of sessions have the kinds 16–25, see
+//! which have the kinds 1–9. The messages of sessions have the kinds 16–28, see
 //! [`bellwether_core::run::wire`]. The other messages are defined here. A message that another node
 //! would refuse is never sent.
 
@@ -104,11 +104,13 @@ impl FrameContent {
             }
             PeerMessage::Session(message) => match &message.body {
                 SessionBody::Greeting(member) => member.name == *name && !member.server,
-                SessionBody::Report(..) | SessionBody::Beat(..) => true,
+                SessionBody::Report(..) | SessionBody::Beat(..) | SessionBody::Condition(_) => true,
                 SessionBody::Welcome(..)
                 | SessionBody::Order(_)
                 | SessionBody::Question(_)
                 | SessionBody::Kill(_)
+                | SessionBody::Withdraw(_)
+                | SessionBody::ConditionWanted
                 | SessionBody::Publish(..)
                 | SessionBody::Settle(_)
                 | SessionBody::Over(_) => false,

@@ -271,11 +271,8 @@ impl<'a> NotificationFacts<'a> {
 
     /// Whether [`Notification::count`] is a number of failures.
     pub(super) fn is_about_failures(&self) -> bool {
-        let kind = self.notification.kind;
-        matches!(
-            kind,
-            NotificationKind::Failure | NotificationKind::Recovery | NotificationKind::Reminder
-        )
+        use NotificationKind::{Failure, Recovery, Reminder};
+        self.about_node.is_none() && matches!(self.notification.kind, Failure | Recovery | Reminder)
     }
 
     /// Whether the job fails.
@@ -472,7 +469,7 @@ fn failed_node(
         let text = escape_control(&format!("The job is blocked: {reason}. {advice}."));
         return Some((escape_control(&node), text));
     }
-    let run = notification.run.filter(|run| has_failed(run.node))?;
+    let run = notification.run.filter(|run| has_failed(run.node) || state.is_unable(run.node))?;
     let node = escape_control(state.last_name(run.node)?);
     let first_child = state.children(&job.name).find(|child| !child.facts.disabled);
     let effect = match first_child.and_then(|child| Blockage::of(state, child, &has_failed)) {
@@ -480,7 +477,8 @@ fn failed_node(
         None => String::new(),
     };
     let open = Some(run).filter(|&run| state.open_run(run).is_some() && !job.facts.per_node);
-    let text = format!("{node} does not respond{effect}. {}.", advice(state, run.node, open));
+    let what = state.impairment_of_stuck(run.node).predicate();
+    let text = format!("{node} {what}{effect}. {}.", advice(state, run.node, open));
     Some((node, escape_control(&text)))
 }
 

@@ -1,8 +1,7 @@
 //! Notifications about nodes: which are due, and what they say.
 //!
-//! They go to the recipients in the settings of the agent. The loss of a node is a `failure`, and
-//! its return or removal a `recovery`. Only a session ends an alert, so a new leader that has not
-//! heard from a node yet neither repeats nor ends it.
+//! They go to the recipients in the settings of the agent. A condition that lasts is a `failure`,
+//! and its end a `recovery`. A change of the cause is another `failure` of the same alert.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,18 +10,20 @@ use bellwether_base::ident::{NodeId, RecipientId};
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_core::job::fields::recipient::{node_rules, recipients};
+use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{NotificationKind, NotificationRule};
-use bellwether_core::run::blocked::advice;
+use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::store::{
-    Member, MemberState, Notification, NotificationChanges, State, WAITING_MAX, node_subject,
+    Condition, Feature, Impairment, Member, MemberState, Notification, NotificationChanges, State,
+    WAITING_MAX, node_subject,
 };
 
 use super::context::MessageContext;
 use super::readable::{LocalClock, between, spoken};
 use super::subscribers::subscriptions;
 
-/// A node that is silent for this time is reported. An agent restarts in less.
-const LOST_AFTER: Duration = Duration::from_secs(60);
+/// A condition that has lasted for this time is reported. An agent or a launcher restarts in less.
+const REPORTED_AFTER: Duration = Duration::from_secs(60);
 /// Most workers and other nodes without a vote of whose loss one recipient knows. Further ones are
 /// only counted, so that notifications about jobs still find a place.
 pub const NODE_ALERTS_MAX: usize = 100;
@@ -49,37 +50,33 @@ impl NodeSubscription {
     }
 }
 
-/// Adds the notifications that are due about nodes at `now` to `changes`. `silent_for` returns how
-/// long a node has been silent, and `None` if it responds.
+/// Adds the notifications that are due about nodes at `now` to `changes`. `condition_of` returns
+/// what is wrong with a node.
 pub fn examine_nodes(
     state: &State,
     defaults: &[NotificationRule],
-    silent_for: &dyn Fn(NodeId) -> Option<Duration>,
+    condition_of: &dyn Fn(NodeId) -> Option<Condition>,
     now: Wall,
     changes: &mut NotificationChanges,
 ) {
     let subscribed = node_subscriptions(defaults);
-    let voters = &state.servers().voters;
     let mut notify = |node, recipient, kind, since, first| {
         let job = node_subject(node);
+        let count = condition_of(node).map_or(0, |condition| condition.cause.kind().into());
         let new = Notification {
             job,
             recipient,
             kind,
             at: now,
             since,
-            count: 0,
+            count,
             run: None,
             report: None,
             first,
         };
         if kind == NotificationKind::Failure {
-            changes.addresses.extend(subscriptions(
-                state,
-                job,
-                defaults,
-                std::slice::from_ref(&new),
-            ));
+            let addresses = subscriptions(state, job, defaults, std::slice::from_ref(&new));
+            changes.addresses.extend(addresses);
         }
         changes.decided.push(new);
     };
@@ -87,24 +84,26 @@ pub fn examine_nodes(
     for (node, to, notified) in state.notifications().node_alerts() {
         *known.entry(to).or_default() += 1;
         let subscription = subscribed.get(&to).copied().unwrap_or_default();
-        let is_over = !is_expected(state, node) || silent_for(node).is_none();
+        let is_over = condition_of(node).is_none();
+        let other = condition_of(node).filter(|it| is_other(state, node, *it, notified.since, now));
         if subscription.alert() != Some(notified.kind) || is_over && !subscription.recovery {
             changes.forgotten.push((node_subject(node), to));
         } else if is_over {
             notify(node, to, NotificationKind::Recovery, notified.since, Some(notified.first));
+        } else if let Some(Condition { since, .. }) = other {
+            notify(node, to, notified.kind, since, Some(notified.first));
         } else if subscription.failure
             && subscription.remind.is_some_and(|remind| notified.at + remind <= now)
         {
             notify(node, to, NotificationKind::Reminder, notified.since, Some(notified.first));
         }
     }
-    for Member { id, .. } in state.members().filter(|member| is_expected(state, member.id)) {
-        let is_voter = voters.contains(id);
+    for Member { id, .. } in state.members() {
+        let is_voter = state.servers().voters.contains(id);
         // An operator drains a node before it is shut down.
         let is_wanted = is_voter || !state.is_drained(*id);
-        let lost = silent_for(*id).filter(|silent| is_wanted && *silent >= LOST_AFTER);
-        let Some(silent) = lost else { continue };
-        let since = Wall(now.0.saturating_sub(silent.as_millis() as i64));
+        let due = condition_of(*id).filter(|it| is_wanted && is_due(state, *it, now));
+        let Some(Condition { since, .. }) = due else { continue };
         for (&to, kind) in
             subscribed.iter().filter_map(|(to, subscription)| Some((to, subscription.alert()?)))
         {
@@ -117,6 +116,27 @@ pub fn examine_nodes(
             }
         }
     }
+}
+
+/// Whether an alert about `condition` begins now.
+fn is_due(state: &State, condition: Condition, now: Wall) -> bool {
+    let has_lasted = condition.since + REPORTED_AFTER <= now;
+    match condition.cause {
+        Impairment::NoResponse => has_lasted,
+        // A server of an older version would say that the node does not respond.
+        _ if !state.supports(Feature::Conditions) => false,
+        Impairment::NoLauncher => has_lasted,
+        // Soon the node may be unable to record the notification.
+        Impairment::DiskLow | Impairment::DiskFull => true,
+    }
+}
+
+/// Whether `condition` has lasted, and is not the one that began at `known`. Only the journal keeps
+/// a beginning exactly.
+fn is_other(state: &State, node: NodeId, condition: Condition, known: Wall, now: Wall) -> bool {
+    state.condition(node) == Some(condition)
+        && condition.since > known
+        && condition.since + REPORTED_AFTER <= now
 }
 
 fn node_subscriptions(defaults: &[NotificationRule]) -> BTreeMap<RecipientId, NodeSubscription> {
@@ -163,19 +183,30 @@ impl NodeFacts {
         let voters = if is_voter { voters_text(context) } else { String::new() };
         let (event, label, text) = if notification.kind != NotificationKind::Recovery {
             let since = clock.show_with_zone(notification.since);
-            let advice = advice(state, node, None);
-            let text = format!("Node {name} has not responded since {since}.{voters} {advice}.");
-            ("node_failure", "unreachable", text)
+            let cause = cause_of(notification);
+            let advice = cause.remedy(&name).unwrap_or_else(|| advice_if_lost(state, node, None));
+            let (label, what) = match cause {
+                Impairment::NoResponse => ("unreachable", "has not responded".to_owned()),
+                _ => ("impaired", cause.predicate().replace("has ", "has had ")),
+            };
+            ("node_failure", label, format!("Node {name} {what} since {since}.{voters} {advice}."))
         } else if is_expected(state, node) {
             let time = spoken(between(notification.since, notification.at));
-            let text = format!("Node {name} responds again, after {time}.{voters}");
+            let text = format!("Node {name} works again, after {time}.{voters}");
             ("node_recovery", "reachable", text)
         } else {
-            let text = format!("Node {name}, which did not respond, was removed or replaced.");
+            let text = format!("Node {name} has left the cluster, or was removed or replaced.");
             ("node_recovery", "removed", text)
         };
         Self { name, event, label, text, is_voter }
     }
+}
+
+/// The `count` of a notification about a node is the number of its impairment.
+fn cause_of(notification: &Notification) -> Impairment {
+    let mut causes = Impairment::WORDS.iter().map(|&(cause, _)| cause);
+    let cause = causes.find(|cause| u32::from(cause.kind()) == notification.count);
+    cause.unwrap_or(Impairment::NoResponse)
 }
 
 /// How many voters may fail, as a sentence after a blank.

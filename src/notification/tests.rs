@@ -54,7 +54,7 @@ impl World {
             settings: NotificationSettings::default(),
             outputs: BTreeMap::new(),
             failed: BTreeSet::new(),
-            quorum: Quorum { voters: 1, responding: 1, has_leader: true },
+            quorum: Quorum { voters: 1, responding: 1, full: 0, has_leader: true },
         };
         world.apply("00:00", Record::Config(Servers::of(ClusterId(5), vec![node()])));
         let now = Now { mono: Mono(0), wall: at("00:00") };
@@ -1076,15 +1076,18 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
     let lost = "Node db1 has not responded since 11:00 (UTC). 2 of 3 voters respond; if another \
                 fails, nothing is started. If db1 will not return: bellwether voters remove db1, \
                 then bellwether node remove db1.";
-    let back = "Node db1 responds again, after 1h. One of the voters may fail.";
-    let removed = "Node db1, which did not respond, was removed or replaced.";
+    let low = "Node db1 has had a nearly full disk since 11:00 (UTC). One of the voters may fail. \
+               Free space on the disk with the data directory of db1.";
+    let back = "Node db1 works again, after 1h. One of the voters may fail.";
+    let removed = "Node db1 has left the cluster, or was removed or replaced.";
     for (kind, responding, label, event, text) in [
         (Failure, 2, "unreachable", "node_failure", lost),
+        (Failure, 3, "impaired", "node_failure", low),
         (Recovery, 3, "reachable", "node_recovery", back),
         (Recovery, 3, "removed", "node_recovery", removed),
     ] {
         let mut world = World::new();
-        world.quorum = Quorum { voters: 3, responding, has_leader: true };
+        world.quorum = Quorum { voters: 3, responding, full: 0, has_leader: true };
         if text == removed {
             let other = vec![NodeId::new(2).unwrap()];
             let member = Member { id: other[0], ..world.state.member(node()).unwrap().clone() };
@@ -1092,10 +1095,12 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
             world.apply("11:30", Record::Config(Servers::of(ClusterId(5), other)));
             world.apply("11:30", Record::Operation(Operation::Remove(node())));
         }
-        let notifications = [notification(node_subject(node()), kind, "11:00", None)];
+        let about_node = notification(node_subject(node()), kind, "11:00", None);
+        let notifications = [Notification { count: u32::from(text == low), ..about_node }];
         let json = world.json(&notifications, 0);
         let found = ["event", "text", "node_name", "job_name"].map(|key| json[key].as_str());
         assert_eq!(found, [event, text, "db1", ""].map(Some));
+        assert_eq!(json["failures_in_a_row"], 0);
         let mail = world.mail(&notifications, 0);
         assert!(mail.contains(&format!("Subject: [{label}] node db1\n")), "{mail}");
     }

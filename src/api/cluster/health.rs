@@ -1,4 +1,4 @@
-//! Which nodes respond, and how many more voters may fail.
+//! Which nodes respond, what else is wrong with them, and how many more voters may fail.
 //!
 //! The leader knows this from its own connections, and so does a voter without a leader for the
 //! other voters. Otherwise a node relies on gossip. The results are shown to users; no decision
@@ -7,15 +7,21 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use bellwether_base::english::counted;
 use bellwether_base::ident::NodeId;
 use bellwether_base::text::abridged;
-use bellwether_core::store::{Member, MemberState};
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::store::{Condition, Impairment, Member, MemberState};
 
 use crate::ApiView;
 
 /// The warning in `/ready` while a registered node does not respond.
 pub const NODE_FAILED: &str = "node_failed";
-/// The warning in `/ready` while a voter does not respond, and no other may fail.
+/// The warning in `/ready` while a node that responds is unable to work, or soon will be.
+pub const NODE_IMPAIRED: &str = "node_impaired";
+/// The reason in `/ready` while records wait in vain for their commit.
+pub const NO_COMMIT: &str = "no_commit";
+/// The warning in `/ready` while a voter does not count, and no other may fail.
 pub const REDUNDANCY_LOST: &str = "redundancy_lost";
 
 /// How long a node or a new leader needs to receive messages from all nodes that are alive.
@@ -30,28 +36,41 @@ pub struct Quorum {
     pub voters: usize,
     /// How many of them respond.
     pub responding: usize,
+    /// How many of those have a full disk, so that they store no records.
+    pub full: usize,
     /// Whether the cluster has a leader.
     pub has_leader: bool,
 }
 
 impl Quorum {
+    /// How many voters store records.
+    pub fn working(self) -> usize {
+        self.responding - self.full
+    }
+
     /// How many more voters may fail before the cluster stops.
     pub fn tolerates(self) -> usize {
-        if self.has_leader { self.responding.saturating_sub(self.voters / 2 + 1) } else { 0 }
+        if self.has_leader { self.working().saturating_sub(self.voters / 2 + 1) } else { 0 }
     }
 
     /// Whether the cluster still works, but failures have used up its redundancy.
     pub fn is_redundancy_lost(self) -> bool {
-        self.has_leader && self.responding < self.voters && self.tolerates() == 0
+        self.has_leader && self.working() < self.voters && self.tolerates() == 0
     }
 
     /// The state as a clause, such as `4 of 5 voters respond; 1 more may fail`.
     pub fn describe(self) -> String {
-        let Self { voters, responding, has_leader } = self;
-        let verb = if responding == 1 { "responds" } else { "respond" };
-        let count = format!("{responding} of {voters} voters {verb}");
-        match (self.tolerates(), responding == voters) {
+        let Self { voters, full, has_leader, .. } = self;
+        let working = self.working();
+        let verb = match (full, working) {
+            (0, 1) => "responds",
+            (0, _) => "respond",
+            _ => "can write",
+        };
+        let count = format!("{working} of {} {verb}", counted(voters, "voter"));
+        match (self.tolerates(), working == voters) {
             _ if !has_leader => format!("{count}; there is no leader, so nothing is started"),
+            _ if full > 0 && working <= voters / 2 => format!("{count}, so nothing is started"),
             (0, true) => "if one of the voters fails, nothing is started".into(),
             (1, true) => "one of the voters may fail".into(),
             (more, true) => format!("{more} of the voters may fail at the same time"),
@@ -66,7 +85,42 @@ impl ApiView<'_> {
     pub fn quorum(&self) -> Quorum {
         let voters = &self.state.servers().voters;
         let responding = voters.iter().filter(|&&node| self.responds(node)).count();
-        Quorum { voters: voters.len(), responding, has_leader: self.leader.is_some() }
+        let is_full = |node: &&NodeId| self.impairment(**node) == Some(Impairment::DiskFull);
+        let full = voters.iter().filter(is_full).count();
+        Quorum { voters: voters.len(), responding, full, has_leader: self.leader.is_some() }
+    }
+
+    /// What the leader knows to be wrong with `node`. Other nodes read it from the journal.
+    fn known_condition(&self, node: NodeId) -> Option<Condition> {
+        match self.leads {
+            Some(leads) => leads.dispatch.condition(node),
+            None => self.state.condition(node),
+        }
+    }
+
+    /// The same, unless it is outdated, because the node has just stopped or begun to respond.
+    pub(crate) fn condition(&self, node: NodeId) -> Option<Condition> {
+        let is_current =
+            |it: &Condition| (it.cause != Impairment::NoResponse) == self.responds(node);
+        self.known_condition(node).filter(is_current)
+    }
+
+    /// What is wrong with `node`.
+    pub(crate) fn impairment(&self, node: NodeId) -> Option<Impairment> {
+        if self.has_failed(node) {
+            return Some(Impairment::NoResponse);
+        }
+        self.condition(node).map(|condition| condition.cause)
+    }
+
+    /// The names of the nodes with this impairment, as a clause; `None` if there are none.
+    fn name_impaired(&self, cause: Impairment, among: &dyn Fn(NodeId) -> bool) -> Option<String> {
+        let has_it =
+            |member: &&Member| among(member.id) && self.impairment(member.id) == Some(cause);
+        let mut names: Vec<&str> =
+            self.state.members().filter(has_it).map(|it| &*it.name).collect();
+        names.sort_unstable();
+        (!names.is_empty()).then(|| format!("{} {}", listed(&names), cause.said_of(names.len())))
     }
 
     /// The registered nodes that do not respond.
@@ -79,7 +133,7 @@ impl ApiView<'_> {
         self.state.member(node).is_some_and(|member| self.is_failed(member))
     }
 
-    pub(crate) fn failed_members(&self) -> impl Iterator<Item = &Member> {
+    fn failed_members(&self) -> impl Iterator<Item = &Member> {
         self.state.members().filter(|member| self.is_failed(member))
     }
 
@@ -94,8 +148,11 @@ impl ApiView<'_> {
         let polls_voters =
             self.leads.is_some() || self.leader.is_none() && voters.contains(&self.me);
         let is_live = self.live.contains(&node) || self.uptime < HEARD_WITHIN;
+        let is_reported = |condition: Condition| condition.cause == Impairment::DiskFull;
         match self.leads {
             _ if self.leader.is_some_and(|(leader, _)| leader == node) || node == self.me => true,
+            // A node that cannot write responds neither in the consensus nor in a session.
+            Some(leads) if leads.dispatch.condition(node).is_some_and(is_reported) => true,
             _ if polls_voters && voters.contains(&node) => {
                 self.heard_until.get(&node).is_some_and(|&until| now < until)
             }
@@ -112,16 +169,13 @@ impl ApiView<'_> {
 /// The warnings of `/ready` about other nodes, as codes with messages. Only with `has_role` do they
 /// have names and numbers.
 pub(super) fn warnings(view: &ApiView<'_>, has_role: bool) -> Vec<(&'static str, String)> {
-    let mut names: Vec<&str> = view.failed_members().map(|member| &*member.name).collect();
-    names.sort_unstable();
     let mut warnings = Vec::new();
-    if !names.is_empty() {
-        let message = match names.len() {
-            _ if !has_role => "a node does not respond".to_owned(),
-            1 => format!("{} does not respond", listed(&names)),
-            _ => format!("{} do not respond", listed(&names)),
-        };
-        warnings.push((NODE_FAILED, message));
+    for &(cause, _) in Impairment::WORDS {
+        // The reasons of this node have its own impairment.
+        let Some(named) = view.name_impaired(cause, &|node| node != view.me) else { continue };
+        let code = if cause == Impairment::NoResponse { NODE_FAILED } else { NODE_IMPAIRED };
+        warnings
+            .push((code, if has_role { named } else { format!("a node {}", cause.said_of(1)) }));
     }
     let quorum = view.quorum();
     if quorum.is_redundancy_lost() {
@@ -130,6 +184,29 @@ pub(super) fn warnings(view: &ApiView<'_>, has_role: bool) -> Vec<(&'static str,
         warnings.push((REDUNDANCY_LOST, message));
     }
     warnings
+}
+
+/// Why no record is committed. Only with `has_role` does it name the voters.
+pub(super) fn why_no_commit(view: &ApiView<'_>, has_role: bool) -> String {
+    let voters = &view.state.servers().voters;
+    let mut causes = Vec::new();
+    for cause in [Impairment::DiskFull, Impairment::NoResponse] {
+        causes.extend(view.name_impaired(cause, &|node| has_role && voters.contains(&node)));
+    }
+    if view.leads.is_none() {
+        return "the journal of this server does not advance, so its data may be stale".into();
+    }
+    if causes.is_empty() {
+        causes.push("no majority of the voters writes the journal".into());
+    }
+    format!("nothing can be recorded, so no run starts: {}", causes.join(", and "))
+}
+
+/// How many members have each impairment.
+pub fn members_by_impairment(view: &ApiView<'_>) -> Vec<(&'static str, f64)> {
+    let found: Vec<_> = view.state.members().filter_map(|it| view.impairment(it.id)).collect();
+    let count = |cause| found.iter().filter(|it| **it == cause).count() as f64;
+    Impairment::WORDS.iter().map(|&(cause, name)| (name, count(cause))).collect()
 }
 
 /// The first of `names` for people, such as `a, b, c, d, e and 7 more`.

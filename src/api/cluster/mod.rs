@@ -29,8 +29,8 @@ use super::router::params::{CLUSTER, MEMBER_SORT};
 use super::runs::contact::contact;
 use super::runs::open_runs;
 use super::types::{
-    self, AgentStatus, Health, JsonStr, MemberCounts, MemberRole, MemberStatus, NodeStatus,
-    Problem, Readiness,
+    self, AgentStatus, Health, JsonStr, MemberCounts, MemberRole, MemberStatus, NodeCondition,
+    NodeStatus, Problem, Readiness,
 };
 use super::{ApiAction, ApiView, Call, Handled, Role, STARTING, conflict};
 
@@ -195,9 +195,15 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
     // Until then, the registry may be that of an earlier time.
     if !view.not_ready.contains(&STARTING) {
         for (code, message) in health::warnings(view, role.is_some()) {
-            readiness.warnings.push(code.into());
+            if readiness.warnings.last().is_none_or(|last| *last != code) {
+                readiness.warnings.push(code.into());
+            }
             readiness.problems.push(Problem { code: code.into(), message: message.into() });
         }
+    }
+    if view.not_ready.contains(&health::NO_COMMIT) {
+        let message = health::why_no_commit(view, role.is_some()).into();
+        readiness.problems.push(Problem { code: health::NO_COMMIT.into(), message });
     }
     let body = readiness.to_json();
     Ok(ApiAction::Now(if readiness.ready {
@@ -302,6 +308,9 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         protocol_min: PROTOCOL_MIN,
         status_code: status.code(),
         tags: tags(member),
+        condition: view
+            .condition(member.id)
+            .map(|it| NodeCondition { cause: it.cause.into(), since: it.since }),
         drained: view.state.is_drained(member.id),
         epoch: None,
         id: member.id.to_string().into(),

@@ -10,10 +10,11 @@ use serde_json::{Map, Value};
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Second;
 use bellwether_core::json::object::ToJson;
+use bellwether_core::run::ORDERS_END_AFTER;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::store::{
-    Execution, Finished, Job, Killed, Member, MemberState, Operation, PAUSE_NOTE_MAX_BYTES, Reason,
-    RunState,
+    Execution, Finished, Impairment, Job, Killed, Member, MemberState, Operation,
+    PAUSE_NOTE_MAX_BYTES, Reason, RunState,
 };
 use bellwether_http::Response;
 
@@ -58,11 +59,8 @@ pub(crate) fn forget(call: &Call<'_>) -> Handled {
                 "the run is queued, so that its node knows nothing of it; kill it",
             ));
         }
-        check_gone(
-            call.view,
-            (run.node, &node_name(call.view.state, run)),
-            "kill the run instead",
-        )?;
+        let name = node_name(call.view.state, run);
+        check_gone(call.view, (run.node, &name), &[run], "kill the run instead")?;
         let Some(leads) = call.view.leads else { unreachable!("only the leader decides") };
         let ending = leads.dispatch.given_up(run, Reason::Forgotten, call.view.now.wall);
         execution.run.state = RunState::Ended(ending);
@@ -111,13 +109,15 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
     };
     let servers = call.view.state.servers();
     if servers.voters.contains(&member.id) || servers.wanted.contains(&member.id) {
-        let message = format!("{} votes; remove it under /v1/voters first", member.name);
+        let message = format!("{0} votes; first: bellwether voters remove {0}", member.name);
         return Err(conflict(&message));
     }
     // A node gets the store number of the one that takes over its name, after a longer silence.
     let is_successor = |other: &Member| other.id != member.id && other.store == member.store;
     if member.state != MemberState::Left || !namesakes(call.view, &member.name).any(is_successor) {
-        check_gone(call.view, (member.id, &member.name), "stop it first")?;
+        let open = call.view.state.open_runs().map(|(run, _)| run);
+        let runs: Vec<RunId> = open.filter(|run| run.node == member.id).collect();
+        check_gone(call.view, (member.id, &member.name), &runs, "stop it first")?;
     }
     let body = member_object(call.view, member).to_json();
     let change = Change::Operation(Operation::Remove(member.id));
@@ -246,8 +246,8 @@ fn execution<'a>(call: &Call<'a>) -> Result<(&'a Job, Execution), ApiError> {
     }
     let job = view.job_named(name);
     let kept = job.and_then(|job| {
-        let execution = job.executions().find(|one| execution_id(view.state, one.id()) == id)?;
-        Some((job, execution))
+        let execution = job.executions().find(|one| execution_id(view.state, one.id()) == id);
+        Some((job, execution.or_else(|| runs::moved_from(view, job, id))?))
     });
     let message = "no run of this id is open, and the job keeps none";
     kept.ok_or_else(|| ApiError::new(ErrorCode::NotFound, message))
@@ -261,11 +261,12 @@ fn shown(call: &Call<'_>, job: &Job, execution: &Execution) -> Response {
     Response::json(200, body)
 }
 
-/// Checks that a node, given with its name, has been unreachable for at least [`GONE_AFTER`].
-/// `instead` is what the error message suggests if the node is reachable.
+/// Checks that a node, given with its name, has been unreachable for at least [`GONE_AFTER`], and
+/// can start none of `runs` any more. `instead` is the advice if the node is reachable.
 fn check_gone(
     view: &ApiView<'_>,
     (node, name): (NodeId, &str),
+    runs: &[RunId],
     instead: &str,
 ) -> Result<(), ApiError> {
     let Some(leads) = view.leads else {
@@ -275,16 +276,26 @@ fn check_gone(
         ));
     };
     let (is_reachable, silent) = leads.contact(node, view.now);
-    if is_reachable {
-        return Err(conflict(&format!("{name} is reachable; {instead}")));
+    let cause = view.impairment(node).filter(|cause| cause.stops_runs());
+    // A node with a full disk gets no session with a new leader, but its processes go on.
+    if is_reachable || cause == Some(Impairment::DiskFull) {
+        let message = match cause.and_then(|cause| Some((cause.predicate(), cause.remedy(name)?))) {
+            Some((what, remedy)) => format!("{name} is reachable, but {what}. {remedy}"),
+            None => format!("{name} is reachable; {instead}"),
+        };
+        return Err(conflict(&message));
     }
-    if silent >= GONE_AFTER {
+    let has_order = runs.iter().any(|&run| leads.dispatch.may_start_later(run));
+    let least = if has_order { ORDERS_END_AFTER } else { GONE_AFTER };
+    if silent >= least {
         return Ok(());
     }
     let silent = silent.as_secs();
-    let least = GONE_AFTER.as_secs();
+    let least = least.as_secs();
     let why = if leads.sessions.age(view.now.mono).as_secs() == silent {
         format!("the leader took over only {silent} s ago, and {name} may still connect to it")
+    } else if has_order {
+        format!("{name} has been unreachable for only {silent} s and may still start a run")
     } else {
         format!("{name} has been unreachable for only {silent} s and may return")
     };

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bellwether_core::job::Feature;
 
 use super::route::{ReplyBody, Route, Source};
-use crate::ApiView;
 use crate::error::{ApiError, ErrorCode};
+use crate::{ApiView, NO_COMMIT};
 
 /// The header field of a response that the leader might give differently. Its value is the name of
 /// an [`ErrorCode`].
@@ -23,6 +23,9 @@ pub const LEADER_WAIT: Duration = Duration::from_secs(2);
 pub(crate) fn staleness(view: &ApiView<'_>, route: &Route) -> Option<ErrorCode> {
     if !view.is_server || route.changes {
         return None;
+    }
+    if route.source != Source::Node && view.not_ready.contains(&NO_COMMIT) {
+        return Some(ErrorCode::NoCommit);
     }
     let why = obstacle(view)?;
     match route.source {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::{Now, Wall};
 use bellwether_core::run::dispatch::RunContact;
-use bellwether_core::store::{Execution, RunState};
+use bellwether_core::store::{Condition, Execution, Impairment, RunState};
 
 use crate::{ApiView, LeaderView};
 
@@ -43,6 +43,12 @@ pub(crate) fn unknown_since(view: &ApiView<'_>, execution: &Execution) -> Option
 pub(crate) fn contact(view: &ApiView<'_>, node: NodeId) -> (bool, Wall) {
     let Some(leads) = view.leads else { return (node == view.me, view.now.wall) };
     let (is_reachable, silent) = leads.contact(node, view.now);
+    // A former leader may have noticed the silence.
+    if let Some(Condition { cause: Impairment::NoResponse, since }) = leads.dispatch.condition(node)
+        && !is_reachable
+    {
+        return (false, since);
+    }
     let silent_ms = i64::try_from(silent.as_millis()).unwrap_or(i64::MAX);
     (is_reachable, Wall(view.now.wall.0.saturating_sub(silent_ms)))
 }

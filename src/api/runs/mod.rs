@@ -37,7 +37,7 @@ use super::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::Job;
+use bellwether_core::store::{Execution, Job, Member};
 use bellwether_http::{Body, Response};
 use history::{id_of, newest_first};
 use query::states;
@@ -113,8 +113,25 @@ pub(super) fn find_named<'a>(
     let owner = deleted.chain(view.job_named(name)).filter(older).last();
     let is_meant =
         |shown: &HistoryEntry<'_>| Some(shown.group()) == group && id_of(view, shown) == id;
-    let found = owner.and_then(|job| Some((job, newest_first(job).find(is_meant)?)));
+    let found = owner.and_then(|job| {
+        let moved = || moved_from(view, job, id).map(HistoryEntry::Run);
+        Some((job, newest_first(job).find(is_meant).or_else(moved)?))
+    });
     found.ok_or_else(|| existing_job(call, name).err().unwrap_or_else(unknown))
+}
+
+/// The run that may have had the id `id` before it moved: the only one of that claim and attempt.
+pub(super) fn moved_from(view: &ApiView<'_>, job: &Job, id: &str) -> Option<Execution> {
+    let group = group_in(id)?;
+    let (node, attempt) = id.split_once('-')?.1.rsplit_once('-')?;
+    let is_named = |member: &Member| view.state.name_at(member.id, group) == Some(node);
+    if job.facts.per_node || !view.state.members().any(is_named) {
+        return None;
+    }
+    let is_meant = |it: &Execution| it.group == group && it.run.attempt.to_string() == attempt;
+    let mut runs = job.newest_executions().filter(is_meant);
+    let run = runs.next()?;
+    runs.next().is_none().then_some(run)
 }
 
 /// The job `name`.

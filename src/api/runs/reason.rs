@@ -18,7 +18,7 @@ use bellwether_core::job::warnings::lasting;
 use bellwether_core::run::dispatch::RunContact;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{
-    Ending, Execution, FinalState, Job, Killed, LockMiss, Reason, RunState, SkipReason,
+    Ending, Execution, FinalState, Impairment, Job, Killed, LockMiss, Reason, RunState, SkipReason,
 };
 
 use super::contact::unknown_since;
@@ -212,6 +212,10 @@ pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> String {
                 format!("the kill waits for {}, which does not respond", node_name(view.state, run))
             }
         };
+    }
+    let cause = view.condition(run.node).map(|condition| condition.cause);
+    if let Some(cause @ (Impairment::DiskFull | Impairment::NoLauncher)) = cause {
+        return format!("its node {}", cause.predicate());
     }
     let retried_at = execution.run.not_before.filter(|&at| at > view.now.wall);
     match (dispatch.contact(run), retried_at) {

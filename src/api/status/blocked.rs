@@ -1,4 +1,4 @@
-//! Finds the jobs that cannot run because a node does not respond.
+//! Finds the jobs that cannot run because a node does not respond, or is unable to work.
 
 use bellwether_base::ident::JobId;
 use bellwether_core::run::blocked::Blockage;
@@ -12,7 +12,7 @@ use crate::types::BlockedJob;
 /// Most jobs in [`BlockedJobs::affected`].
 const AFFECTED_MAX: usize = 100;
 
-/// A scan of all jobs, in steps. It reads none while all nodes respond.
+/// A scan of all jobs, in steps. It reads none while all nodes work.
 pub(super) struct BlockedJobs {
     cursor: JobCursor,
     /// The first of the blocked jobs.
@@ -35,7 +35,9 @@ impl BlockedJobs {
         budget: &mut Budget,
         max: usize,
     ) -> Result<(), Pending> {
-        let failed = view.failed_nodes();
+        let mut failed = view.failed_nodes();
+        let impaired = view.state.conditions().map(|(node, _)| node);
+        failed.extend(impaired.filter(|&node| view.state.is_unable(node)));
         while !failed.is_empty() && !self.cursor.is_done() {
             if budget.is_spent() {
                 return Err(Pending::Turn);

@@ -295,7 +295,9 @@ fn a_node_that_was_silent_for_a_few_beats_is_shown_as_unreachable() {
     world.sessions.receive(node(3), greeting, mono);
     assert!(world.sessions.welcome(node(3), mono).is_some());
     world.dispatch.session_began(&world.state, node(3), world.now);
-    for (seconds, is_reachable, forgotten) in [(6, true, 409), (7, false, 409), (10, false, 200)] {
+    for (seconds, is_reachable, forgotten) in
+        [(6, true, 409), (7, false, 409), (24, false, 409), (25, false, 200)]
+    {
         let wait = Duration::from_secs(seconds);
         world.now = Now { mono: mono + wait, wall: began.wall + wait };
         let busy = world.body("GET /v1/busy", 200);
@@ -337,7 +339,7 @@ fn a_lost_run_that_is_still_alive_is_listed_and_can_be_killed() {
 fn only_unreachable_nodes_that_are_not_voters_can_be_removed() {
     let mut world = world();
     world.talk(&[
-        ("DELETE /v1/members/n1", "409 | ~ n1 votes; remove it under /v1/voters first"),
+        ("DELETE /v1/members/n1", "409 | ~ n1 votes; first: bellwether voters remove n1"),
         ("POST /v1/voters\n\n{\"add\":\"n2\"}", "200"),
         ("DELETE /v1/members/n2", "409 | ~ n2 votes"),
         ("POST /v1/voters\n\n{\"remove\":\"n2\"}", "200"),

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use bellwether_base::time::Wall;
 use bellwether_core::json::object::{JsonSchema, is_default, json_struct};
 use bellwether_core::json::rfc3339;
+use bellwether_core::store::Impairment;
 
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};
@@ -131,6 +132,9 @@ json_struct! {
         /// Its tags.
         #[serde(rename = "Tags")]
         pub tags: BTreeMap<JsonStr<'a>, JsonStr<'a>>,
+        /// What is wrong with the node, if anything is.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub condition: Option<NodeCondition>,
         /// Whether the node gets no new runs.
         pub drained: bool,
         /// How often a leader has been elected; only the leader has this.
@@ -154,6 +158,15 @@ json_struct! {
         pub version: JsonStr<'a>,
         /// How the node finds the processes of a run: `cgroup`, `session` or `process-group`.
         pub tracking: Option<JsonStr<'a>>,
+    }
+
+    /// What keeps a node from working, or soon will.
+    pub struct NodeCondition {
+        /// no_response, disk_low, disk_full or no_launcher.
+        pub cause: Keyword<Impairment>,
+        /// When that began.
+        #[serde(with = "rfc3339")]
+        pub since: Wall,
     }
 
     /// The current and the wanted voters.
@@ -238,6 +251,13 @@ keywords! {
         Left = "left",
         /// It sends no messages.
         Failed = "failed",
+    }
+}
+
+impl Member<'_> {
+    /// What is wrong with the node, if this version knows that.
+    pub fn impairment(&self) -> Option<Impairment> {
+        self.condition.as_ref()?.cause.known()
     }
 }
 

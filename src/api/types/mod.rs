@@ -21,8 +21,8 @@ mod status;
 pub use backup::{BackupFooter, BackupHeader, JobDifference, RestoreResult, RestoredJob};
 pub use caller::{CallerRole, Identity};
 pub use cluster::{
-    AgentStatus, AuditItem, Health, Member, MemberCounts, MemberRole, MemberStatus, NodeStatus,
-    PauseState, Problem, Readiness, Voter, VoterList,
+    AgentStatus, AuditItem, Health, Member, MemberCounts, MemberRole, MemberStatus, NodeCondition,
+    NodeStatus, PauseState, Problem, Readiness, Voter, VoterList,
 };
 pub use controls::{
     FailedDueTime, HeldLock, JobVersion, LockHolder, RerunPlan, Suspension, SuspensionKind,

@@ -160,6 +160,8 @@ impl<'a> ApiClient<'a> {
             log::warn!(
                 "the leader has an older version; only it knows the state of runs and nodes"
             );
+        } else if code == ErrorCode::NoCommit.name() {
+            log::warn!("this server records no changes, so its data may be stale; ask another one");
         } else {
             log::warn!("this server has no leader, so its data may be stale");
         }

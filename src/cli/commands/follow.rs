@@ -147,6 +147,8 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
             shown.push(id.clone());
             tries_left = RETRY_WITHIN;
             let run = follow_run(cx, path, &id, 0, ExitWith::Run)?;
+            // A run that has moved has another id.
+            shown.push(run.id.to_string());
             cx.end_line();
             let next = if may_be_retried(&run, job) { "; it is retried" } else { "" };
             log::info!("{}{next}", outcome(&run));

@@ -365,7 +365,7 @@ pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                     format!("{}:{}", node.address, node.port)
                 };
                 let drained = if node.drained { ", drained" } else { "" };
-                let status = format!("{}{drained}", node.status);
+                let status = format!("{}{drained}", super::voters::status_of(&node));
                 let tags = node.tags.iter().map(|(key, value)| format!("{key}={value}"));
                 let tags = tags.collect::<Vec<_>>().join(",");
                 let tracking = node.tracking.map(|method| method.to_string()).unwrap_or_default();

@@ -9,11 +9,12 @@ use bellwether_api::types::{
     AgentStatus, Execution, ExecutionState, JobProblems, JsonStr, Member, MemberRole, MemberStatus,
     NodeStatus, PauseState, Readiness, Summary, Suspension, SuspensionKind, UpcomingJob, VoterList,
 };
-use bellwether_api::{ErrorCode, NODE_FAILED, REDUNDANCY_LOST, listed};
+use bellwether_api::{ErrorCode, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST, listed};
 use bellwether_base::english::{counted, plural};
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_core::job::UndeliveredNotification;
+use bellwether_core::store::Impairment;
 
 use super::states::{Detail, clause};
 use super::voters;
@@ -25,9 +26,10 @@ use crate::cli::format::table::{Format, copy, length};
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How many jobs that need someone are shown, and how many runs.
+/// How many jobs that need someone are shown, and how many runs and impaired nodes.
 const JOBS_SHOWN: usize = 10;
 const RUNS_SHOWN: usize = 3;
+const NODES_SHOWN: usize = 5;
 /// How many of the oldest open runs are sorted into the lines.
 const RUNS_READ: usize = 200;
 
@@ -98,7 +100,7 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// have their own lines.
 fn problems(ready: &Readiness<'_>, codes: &[JsonStr<'_>]) -> Vec<String> {
     let mut messages = Vec::new();
-    let own_lines = ["paused", NODE_FAILED, REDUNDANCY_LOST];
+    let own_lines = ["paused", NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST];
     for code in codes.iter().map(JsonStr::raw).filter(|code| !own_lines.contains(code)) {
         let before = messages.len();
         let sent = ready.problems.iter().filter(|problem| problem.code == code);
@@ -344,15 +346,8 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     let (servers, server_text) = count(false);
     let (workers, worker_text) = count(true);
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
-    let mut notes = Vec::new();
-    let failed = members.iter().filter(|node| node.status.is(MemberStatus::Failed));
-    let mut failed: Vec<&str> = failed.map(|node| node.name.raw()).collect();
-    failed.sort_unstable();
-    if !failed.is_empty() {
-        let verb = if failed.len() == 1 { "does" } else { "do" };
-        notes.push(format!("{} {verb} not respond", escape_control(&listed(&failed))));
-    }
-    if quorum.responding < quorum.voters {
+    let mut notes = impaired(cx, &members);
+    if quorum.working() < quorum.voters {
         notes.push(quorum.describe());
     }
     if quorum.voters < servers {
@@ -363,6 +358,35 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     }
     let notes: String = notes.iter().map(|note| cx.wrap(format!("         {note}"))).collect();
     Ok(cx.cut(format!("Cluster: {server_text}, {leader}{workers}")) + "\n" + &notes)
+}
+
+/// What is wrong with the nodes. The first ones that respond get a remedy.
+fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
+    let mut notes = Vec::new();
+    let mut failed = Vec::new();
+    let mut others = Vec::new();
+    for node in members {
+        match node.impairment() {
+            Some(Impairment::NoResponse) => failed.push(node.name.raw()),
+            _ if node.status.is(MemberStatus::Failed) => failed.push(node.name.raw()),
+            Some(cause) => others.extend(node.condition.as_ref().map(|it| (node, cause, it.since))),
+            None => {}
+        }
+    }
+    if !failed.is_empty() {
+        failed.sort_unstable();
+        let what = Impairment::NoResponse.said_of(failed.len());
+        notes.push(format!("{} {what}", escape_control(&listed(&failed))));
+    }
+    for (node, cause, since) in others.iter().take(NODES_SHOWN) {
+        let name = node.name.to_string();
+        let remedy = cause.remedy(&name).unwrap_or_default();
+        notes.push(format!("{name} {} ({}). {remedy}", cause.predicate(), cx.since(*since)));
+    }
+    if let more @ 1.. = others.len().saturating_sub(NODES_SHOWN) {
+        notes.push(format!("and {more} more; see: bellwether nodes"));
+    }
+    notes
 }
 
 /// The state of a worker, which knows neither the jobs nor the other workers.

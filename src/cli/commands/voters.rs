@@ -6,8 +6,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use bellwether_api::Quorum;
-use bellwether_api::types::{JsonStr, Member, MemberRole, MemberStatus, VoterList};
+use bellwether_api::types::{JsonStr, Member, MemberRole, MemberStatus, NodeCondition, VoterList};
 use bellwether_consensus::cluster::VOTERS_MAX;
+use bellwether_core::store::Impairment;
 use bellwether_sys::clock;
 
 use super::follow::pause;
@@ -136,7 +137,7 @@ pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             (false, true) => "when it has the journal",
             (false, false) => "no",
         };
-        rows.push([name, votes.into(), node.role.to_string(), node.status.to_string()])?;
+        rows.push([name, votes.into(), node.role.to_string(), status_of(node)])?;
     }
     if format != Format::Name {
         rows.finish()?;
@@ -150,12 +151,25 @@ pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// The status of a node, with what is wrong with it if it responds.
+pub(super) fn status_of(node: &Member<'_>) -> String {
+    match &node.condition {
+        Some(NodeCondition { cause, .. }) if !cause.is(Impairment::NoResponse) => {
+            format!("{}, {}", node.status, cause.to_string().replace('_', " "))
+        }
+        Some(_) | None => node.status.to_string(),
+    }
+}
+
 /// How many of the voters respond.
 pub(super) fn quorum(list: &VoterList<'_>, members: &[Member<'_>]) -> Quorum {
     let voters = list.voters.iter().cloned().map(Member::from);
+    let alive: Vec<_> = voters.filter(|voter| voter.status.is(MemberStatus::Alive)).collect();
+    let is_full = |voter: &&Member<'_>| voter.impairment() == Some(Impairment::DiskFull);
     Quorum {
         voters: list.voters.len(),
-        responding: voters.filter(|voter| voter.status.is(MemberStatus::Alive)).count(),
+        responding: alive.len(),
+        full: alive.iter().filter(is_full).count(),
         has_leader: members.iter().any(|node| node.role.is(MemberRole::Leader)),
     }
 }

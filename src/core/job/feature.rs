@@ -53,6 +53,8 @@ pub enum Feature {
     Outcomes,
     /// The key `kill_leftovers` of a job. A node lists and ends what its ended runs have left.
     Leftovers,
+    /// Nodes report what keeps them from working, and runs without a process move to other nodes.
+    Conditions,
 }
 
 impl Feature {
@@ -73,7 +75,7 @@ impl Feature {
             | Self::RunLimits
             | Self::Tracking => 7,
             Self::Controls => 8,
-            Self::Outcomes | Self::Leftovers => 9,
+            Self::Outcomes | Self::Leftovers | Self::Conditions => 9,
         }
     }
 

@@ -1,4 +1,4 @@
-//! Finds out whether a job cannot run because a node does not respond.
+//! Finds out whether a job cannot run because a node does not respond, or is unable to work.
 //!
 //! A run stays open while its node is away, because its process may be alive. The API and the
 //! notifications use this module to name the node, and what an operator can do.
@@ -7,7 +7,7 @@ use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
 use super::launch::execution_id;
-use crate::store::{Execution, FinalState, Job, Overlap, State};
+use crate::store::{Execution, FinalState, Job, MemberState, Overlap, State};
 
 /// Most parent jobs above a job that are examined.
 const ANCESTORS_MAX: usize = 16;
@@ -18,7 +18,7 @@ pub type HasFailed<'a> = &'a dyn Fn(NodeId) -> bool;
 /// What keeps a job from running.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Blockage {
-    /// The name of the node that does not respond.
+    /// The name of the node.
     pub node: String,
     /// The job of the run on that node.
     pub holder: JobId,
@@ -26,7 +26,7 @@ pub struct Blockage {
     pub since: Wall,
     /// The cause, as a clause.
     pub reason: String,
-    /// What an operator can do, as a sentence that ends with a command.
+    /// What an operator can do, as a sentence.
     pub advice: String,
 }
 
@@ -37,6 +37,7 @@ impl Blockage {
         if job.facts.disabled {
             return None;
         }
+        let has_failed = &|node| has_failed(node) || state.is_unable(node);
         let own = exclusive_run(job, has_failed).map(|run| Self::by_run(state, job, job, run));
         let parent_of = |job: &Job| match &*job.timing.parent {
             "" => None,
@@ -65,7 +66,7 @@ impl Blockage {
         // The next fire of a job that runs on each node would wait for this node again.
         let to_forget = if holder.facts.per_node { None } else { Some(run) };
         let advice = advice(state, run.node, to_forget);
-        let reason = format!("{reason}, which does not respond");
+        let reason = format!("{reason}, which {}", state.impairment_of_stuck(run.node).predicate());
         Self { node, holder: holder.id, since: execution.claimed, reason, advice }
     }
 
@@ -79,13 +80,20 @@ impl Blockage {
         }
         let node = name(state, run.node);
         let since = state.fire(holder, run.group)?.claimed;
-        let reason = format!("its lock {lock} is held on {node}, which does not respond");
+        let what = state.impairment_of_stuck(run.node).predicate();
+        let reason = format!("its lock {lock} is held on {node}, which {what}");
         Some(Self { node, holder, since, reason, advice: advice(state, run.node, Some(run)) })
     }
 }
 
-/// What an operator can do about `node`, which does not respond, and about its open `run`.
+/// What an operator can do about `node`, which has failed or is unable, and about its open `run`.
 pub fn advice(state: &State, node: NodeId, run: Option<RunId>) -> String {
+    let remedy = state.impairment_of_stuck(node).remedy(&name(state, node));
+    remedy.unwrap_or_else(|| advice_if_lost(state, node, run))
+}
+
+/// The same if the node does not respond.
+pub fn advice_if_lost(state: &State, node: NodeId, run: Option<RunId>) -> String {
     let name = name(state, node);
     let forget =
         run.map(|run| format!("bellwether kill {} --forget, or ", execution_id(state, run)));
@@ -114,7 +122,10 @@ fn awaited_run(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Ex
     let newest = job.newest_executions().next()?.group;
     let runs = job.newest_executions().take_while(|execution| execution.group == newest);
     runs.filter(|execution| has_failed(execution.run.node)).find(|Execution { run, .. }| {
-        let is_needed = job.facts.per_node && !run.retried && !state.is_drained(run.node);
+        let is_chosen =
+            state.member(run.node).is_some_and(|it| it.state == MemberState::Registered)
+                && !state.is_drained(run.node);
+        let is_needed = job.facts.per_node && !run.retried && is_chosen;
         run.outcome().is_none_or(|ending| is_needed && ending.end != FinalState::Succeeded)
     })
 }

@@ -6,6 +6,7 @@
 //! and does what [`Dispatch::poll`] returns.
 
 mod contacts;
+mod moves;
 mod queued;
 mod results;
 mod retries;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 pub use contacts::{BY_HAND_MAX, OpenRunCounts, WAITING_PER_NODE};
 use contacts::{WaitingRuns, is_manual};
+use moves::PendingMoves;
 use queued::QueueDeadlines;
 use retries::PendingRetries;
 
@@ -30,11 +32,16 @@ use super::rules::{self, LOST_GRACE};
 use super::session::{Order, RunReport, SessionBody};
 use crate::job::Spec;
 use crate::schedule::Scheduler;
-use crate::store::{Ending, FinalState, Finished, Reason, Record, Restored, State, StateChange};
+use crate::store::{
+    Condition, Ending, FinalState, Finished, Reason, Record, Restored, State, StateChange,
+};
 
 /// If this many tasks are queued, no further runs are ordered in this turn. So thousands of runs
 /// that are due at once neither fill the memory nor delay the next beat.
 const ORDERS_PER_TURN: usize = 4_096;
+
+/// How long a new leader waits for the session of a node before it gives its runs to others.
+pub const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
 
 /// Why a node does not get an order that it could not read.
 const TOO_OLD: &str = "the node has an older version of bellwether, which can't start a process \
@@ -63,7 +70,7 @@ pub enum RunContact {
     Starting,
     /// The run has a process, which started at this time.
     Running(Wall),
-    /// The end of the run is being written to the journal.
+    /// The end of the run, or its move, is being written to the journal.
     Concluding,
 }
 
@@ -83,6 +90,8 @@ struct Tracked {
     is_ordered: bool,
     /// Whether its node has reported a process.
     has_started: bool,
+    /// Whether its node has yet to respond to a withdrawal. Until then, it gets no order.
+    is_withdrawing: bool,
 }
 
 impl Tracked {
@@ -95,6 +104,7 @@ impl Tracked {
             session_deadline: None,
             is_ordered: false,
             has_started: false,
+            is_withdrawing: false,
         }
     }
 
@@ -115,10 +125,15 @@ pub struct Dispatch {
     /// How long queued runs may wait.
     queued: QueueDeadlines,
     retries: PendingRetries,
+    moves: PendingMoves,
     /// The runs in `runs` that were given up as lost.
     lost: BTreeSet<RunId>,
     /// The nodes that can be reached.
     sessions: BTreeSet<NodeId>,
+    /// What is wrong with the nodes.
+    conditions: BTreeMap<NodeId, Condition>,
+    /// The nodes whose removal is not applied yet. They get no orders.
+    removed: BTreeSet<NodeId>,
     /// For each node that has lost its session: when that was. For other nodes without a session,
     /// `began` counts.
     away: BTreeMap<NodeId, Mono>,
@@ -137,6 +152,7 @@ impl Dispatch {
     /// What a new leader of `epoch` knows. It asks about every run that may be alive.
     pub fn new(epoch: Epoch, state: &State, scheduler: &Scheduler, now: Now) -> Self {
         let mut new = Self { epoch, began: now.mono, ..Self::default() };
+        new.inherit_conditions(state);
         let open = state.open_runs().filter(|&(run, _)| !state.is_queued(run));
         let runs = open.chain(state.lost_runs());
         for (run, job) in runs.filter(|&(run, _)| rules::is_queried(run)) {
@@ -169,6 +185,8 @@ impl Dispatch {
                 self.job_deleted(state, *job, now);
             }
             StateChange::Retried(job, run) => self.retried(state, scheduler, *job, *run, now),
+            StateChange::Moved(job, from, to) => self.moved(state, *job, *from, *to, now),
+            StateChange::Members => self.forget_removed_nodes(state),
             StateChange::Killed(_, run) => {
                 self.retries.forget(*run);
                 self.killed(*run, now);
@@ -181,8 +199,7 @@ impl Dispatch {
                     }
                 }
             }
-            StateChange::Members
-            | StateChange::Paused
+            StateChange::Paused
             | StateChange::EpochStarted(_)
             | StateChange::JobPut(_)
             | StateChange::Cleared(_)
@@ -204,9 +221,11 @@ impl Dispatch {
     pub fn session_began(&mut self, state: &State, node: NodeId, now: Now) {
         self.sessions.insert(node);
         self.away.remove(&node);
+        self.responded(node);
         for run in self.runs_of(node) {
             if let Some(tracked) = self.runs.get_mut(&(node, run)) {
                 tracked.is_ordered = false;
+                tracked.is_withdrawing = false;
                 tracked.session_deadline = None;
             }
             match self.contact(run) {
@@ -231,6 +250,7 @@ impl Dispatch {
     pub fn session_ended(&mut self, node: NodeId, now: Now) {
         if self.sessions.remove(&node) {
             self.away.insert(node, now.mono);
+            self.moves.want_search();
             for run in self.runs_of(node) {
                 self.checks.arm(now.mono + LOST_GRACE, run);
                 // A run that waits for a node without a session must not delay runs of others.
@@ -263,6 +283,7 @@ impl Dispatch {
             return;
         }
         self.end_late_waits(state, now);
+        self.search_moves(state, now);
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
             let tracked = match self.runs.get(&(run.node, run)) {
@@ -312,6 +333,7 @@ impl Dispatch {
     pub fn resume(&mut self, state: &State, scheduler: &Scheduler, appended: Index, now: Now) {
         self.waits_for_disk = false;
         self.held_up = appended;
+        self.moves.want_search();
         self.queued.extend_to(now.mono + LOST_GRACE);
         for (&(_, run), tracked) in &mut self.runs {
             let Some(job) = state.open_run(run) else { continue };
@@ -331,6 +353,7 @@ impl Dispatch {
 
     /// Notes that the end of `run` is decided and being written to the journal.
     pub fn end_decided(&mut self, run: RunId) {
+        self.moves.forget(run);
         self.note(run, RunContact::Concluding);
     }
 
@@ -352,8 +375,6 @@ impl Dispatch {
             RunReport::Ended(ending, _) => ending.end.is_measured(),
             _ => false,
         };
-        let not_before = tracked.not_before;
-        let deadline = tracked.deadline;
         match report {
             RunReport::Starting => self.note(run, RunContact::Starting),
             RunReport::Running(since) => {
@@ -361,32 +382,43 @@ impl Dispatch {
                 self.repeat_order(state, job, run);
             }
             RunReport::Ended(ending, tail) => self.process_ended(state, job, run, ending, tail),
+            RunReport::Kept => tracked.is_withdrawing = false,
+            RunReport::Withdrawn if tracked.is_withdrawing => {
+                tracked.is_withdrawing = false;
+                tracked.is_ordered = false;
+                self.never_started(state, job, run, now);
+            }
+            RunReport::NeverStarted if !tracked.is_withdrawing => {
+                self.never_started(state, job, run, now);
+            }
+            RunReport::Withdrawn | RunReport::NeverStarted => {}
+        }
+    }
+
+    /// Ends, moves or orders a run that has no process, as its node has reported.
+    fn never_started(&mut self, state: &State, job: JobId, run: RunId, now: Now) {
+        let Some(tracked) = self.runs.get(&(run.node, run)) else { return };
+        let Tracked { not_before, deadline, is_ordered, .. } = *tracked;
+        if state.open_run(run).is_none() {
             // The run was given up as lost, so its state no longer matters.
-            RunReport::NeverStarted if state.open_run(run).is_none() => {
-                self.decide(run, FinalState::Missed, Reason::Unreachable, now);
-            }
-            RunReport::NeverStarted if state.is_to_end(run) => {
-                self.decide(run, FinalState::Skipped, Reason::Killed, now);
-            }
-            RunReport::NeverStarted if run.attempt > 1 && state.job(job).is_none() => {
-                self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);
-            }
-            RunReport::NeverStarted if now.mono < not_before => {
-                self.note(run, RunContact::Unsent);
-                self.checks.arm(not_before, run);
-            }
-            RunReport::NeverStarted if now.mono < deadline => {
-                let spec = state.fire(job, run.group).and_then(launch::claimed_spec);
-                self.order(state, job, run, spec.as_ref(), now);
-            }
-            // The run is ordered when the disk has space again.
-            RunReport::NeverStarted if self.waits_for_disk => {
-                self.note(run, RunContact::Unsent);
-                self.checks.arm(now.mono, run);
-            }
-            RunReport::NeverStarted => {
-                self.decide(run, FinalState::Missed, Reason::DeadlinePassed, now);
-            }
+            self.decide(run, FinalState::Missed, Reason::Unreachable, now);
+        } else if state.is_to_end(run) {
+            self.decide(run, FinalState::Skipped, Reason::Killed, now);
+        } else if run.attempt > 1 && state.job(job).is_none() {
+            self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);
+        } else if now.mono < deadline && !is_ordered {
+            self.note(run, RunContact::Unsent);
+            self.order_when_possible(state, run, now);
+        } else if now.mono < deadline {
+            // The report may be older than the last order, so the run must not move.
+            let spec = state.fire(job, run.group).and_then(launch::claimed_spec);
+            self.order(state, job, run, spec.as_ref(), now);
+        } else if now.mono < not_before || self.waits_for_disk {
+            // The run is ordered at its time, or when the disk has space again.
+            self.note(run, RunContact::Unsent);
+            self.checks.arm(not_before.max(now.mono), run);
+        } else {
+            self.decide(run, FinalState::Missed, Reason::DeadlinePassed, now);
         }
     }
 
@@ -404,6 +436,7 @@ impl Dispatch {
     /// runs may have ended.
     pub fn members_changed(&mut self, state: &State, now: Now) {
         self.forget_ended(state);
+        self.moves.want_search();
         self.retries.forget_all_cancelled(state);
         self.retry_all(state, now);
     }
@@ -441,6 +474,9 @@ impl Dispatch {
     }
 
     fn order(&mut self, state: &State, job: JobId, run: RunId, spec: Option<&Spec>, now: Now) {
+        if self.removed.contains(&run.node) {
+            return;
+        }
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
         tracked.is_ordered = true;
         let deadline = tracked.deadline;
@@ -465,6 +501,9 @@ impl Dispatch {
     /// Orders `run` if it may start and its node has a session; otherwise looks at it again later.
     fn order_when_possible(&mut self, state: &State, run: RunId, now: Now) {
         let Some(job) = state.open_run(run) else { return };
+        if self.try_move(state, job, run, now) {
+            return;
+        }
         let Some(tracked) = self.runs.get(&(run.node, run)) else { return };
         if now.mono < tracked.not_before {
             self.checks.arm(tracked.not_before, run);

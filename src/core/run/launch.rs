@@ -174,7 +174,7 @@ pub(super) fn retry_wait(first: Duration, run: RunId) -> Duration {
     (whole * thousandths / 1_000).min(RETRY_WAIT_MAX)
 }
 
-/// The node for the next attempt after `run`. It is the same node if that has a session, as
+/// The node for the next attempt after `run`. It is the same node if that can start runs, as
 /// `may_stay` says, and is not drained, or if the job runs on each node. Otherwise it is a node
 /// that may run the job, has no run of the same fire, and for which `is_free` returns true.
 pub(super) fn retry_node(

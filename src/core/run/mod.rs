@@ -17,3 +17,5 @@ pub mod table;
 pub mod tracking;
 pub mod wire;
 pub mod worker;
+
+pub use rules::{ORDERS_END_AFTER, leased};

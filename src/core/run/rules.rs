@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{Epoch, RunId};
+use bellwether_base::time::Mono;
 
 use crate::job::Spec;
 
@@ -14,6 +15,26 @@ use crate::job::Spec;
 pub(super) const LOST_AFTER: Duration = Duration::from_secs(6 * 3_600);
 /// How long after the timeout of a run the leader still waits for the session of its node.
 pub(super) const LOST_GRACE: Duration = Duration::from_secs(60);
+
+/// An order is valid for at most this time after the last message of its node. The leader repeats
+/// it while the node responds.
+const LEASE: Duration = Duration::from_secs(20);
+/// A node that has been silent for this time starts no run any more. The margin is for the delay of
+/// messages, and for a former leader that has not noticed its successor yet.
+pub const ORDERS_END_AFTER: Duration = Duration::from_secs(25);
+
+/// Until when an order with this `deadline` is valid on a node that was last `heard` at that time.
+pub fn leased(deadline: Mono, heard: Mono) -> Mono {
+    if is_injected(InjectedFault::OrderOutlivesLease) {
+        return deadline;
+    }
+    deadline.min(heard + LEASE)
+}
+
+/// Whether a run that was ordered moves only after its node has given the order back.
+pub(super) fn move_needs_withdrawal() -> bool {
+    !is_injected(InjectedFault::MoveWithoutWithdrawal)
+}
 
 /// Whether a new leader asks about the state of `run`, which is open in the journal.
 pub(super) fn is_queried(run: RunId) -> bool {

@@ -15,7 +15,7 @@ use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::ident::{Epoch, RunId};
 use bellwether_base::time::{Mono, Wall};
 
-use crate::store::{Ending, Member};
+use crate::store::{Ending, Impairment, Member};
 
 pub use leader_session::LeaderSession;
 pub use sessions::{SESSIONS_MAX, Sessions};
@@ -67,6 +67,14 @@ pub enum SessionBody {
     Settle(RunId),
     /// To the node: there is no such session. Contains a reason if the leader refuses the node.
     Over(Option<String>),
+    /// To the node: give back the order for this run, unless it may have a process. The response is
+    /// [`RunReport::Withdrawn`] or [`RunReport::Kept`]. Like the next two, this needs schema 9.
+    Withdraw(RunId),
+    /// To the node: every server reads [`SessionBody::Condition`].
+    ConditionWanted,
+    /// To the leader: what is wrong with the node. This needs no session, because a node that can't
+    /// write gets none.
+    Condition(Option<Impairment>),
 }
 
 /// An order to start a run.
@@ -92,6 +100,10 @@ pub enum RunReport {
     Running(Wall),
     /// It has ended, and the node has recorded this on its disk. Contains the end of the output.
     Ended(Ending, Vec<u8>),
+    /// It never had a process, and gets none without another order.
+    Withdrawn,
+    /// It may have a process, so its order can't be withdrawn.
+    Kept,
 }
 
 #[cfg(test)]

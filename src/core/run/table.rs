@@ -2,9 +2,9 @@
 //! each phase and event.
 //!
 //! All transitions follow three rules. A process is requested only after `Accepted` is on disk. An
-//! end is reported only after `Exited` is on disk. If the result of a run can't be known, the run
-//! is `lost`; the result is never guessed. There are no catch-all patterns, so each new phase or
-//! event must be handled explicitly.
+//! end is reported only after `Exited` is on disk, unless the disk is full. If the result of a run
+//! can't be known, the run is `lost`; the result is never guessed. There are no catch-all patterns,
+//! so each new phase or event must be handled explicitly.
 
 use bellwether_base::exec::order::{
     AbnormalEnd, EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, OrphanEnd, Process,

@@ -16,10 +16,10 @@ use bellwether_base::ident::{Epoch, check_name};
 
 use super::reported_end;
 use super::session::{Order, RunReport, SessionBody, SessionMessage};
-use crate::store::Member;
+use crate::store::{Impairment, Member};
 
 /// The kinds of the messages of a session.
-pub const KINDS: RangeInclusive<u8> = 16..=25;
+pub const KINDS: RangeInclusive<u8> = 16..=28;
 
 /// Most bytes of a registration, because gossip can't send more.
 pub const MEMBER_MAX_BYTES: usize = 544;
@@ -56,7 +56,11 @@ impl SessionMessage {
                     Err(_) => Err("time between beats"),
                 }
             }
+            SessionBody::Condition(Some(Impairment::NoResponse)) => Err("reported condition"),
             SessionBody::Report(..)
+            | SessionBody::Withdraw(_)
+            | SessionBody::ConditionWanted
+            | SessionBody::Condition(_)
             | SessionBody::Question(_)
             | SessionBody::Kill(_)
             | SessionBody::Publish(..)
@@ -99,6 +103,9 @@ variants!(SessionBody "kind" {
     Over = 23 (why),
     Kill = 24 (run),
     Publish = 25 (run, logged),
+    Withdraw = 26 (run),
+    ConditionWanted = 27,
+    Condition = 28 (cause),
 });
 
 /// An order, whose epoch is that of the frame.
@@ -120,6 +127,8 @@ variants!(RunReport "report" {
     Starting = 1,
     Running = 2 (since),
     Ended = 3 (ending: reported_end, tail),
+    Withdrawn = 4,
+    Kept = 5,
 });
 
 /// A registration is written to the journal, and is also published by gossip and the API. So it

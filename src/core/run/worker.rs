@@ -41,12 +41,16 @@ pub struct Worker {
     running_max: usize,
     /// Whether it starts no further run, because this node is to stop.
     is_retired: bool,
+    /// Whether nothing can be written. An end is then reported before it is on disk.
+    is_disk_full: bool,
     runs: HeldRuns,
     waiting: WaitingOrders,
     /// When the processes of orphaned runs must end.
     timeouts: BTreeSet<(Mono, RunId)>,
     /// Runs that the leader has asked about.
-    questions: Vec<RunId>,
+    questions: BTreeSet<RunId>,
+    /// Runs whose orders the leader wants back, while its epoch is not on disk.
+    withdrawals: Vec<RunId>,
     tasks: VecDeque<WorkerTask>,
 }
 
@@ -56,6 +60,8 @@ struct HeldRun {
     deadline: Mono,
     /// Whether it must end. This is not kept on disk: the leader repeats it in each session.
     killed: bool,
+    /// Whether the leader was told that it never started. It is kept until its record is on disk.
+    is_withdrawn: bool,
     /// How long its process may run, if the order has said so since the last restart.
     timeout: Option<Duration>,
     /// What is known about its processes since its launcher is gone.
@@ -64,7 +70,13 @@ struct HeldRun {
 
 impl HeldRun {
     fn new(phase: RunPhase, deadline: Mono) -> Self {
-        Self { phase, deadline, killed: false, timeout: None, orphan: Orphan::default() }
+        let orphan = Orphan::default();
+        Self { phase, deadline, killed: false, is_withdrawn: false, timeout: None, orphan }
+    }
+
+    /// Whether no launcher was asked for its process.
+    fn is_unrequested(&self) -> bool {
+        matches!(self.phase, RunPhase::Accepting(_) | RunPhase::Accepted(_))
     }
 }
 
@@ -77,10 +89,12 @@ impl Worker {
             launcher: None,
             running_max: running_max.clamp(1, HELD_MAX),
             is_retired: false,
+            is_disk_full: false,
             runs: HeldRuns::default(),
             waiting: WaitingOrders::default(),
             timeouts: BTreeSet::new(),
-            questions: Vec::new(),
+            questions: BTreeSet::new(),
+            withdrawals: Vec::new(),
             tasks: VecDeque::new(),
         }
     }
@@ -143,6 +157,7 @@ impl Worker {
         self.epoch_durable = false;
         // These orders come from a former leader, and have started nothing yet.
         self.waiting.drop_before(epoch);
+        self.withdrawals.clear();
         self.push(WorkerTask::Append(RunsRecord::Epoch(self.epoch)));
     }
 
@@ -152,12 +167,15 @@ impl Worker {
             SessionBody::Order(order) => self.order(*order, now),
             SessionBody::Question(run) => self.question(run),
             SessionBody::Kill(run) => self.kill(run, now),
+            SessionBody::Withdraw(run) => self.respond_to_withdrawal(run, now),
             SessionBody::Publish(run, logged) => self.publish(run, logged),
             SessionBody::Settle(run) => self.step(run, RunEvent::Settled, now),
             SessionBody::Welcome(..) => self.report_ends(),
             SessionBody::Greeting(_)
             | SessionBody::Report(..)
             | SessionBody::Beat(..)
+            | SessionBody::ConditionWanted
+            | SessionBody::Condition(_)
             | SessionBody::Over(_) => {}
         }
     }
@@ -168,6 +186,9 @@ impl Worker {
             return;
         }
         let run = order.spawn.run;
+        if self.runs.renew(run, order.deadline) {
+            return;
+        }
         if self.runs.contains(run) && rules::run_starts_once() {
             self.learn_timeout(run, order.spawn.timeout());
             self.report(run);
@@ -179,23 +200,41 @@ impl Worker {
 
     /// Reports `run` as soon as the launcher has listed its runs.
     fn question(&mut self, run: RunId) {
-        self.questions.push(run);
+        self.questions.insert(run);
         self.respond_to_questions();
     }
 
     /// Ends `run`, or does not start it, and reports it.
     fn kill(&mut self, run: RunId, now: Now) {
-        self.waiting.remove(run);
+        self.withdraw(run, now);
         if self.runs.kill(run) {
             self.step(run, RunEvent::Killed, now);
         }
         self.question(run);
     }
 
+    /// Gives up the order for `run`, unless it may have a process. Returns whether it has none.
+    /// This needs neither the disk nor the launcher.
+    fn withdraw(&mut self, run: RunId, now: Now) -> bool {
+        self.waiting.remove(run);
+        if self.runs.withdraw(run) {
+            self.step(run, RunEvent::Killed, now);
+        }
+        self.runs.get(run).is_none_or(|held| held.is_withdrawn)
+    }
+
+    fn respond_to_withdrawal(&mut self, run: RunId, now: Now) {
+        if !self.epoch_durable {
+            return self.withdrawals.push(run);
+        }
+        let report = if self.withdraw(run, now) { RunReport::Withdrawn } else { RunReport::Kept };
+        self.push(WorkerTask::Report(run, report));
+    }
+
     /// Writes the last output of `run` to the logs of this node.
     fn publish(&mut self, run: RunId, logged: Box<LoggedRun>) {
         let phase = self.runs.get(run).map(|held| &held.phase);
-        if let Some(RunPhase::Ended(ending, tail)) = phase {
+        if let Some(RunPhase::Ending(ending, tail) | RunPhase::Ended(ending, tail)) = phase {
             let lines = logged_lines(tail, ending.output_bytes);
             self.push(WorkerTask::Publish(logged, lines));
         }
@@ -208,6 +247,9 @@ impl Worker {
                 if *epoch == self.epoch && !self.epoch_durable {
                     self.epoch_durable = true;
                     self.report_ends();
+                    for run in std::mem::take(&mut self.withdrawals) {
+                        self.respond_to_withdrawal(run, now);
+                    }
                 }
                 self.respond_to_questions();
                 self.accept_orders(now);
@@ -239,6 +281,10 @@ impl Worker {
         while let Some(run) = self.waiting.take_late(now.mono) {
             self.push(WorkerTask::Report(run, RunReport::NeverStarted));
         }
+        while let Some((_, run)) = self.runs.next_deadline().filter(|(at, _)| *at <= now.mono) {
+            self.withdraw(run, now);
+            self.push(WorkerTask::Report(run, RunReport::NeverStarted));
+        }
     }
 
     /// Returns the next task. Call this until it returns `None` after every other call.
@@ -249,12 +295,22 @@ impl Worker {
     /// When [`Worker::tick`] must be called at the latest.
     pub fn poll_timeout(&self) -> Option<Mono> {
         let timeout = self.timeouts.first().map(|(at, _)| *at);
-        [self.waiting.next_deadline(), timeout].into_iter().flatten().min()
+        let accepted = self.runs.next_deadline().map(|(at, _)| at);
+        [self.waiting.next_deadline(), accepted, timeout].into_iter().flatten().min()
     }
 
     /// How long the oldest order has been waiting to be accepted.
     pub fn longest_wait(&self, now: Now) -> Duration {
         self.waiting.longest_wait(now.mono)
+    }
+
+    /// Notes whether the disk is full. A run that has ended must not keep its lock and its place
+    /// until there is space. If the node crashes meanwhile, the run is at worst `lost`.
+    pub fn set_disk_full(&mut self, is_full: bool) {
+        self.is_disk_full = is_full;
+        if is_full {
+            self.report_ends();
+        }
     }
 
     /// Starts no further run: orders wait for the next start of the node.
@@ -345,7 +401,18 @@ impl Worker {
 
     fn step(&mut self, run: RunId, event: RunEvent, now: Now) {
         let Some(held) = self.runs.remove(run) else { return };
-        let (next, tasks) = table::step(run, held.phase, event, now.wall);
+        let was_ending = matches!(held.phase, RunPhase::Ending(..));
+        let (next, mut tasks) = table::step(run, held.phase, event, now.wall);
+        if held.is_withdrawn {
+            // A second report could be taken for the response to the next order.
+            tasks.retain(|task| !matches!(task, WorkerTask::Report(..)));
+        }
+        if let Some(RunPhase::Ending(ending, tail)) = &next
+            && self.is_disk_full
+            && !was_ending
+        {
+            tasks.push(WorkerTask::Report(run, RunReport::Ended(*ending, tail.clone())));
+        }
         if let Some(phase) = next {
             self.runs.insert(run, HeldRun { phase, ..held });
         }
@@ -381,7 +448,8 @@ impl Worker {
     }
 
     fn launcher_for(&self, run: RunId, now: Now) -> Launcher {
-        let is_late = |held: &HeldRun| held.killed || held.deadline <= now.mono;
+        let is_late =
+            |held: &HeldRun| held.killed || held.is_withdrawn || held.deadline <= now.mono;
         let late = self.is_retired || self.runs.get(run).is_some_and(is_late);
         Launcher { instance: self.launcher, late }
     }
@@ -404,7 +472,11 @@ impl Worker {
     /// Reports every end that is not settled. A new leader does not ask about runs whose end is
     /// committed already.
     fn report_ends(&mut self) {
-        let held = self.runs.iter().filter(|(_, held)| matches!(held.phase, RunPhase::Ended(..)));
+        let is_reported = |phase: &RunPhase| match phase {
+            RunPhase::Ending(..) => self.is_disk_full,
+            phase => matches!(phase, RunPhase::Ended(..)),
+        };
+        let held = self.runs.iter().filter(|(_, held)| is_reported(&held.phase));
         let ended: Vec<RunId> = held.map(|(run, _)| run).collect();
         for run in ended {
             self.report(run);
@@ -413,7 +485,13 @@ impl Worker {
 
     fn report(&mut self, run: RunId) {
         if let Some(held) = self.runs.get(run) {
-            let report = held.phase.report();
+            let report = match &held.phase {
+                _ if held.is_withdrawn => RunReport::NeverStarted,
+                RunPhase::Ending(ending, tail) if self.is_disk_full => {
+                    RunReport::Ended(*ending, tail.clone())
+                }
+                phase => phase.report(),
+            };
             self.push(WorkerTask::Report(run, report));
         }
     }
@@ -421,6 +499,11 @@ impl Worker {
     /// Queues a task. Reports are dropped until the epoch of the leader is on disk, because the
     /// leader may act on them permanently. A new leader asks about its runs, and gets all ends.
     fn push(&mut self, task: WorkerTask) {
+        if let WorkerTask::Report(run, RunReport::NeverStarted | RunReport::Withdrawn) = &task
+            && self.epoch_durable
+        {
+            self.questions.remove(run);
+        }
         if self.epoch_durable || !matches!(task, WorkerTask::Report(..)) {
             self.tasks.push_back(task);
         }

@@ -4,7 +4,8 @@ use bellwether_base::ident::Index;
 use bellwether_base::time::Now;
 
 use super::fire::{FireCause, NodeWait, Reach};
-use super::{Decision, Scheduler, Timeline, owed, rules};
+use super::targets::without_node_since;
+use super::{Decision, Scheduler, Timeline, owed, rules, whole_seconds};
 use crate::store::{Job, Record, Skip, State};
 
 impl Scheduler {
@@ -29,7 +30,13 @@ impl Scheduler {
             // reachable.
             undecided.first(count + 1, timeline)
         } else {
-            undecided.wanted(self.wanted(job, &spec, newest, second), count + 1, timeline)
+            let mut limits = self.wanted(job, &spec, newest, second);
+            // The same holds for the due times that have waited under the former leader.
+            if let Some(since) = without_node_since(state, &spec) {
+                let oldest = second.plus(-whole_seconds(spec.start_deadline));
+                limits.all_from = limits.all_from.min(since.max(oldest));
+            }
+            undecided.wanted(limits, count + 1, timeline)
         };
         let more = claimed.len() > count;
         // The remaining due times are decided after these records are applied.

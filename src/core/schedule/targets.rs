@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::{JobId, NodeId};
 use bellwether_base::rng::stable_hash;
+use bellwether_base::time::Second;
 
 use crate::job::fields::value::Texts;
 use crate::job::spec::split_tag;
 use crate::job::{RunOn, Spec};
-use crate::store::{Fire, Job, Member, MemberState, Overlap, State, TARGETS_MAX};
+use crate::store::{Fire, Impairment, Job, Member, MemberState, Overlap, State, TARGETS_MAX};
 
 /// The tags that a Dkron node has without any setting, and whether only servers have them.
 const DKRON_TAGS: [(&str, &str, bool); 5] = [
@@ -38,9 +39,9 @@ pub struct TargetChoice {
 /// Chooses the nodes for a fire of `job`. Candidates are all registered nodes that run jobs, are
 /// not drained and have all tags of `spec`. If the job runs on all candidates, unreachable ones are
 /// chosen, too. Otherwise the requested number of nodes is chosen from those for which
-/// `is_reachable` returns true. The choice depends on a hash of the job, `salt` and the node, so
-/// that fires are spread over the nodes. `salt` is the due time or the journal index of the parent
-/// job's end.
+/// `is_reachable` returns true, unable ones last. The choice depends on a hash of the job, `salt`
+/// and the node, so that fires are spread over the nodes. `salt` is the due time or the journal
+/// index of the parent job's end.
 pub fn choose(
     state: &State,
     spec: &Spec,
@@ -60,7 +61,7 @@ pub fn choose(
     };
     let missing = known.min(count).saturating_sub(targets.len());
     if targets.len() > count {
-        targets.sort_by_cached_key(|&node| rank(job, salt, node));
+        targets.sort_by_cached_key(|&node| (state.is_unable(node), rank(job, salt, node)));
         targets.truncate(count);
         targets.sort_unstable();
     }
@@ -114,6 +115,19 @@ pub fn why_no_node(state: &State, tags: &Texts, is_reachable: NodeReach<'_>) -> 
         "and so on".clone_into(last);
     }
     clauses.join(", ")
+}
+
+/// Since when a job that chooses its nodes has had none that responds, as the journal says.
+pub(super) fn without_node_since(state: &State, spec: &Spec) -> Option<Second> {
+    if spec.runs_on_each() || state.conditions().next().is_none() {
+        return None;
+    }
+    let mut since = None;
+    for member in state.members().filter(|member| may_run(state, member, spec)) {
+        let silent = state.condition(member.id).filter(|it| it.cause == Impairment::NoResponse)?;
+        since = since.max(Some(silent.since.second()));
+    }
+    since
 }
 
 fn may_run(state: &State, member: &Member, spec: &Spec) -> bool {

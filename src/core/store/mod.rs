@@ -10,6 +10,7 @@
 //! saves and loads the state. The other files each hold one smaller part of the state.
 
 mod audit;
+mod conditions;
 mod idempotency;
 mod interruptions;
 mod jobs;
@@ -47,6 +48,7 @@ pub use notifications::{
 };
 pub use record::change::{ChainError, EndedRun, Restored, SkippedTimes, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, output_in};
+pub use record::condition::{Condition, Impairment};
 pub use record::report::RunReport;
 pub use record::{
     Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,
@@ -101,6 +103,7 @@ pub struct State {
     drained: BTreeSet<NodeId>,
     /// When they were drained, if all servers had `Feature::Outcomes` then.
     drain_times: BTreeMap<NodeId, Second>,
+    conditions: BTreeMap<NodeId, Condition>,
     paused: Option<Paused>,
     jobs: BTreeMap<JobId, Box<Job>>,
     names: BTreeMap<Rc<str>, JobId>,
@@ -239,6 +242,8 @@ impl State {
                 return None;
             }
             Record::Retry(retry) => self.retry(retry, wall),
+            Record::Move { run, node } => self.move_run(run, node, wall),
+            Record::Condition { node, condition } => self.set_condition(node, condition),
             Record::Operation(operation) => self.operate(operation, index, wall),
             Record::HistoryCleared(job) => self.clear_history(job),
             Record::Interruption(interruption) => {
@@ -294,6 +299,7 @@ impl State {
             | StateChange::Ended(..)
             | StateChange::Completed(..)
             | StateChange::Retried(..)
+            | StateChange::Moved(..)
             | StateChange::Killed(..)
             | StateChange::Silenced(_)
             | StateChange::Paused
@@ -510,8 +516,8 @@ impl State {
         let indexed: BTreeSet<_> = self.lost_runs().collect();
         assert_eq!(lost, indexed, "invariant: the index of lost runs must agree with the jobs");
         assert!(
-            self.drained.iter().all(|node| self.members.contains_key(node)),
-            "invariant: drained nodes are members"
+            self.drained.iter().chain(self.conditions.keys()).all(|id| self.member(*id).is_some()),
+            "invariant: drained and impaired nodes are members"
         );
         let deletions =
             self.deleted.values().filter_map(|job| Some((job.deletion()?.index, job.id)));

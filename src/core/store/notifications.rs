@@ -71,6 +71,7 @@ pub struct Notification {
     /// Since when the alert has been active; like `at` if the notification is not about an alert.
     pub since: Wall,
     /// How often it has failed in a row, or how many due times it has missed: 0 for a lost run.
+    /// Of a node, it is the number of the impairment.
     pub count: u32,
     /// The run that is the reason, if there is one.
     pub run: Option<RunId>,

@@ -57,6 +57,7 @@ impl State {
                     self.keep_name(node, member.name, index);
                 }
                 self.undrain(node);
+                self.conditions.remove(&node);
                 self.lose_runs(node, Reason::NodeRemoved, index, wall);
                 StateChange::Members
             }

@@ -57,6 +57,8 @@ impl Record {
             | Self::RestorePart(_)
             | Self::RestoreCommit(RestoreCommit { jobs: None, .. })
             | Self::Retry(_)
+            | Self::Move { .. }
+            | Self::Condition { .. }
             | Self::HistoryCleared(_)
             | Self::Interruption(_)
             | Self::Notifications(_)

@@ -3,6 +3,7 @@
 
 mod changes;
 mod clock;
+mod conditions;
 mod context;
 mod expiries;
 mod failures;
@@ -23,7 +24,8 @@ use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::metrics::LeaderMetrics;
 use bellwether_core::run::dispatch::{Dispatch, DispatchTask};
 use bellwether_core::run::launch::execution_id;
-use bellwether_core::run::session::{SessionMessage, Sessions};
+use bellwether_core::run::leased;
+use bellwether_core::run::session::{SessionBody, SessionMessage, Sessions};
 use bellwether_core::run::table::WorkerTask;
 use bellwether_core::store::{InterruptionCause, StateChange};
 
@@ -33,6 +35,7 @@ use crate::view::View;
 use crate::{BY_NODE, BY_SCHEDULER};
 
 use changes::Changes;
+use conditions::ConditionWatch;
 use notifications::Notifier;
 use notify_check::NotificationTests;
 use restore::Restoring;
@@ -56,6 +59,7 @@ pub(crate) struct Leader {
     dispatch: Dispatch,
     /// The sessions with the nodes that run jobs.
     sessions: Sessions,
+    conditions: ConditionWatch,
     /// The nodes to which this leader has not announced itself yet, and the time of the next
     /// announcements.
     unaware: Vec<NodeId>,
@@ -91,6 +95,7 @@ impl Leader {
             epoch,
             dispatch: Dispatch::new(epoch, cx.replica.state(), cx.scheduler, now),
             sessions: Sessions::new(epoch, now.mono),
+            conditions: ConditionWatch::new(cx.view()),
             unaware: others.map(|member| member.id).collect(),
             announce_at: now.mono,
             servers: servers(cx.view()),
@@ -146,6 +151,7 @@ impl Leader {
         self.continue_handover(cx);
         self.change_voters(cx);
         // The scheduler claims due times for nodes with a session.
+        self.examine_conditions(cx);
         self.maintain_sessions(cx);
         self.respond_late(cx);
         self.claim_due_times(cx);
@@ -167,6 +173,7 @@ impl Leader {
         let waits = [
             (!self.unaware.is_empty()).then_some(self.announce_at),
             self.sessions.poll_timeout(),
+            self.conditions_timeout(view),
             self.dispatch.poll_timeout(),
             // Only a leader may correct the clock.
             view.clock.poll_timeout(),
@@ -253,7 +260,10 @@ impl Leader {
         loop {
             let task = if cx.lifecycle.is_handing_over() { None } else { self.dispatch.poll() };
             match task {
-                Some(DispatchTask::Send(node, body)) if node == me => {
+                Some(DispatchTask::Send(node, mut body)) if node == me => {
+                    if let SessionBody::Order(order) = &mut body {
+                        order.deadline = leased(order.deadline, now.mono);
+                    }
                     cx.runner.receive(body, now);
                 }
                 // Without a session, the message is dropped. The next session begins with questions

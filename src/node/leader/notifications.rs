@@ -161,7 +161,8 @@ impl Leader {
         let state = view.state();
         let me = view.local.me();
         let has_recipients = !view.local.settings.notifications.rules.is_empty();
-        let is_wanted = has_recipients && state.members().any(|member| member.id != me)
+        let may_be_impaired = state.members().len() > 1 || state.condition(me).is_some();
+        let is_wanted = has_recipients && may_be_impaired
             || state.notifications().node_alerts().next().is_some();
         let is_due = is_wanted
             && self.notifier.pending.is_none()
@@ -173,19 +174,13 @@ impl Leader {
     /// Adds the notifications about nodes to `changes`, if it is time to look for them.
     fn examine_nodes(&mut self, view: View<'_>, changes: &mut NotificationChanges) {
         let now = view.now;
-        let Some(due) = self.nodes_timeout(view).filter(|&at| at <= now.mono) else { return };
-        self.notifier.nodes_at = now.mono + NODES_EVERY;
-        // If this node has been standing still, all others seem to have been silent.
-        if now.mono.since(due) > NODES_EVERY {
+        if self.nodes_timeout(view).is_none_or(|at| now.mono < at) {
             return;
         }
-        let leads = self.view();
-        let silent_for = |node| {
-            let (is_reachable, silent) = leads.contact(node, now);
-            (!is_reachable && node != view.local.me()).then_some(silent)
-        };
+        self.notifier.nodes_at = now.mono + NODES_EVERY;
+        let condition_of = |node| self.dispatch.condition(node);
         let rules = &view.local.settings.notifications.rules;
-        notification::examine_nodes(view.state(), rules, &silent_for, now.wall, changes);
+        notification::examine_nodes(view.state(), rules, &condition_of, now.wall, changes);
     }
 
     pub(super) fn health(&self, cx: &Context<'_>) -> ClusterHealth {

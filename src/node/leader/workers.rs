@@ -48,6 +48,7 @@ impl Leader {
     /// Ends the session of a node whose connection has closed. An order that is sent to a dead node
     /// stays open for hours, because the node may have received it.
     pub(crate) fn disconnected(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        self.condition_reported(cx.view(), node, None);
         if self.sessions.is_open(node) {
             self.end_session(cx, node, None);
         }
@@ -84,6 +85,9 @@ impl Leader {
         mut message: SessionMessage,
     ) {
         let now = cx.now;
+        if let SessionBody::Condition(cause) = message.body {
+            return self.condition_reported(cx.view(), from, cause);
+        }
         if let SessionBody::Greeting(member) = &mut message.body {
             // Ignore what the node claims about itself here; only peers can report a refused start.
             member.refused = cx.view().refused_start(from);
@@ -94,6 +98,7 @@ impl Leader {
         let was_responsive = self.sessions.is_responsive(from, now.mono);
         let message = self.sessions.receive(from, message, now.mono);
         if !was_responsive && self.sessions.is_responsive(from, now.mono) {
+            self.dispatch.responded(from);
             cx.scheduler.node_came(now);
         }
         match message {

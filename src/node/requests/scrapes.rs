@@ -38,7 +38,9 @@ const JOURNAL: Metric = Metric::gauge(
 const BUILD: Metric = Metric::gauge("bellwether_build_info", "The versions that this node uses.");
 const OPEN_RUNS: Metric = Metric::gauge("bellwether_open_runs", "Runs that have not ended.");
 const MEMBERS: Metric = Metric::gauge("bellwether_members", "Nodes of the cluster by status.");
-const VOTERS: Metric = Metric::gauge("bellwether_voters", "Voters by whether they respond.");
+const VOTERS: Metric = Metric::gauge("bellwether_voters", "Voters by whether they store records.");
+const IMPAIRED: Metric =
+    Metric::gauge("bellwether_impaired_nodes", "Nodes by what is wrong with them.");
 const TOLERANCE: Metric = Metric::gauge(
     "bellwether_failure_tolerance",
     "How many more voters may fail before the cluster stops.",
@@ -137,8 +139,9 @@ impl Responder<'_> {
         let members = api::members_by_status(&view);
         let quorum = view.quorum();
         MEMBERS.by(out, "status", members.map(|(status, count)| (status, count as f64)));
-        let voters = [("alive", quorum.responding), ("failed", quorum.voters - quorum.responding)];
+        let voters = [("alive", quorum.working()), ("failed", quorum.voters - quorum.working())];
         VOTERS.by(out, "status", voters.map(|(status, count)| (status, count as f64)));
+        IMPAIRED.by(out, "cause", api::members_by_impairment(&view));
         TOLERANCE.single(out, quorum.tolerates() as f64);
         UNDELIVERED.describe(out);
         let notifications = self.view.state().notifications();

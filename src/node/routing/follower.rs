@@ -2,9 +2,10 @@
 
 use bellwether_api::host::ProblemKind;
 use bellwether_base::exec::Tracking;
-use bellwether_base::ident::NodeId;
+use bellwether_base::ident::{Epoch, NodeId};
 use bellwether_base::time::Mono;
 use bellwether_core::run::session::{SessionBody, SessionMessage};
+use bellwether_core::store::Feature;
 
 use crate::Node;
 use crate::effect::Level;
@@ -15,7 +16,8 @@ impl Node {
         let session = self.runner.session();
         let search = if session.is_answered() { None } else { self.peers.search_timeout() };
         let greeting = if self.view().may_greet() { session.poll_timeout() } else { None };
-        [search, greeting, self.replica.transfer_timeout()].into_iter().flatten().min()
+        let report = self.leader_to_report_to().and(self.health.next_report());
+        [search, greeting, report, self.replica.transfer_timeout()].into_iter().flatten().min()
     }
 
     /// Does what is due on a node that does not lead.
@@ -29,6 +31,7 @@ impl Node {
             self.peers.look_for_leader(now, &mut self.effects);
         }
         self.keep_session();
+        self.report_condition();
         let leader = self.view().other_leader().map(|(leader, _)| leader);
         self.replica.request_next_part(leader, now, &mut self.effects);
         if leader.is_some() {
@@ -73,6 +76,25 @@ impl Node {
         } else if !self.lifecycle.is_handing_over() {
             self.register();
         }
+    }
+
+    /// Tells the leader what is wrong with this node, when that changes and from time to time.
+    fn report_condition(&mut self) {
+        let Some(epoch) = self.leader_to_report_to() else { return };
+        let cause = self.view().impairment();
+        if self.health.take_report(epoch, cause, self.now.mono)
+            && let Some((leader, message)) = self.runner.session().condition(cause)
+        {
+            self.effects.send_session(leader, message);
+        }
+    }
+
+    /// The epoch of the leader, if it reads the condition of this node.
+    fn leader_to_report_to(&self) -> Option<Epoch> {
+        let (_, epoch) = self.view().other_leader()?;
+        let is_read = self.runner.session().is_condition_wanted()
+            || self.state().supports(Feature::Conditions);
+        is_read.then_some(epoch)
     }
 
     /// Greets the leader, or sends it a beat, when this is due.

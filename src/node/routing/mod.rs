@@ -15,6 +15,7 @@ use bellwether_api::host::ProblemKind;
 use bellwether_base::exec::order::LauncherEvent;
 use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::{Mono, Now};
+use bellwether_consensus::cluster::Config;
 use bellwether_core::audit::{ArchiveEvent, Reader};
 use bellwether_core::store::Record;
 
@@ -169,7 +170,19 @@ impl Node {
         self.replica.settle();
         self.poll_replica();
         self.replica.flush(&mut self.effects);
+        self.watch_commits();
         self.continue_leaving();
+    }
+
+    fn watch_commits(&mut self) {
+        let state = self.replica.state();
+        // A server that no longer gets the journal never learns of the last commits.
+        let gets_journal = |config: &Config| config.contains(self.local.me());
+        let waits = !self.replica.unapplied().is_empty()
+            && !state.is_applying()
+            && self.replica.consensus().config().is_some_and(gets_journal)
+            && self.view().known_leader().is_some();
+        self.health.note_commit(waits.then_some(state.applied()), self.now.mono);
     }
 
     /// Carries out the tasks of the worker, and on a leader also those of the dispatch of runs.
@@ -203,6 +216,9 @@ impl Node {
 
     fn space_changed(&mut self, space: DiskSpace) {
         let event = self.health.set_space(space, self.now.wall, &mut self.effects);
+        if let Some(event) = event {
+            self.runner.set_disk_full(event == DiskEvent::Filled);
+        }
         let Some((leader, mut cx)) = self.leading() else { return };
         match event {
             Some(DiskEvent::Filled) => leader.pause_for_full_disk(&mut cx),

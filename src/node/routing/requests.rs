@@ -2,6 +2,7 @@
 
 use bellwether_api::{self as api, ApiAction};
 use bellwether_base::ident::{Index, RequestId, StreamId};
+use bellwether_core::store::{Operation, Record, State};
 use bellwether_http::{BodyPiece, Response};
 
 use crate::Node;
@@ -52,13 +53,18 @@ impl Node {
             ApiAction::Restore(_) => self.leads(),
             _ => false,
         };
+        let has_space = match (self.health.space(), action) {
+            (DiskSpace::Enough, _) => true,
+            (DiskSpace::Low, ApiAction::Change(change)) => stops_work(&change.record, self.state()),
+            (DiskSpace::Low | DiskSpace::Full, _) => false,
+        };
         let is_leave = matches!(action, ApiAction::Leave);
         let is_transfer = matches!(action, ApiAction::Transfer(_));
         if (is_change || is_leave || is_transfer) && self.lifecycle.is_leaving() {
             Some(stopping())
         } else if is_change && self.lifecycle.is_handing_over() {
             Some(handing_over())
-        } else if (is_change || is_leave) && self.health.space() != DiskSpace::Enough {
+        } else if (is_change || is_leave) && !has_space {
             Some(disk_full())
         } else {
             None
@@ -178,5 +184,26 @@ impl Node {
                 }
             }
         }
+    }
+}
+
+/// Whether a change ends runs or prevents them. The last space is kept for these, because a job may
+/// be what fills the disk.
+fn stops_work(record: &Record, state: &State) -> bool {
+    match record {
+        Record::Operation(operation) => matches!(
+            operation,
+            Operation::Kill(_)
+                | Operation::KillLeftovers(..)
+                | Operation::Drain(_, true)
+                | Operation::Pause(_)
+                | Operation::PauseUntil(..)
+                | Operation::Silence(..)
+        ),
+        Record::JobPut(put) => {
+            put.facts.disabled && state.job_named(&put.name).is_some_and(|job| !job.facts.disabled)
+        }
+        Record::JobDelete { .. } => true,
+        _ => false,
     }
 }

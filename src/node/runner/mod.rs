@@ -97,6 +97,10 @@ impl Runner {
         }
     }
 
+    pub(crate) fn set_disk_full(&mut self, is_full: bool) {
+        self.worker.set_disk_full(is_full);
+    }
+
     /// Starts no further run.
     pub(crate) fn retire(&mut self) {
         self.worker.retire();

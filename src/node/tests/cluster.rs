@@ -8,6 +8,7 @@
 mod audit;
 mod choices;
 mod clients;
+mod conditions;
 mod controls;
 mod crowd;
 mod failovers;
@@ -160,6 +161,7 @@ impl Seen {
             ("queued runs", counts.queued, 200),
             ("replaced runs", counts.replaced, 150),
             ("cleared histories", counts.cleared, 50),
+            ("moves", counts.moves, 5),
             ("reruns", counts.reruns, 5),
             ("expiries", counts.expiries, 1),
         ] {

@@ -40,6 +40,8 @@ pub(super) struct Oracle {
     claimed: BTreeMap<Index, Spec>,
     /// Runs that were retried, and the run of each retry.
     retried: BTreeMap<RunId, RunId>,
+    /// The former ids of runs that have moved to another node.
+    pub(super) moved: BTreeSet<RunId>,
     /// Runs that must be retried, and since when.
     owed: BTreeMap<RunId, (JobId, Wall)>,
     /// The targets of each fire, with its job, while it may still succeed.
@@ -64,6 +66,7 @@ impl Oracle {
             told_late: BTreeSet::new(),
             claimed: BTreeMap::new(),
             retried: BTreeMap::new(),
+            moved: BTreeSet::new(),
             owed: BTreeMap::new(),
             fires: BTreeMap::new(),
             chained: BTreeMap::new(),
@@ -126,6 +129,11 @@ impl Oracle {
         if let StateChange::Completed(job, ..) = change {
             marks_before.retain(|(id, _)| *id != job);
         }
+        if let StateChange::Moved(_, from, to) = change
+            && from != to
+        {
+            self.move_run(from, to, launchers);
+        }
         self.slots.check(&self.state, wall);
         // With a large state, each comparison takes long.
         let size = self.state.jobs().len() + self.state.members().len();
@@ -136,6 +144,8 @@ impl Oracle {
         | Record::Node(_)
         | Record::Finished(_)
         | Record::Retry(_)
+        | Record::Move { .. }
+        | Record::Condition { .. }
         | Record::Operation(
             Operation::Kill(_) | Operation::Remove(_) | Operation::Drain(..) | Operation::Pause(_),
         )

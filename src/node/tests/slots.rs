@@ -41,6 +41,16 @@ impl Slots {
         }
     }
 
+    /// Follows a run to its next node, where it needs a slot again.
+    pub(super) fn rename(&mut self, from: RunId, to: RunId) {
+        self.holders.remove(&from);
+        if self.waiters.remove(&from) {
+            self.waiters.insert(to);
+        }
+        let granted = self.granted.remove(&from);
+        self.granted.extend(granted.map(|wall| (to, wall)));
+    }
+
     fn read(&mut self, state: &State) {
         for (run, job) in state.open_runs() {
             let fire = || state.fire(job, run.group).expect("it is open");

@@ -154,6 +154,15 @@ impl Turns {
         skipped
     }
 
+    /// Follows a run to its next node.
+    pub(super) fn rename(&mut self, from: RunId, to: RunId) {
+        for target in self.jobs.values_mut().flatten().filter(|target| target.run == from) {
+            target.run = to;
+        }
+        let started = self.started.remove(&from);
+        self.started.extend(started.map(|wall| (to, wall)));
+    }
+
     /// The jobs with unfinished runs.
     pub(super) fn jobs(&self) -> Vec<JobId> {
         self.jobs.keys().copied().collect()

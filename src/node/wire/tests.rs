@@ -18,7 +18,9 @@ use bellwether_consensus::journal::LogPosition;
 use bellwether_core::audit::{Excerpt, Gap, LogName};
 use bellwether_core::run::session::{Order, RunReport, SessionBody};
 use bellwether_core::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
-use bellwether_core::store::{ACTOR_MAX_BYTES, Ending, FinalState, Member, MemberState, Reason};
+use bellwether_core::store::{
+    ACTOR_MAX_BYTES, Ending, FinalState, Impairment, Member, MemberState, Reason,
+};
 use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
 
 use super::requests::sent_caller;
@@ -196,6 +198,19 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             5,
             "0600000000000000 0700000000000000 1100000000000000 02000000 01000000
              01000000 61 04000000 372d612d 01 00",
+        ),
+        (
+            said(SessionBody::Withdraw(run())),
+            26,
+            5,
+            "0600000000000000 0700000000000000 1100000000000000 02000000 01000000",
+        ),
+        (said(SessionBody::ConditionWanted), 27, 5, "0600000000000000 0700000000000000"),
+        (
+            said(SessionBody::Condition(Some(Impairment::DiskFull))),
+            28,
+            5,
+            "0600000000000000 0700000000000000 01 02",
         ),
         (said(SessionBody::Over(None)), 23, 5, "0600000000000000 0700000000000000 00"),
         (
@@ -387,6 +402,8 @@ fn a_worker_may_send_only_messages_of_workers() {
         (said(SessionBody::Beat(Mono(1), Duration::from_secs(2))), true),
         (said(SessionBody::Order(Box::new(order(Program::Shell("true".into()))))), false),
         (said(SessionBody::Settle(run())), false),
+        (said(SessionBody::Withdraw(run())), false),
+        (said(SessionBody::Condition(None)), true),
         (said(SessionBody::Publish(run(), Box::new(logged("a")))), false),
         (PeerMessage::WhoLeads, true),
         (PeerMessage::Leads(node(2), Epoch(3)), false),
@@ -643,7 +660,7 @@ fn only_listed_header_names_are_forwarded() {
         (&of_forward, HEADER + 8 + 2 + 9 + 1, 7, "method"),
         (&of_forward, end - 6 - 8, 5, "header field of a request"),
         (&of_answer, HEADER + 8 + 8 + 2 + 4, 12, "header field of a response"),
-        (&of_report, of_report.len() - 1, 4, "report"),
+        (&of_report, of_report.len() - 1, 6, "report"),
     ] {
         let mut bad = frame.clone();
         bad[at] = byte;
@@ -652,7 +669,7 @@ fn only_listed_header_names_are_forwarded() {
     }
     for (at, byte, refused) in [
         (0, 15, WireError::Kind(15)),
-        (0, 26, WireError::Kind(26)),
+        (0, 29, WireError::Kind(29)),
         (0, 31, WireError::Kind(31)),
         (0, 48, WireError::Kind(48)),
         (1, 2, WireError::Version(2)),

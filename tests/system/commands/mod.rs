@@ -15,7 +15,7 @@ use std::os::unix::net::UnixListener;
 use std::process::{Command, Output, Stdio};
 
 /// Runs the program with one line of words.
-fn run(agent: &Agent, line: &[&str]) -> Output {
+pub(crate) fn run(agent: &Agent, line: &[&str]) -> Output {
     command(agent, line).output().expect("the program can be started")
 }
 
@@ -32,7 +32,7 @@ fn command(agent: &Agent, line: &[&str]) -> Command {
 
 /// Runs a line, and checks the exit code and parts of the output and of standard error.
 #[track_caller]
-fn check(agent: &Agent, line: &[&str], code: i32, out: &[&str], err: &[&str]) {
+pub(crate) fn check(agent: &Agent, line: &[&str], code: i32, out: &[&str], err: &[&str]) {
     check_command(&mut command(agent, line), code, out, err);
 }
 

@@ -5,6 +5,7 @@
 //! Each test has its own small file system, in its own mount namespace.
 
 mod books;
+mod cluster;
 mod failing;
 mod small_disk;
 
@@ -38,7 +39,7 @@ fn refused_for_room(reply: Reply) {
 fn check_full(agent: &Agent) {
     refused_for_room(agent.post("/v1/jobs", OTHER));
     refused_for_room(agent.post("/v1/jobs/tick/run", ""));
-    refused_for_room(agent.delete("/v1/jobs/tick", ""));
+    refused_for_room(agent.patch("/v1/jobs/tick", r#"{"note":"other"}"#));
     let ready = agent.get("/ready").expect(503).json();
     let reasons = ready["reasons"].as_array().expect("reasons");
     assert!(reasons.contains(&json!("disk_full")), "{ready}");

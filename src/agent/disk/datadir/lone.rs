@@ -30,6 +30,7 @@ pub(in crate::agent) fn past(found: &RecoveredData) -> Past {
             | Record::ClockCorrected { .. }
             | Record::ClockSetBack(_)
             | Record::Interruption(_)
+            | Record::Condition { .. }
             | Record::Operation(_) => {}
             _ => has_had_jobs = true,
         }

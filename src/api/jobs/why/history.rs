@@ -180,12 +180,15 @@ impl<'a> WhyQuestion<'a> {
         let runs =
             matches!(shown.state(self.view), ExecutionState::Running | ExecutionState::Terminating);
         let since = self.show(shown.started_at(self.view).second());
-        if run.run.state == RunState::Open && self.view.has_failed(run.run.node) {
+        let is_stuck =
+            self.view.has_failed(run.run.node) || self.view.state.is_unable(run.run.node);
+        if run.run.state == RunState::Open && is_stuck {
+            let what = self.view.state.impairment_of_stuck(run.run.node).predicate();
             let advice = advice(self.view.state, run.run.node, Some(run.id()));
             let (slug, text) = if runs {
-                ("running", format!("It is open since {since}, but {node} does not respond."))
+                ("running", format!("It is open since {since}, but {node} {what}."))
             } else {
-                ("waiting", format!("It was claimed and waits: {node} does not respond."))
+                ("waiting", format!("It was claimed and waits: {node} {what}."))
             };
             return Explained { advice, ..Explained::new(slug, text) };
         }

@@ -72,6 +72,9 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::LockWaiterForgotten
         | InjectedFault::RetriedIsForgotten
         | InjectedFault::UnstartedRunIsLong
+        | InjectedFault::MoveWithoutWithdrawal
+        | InjectedFault::OrderOutlivesLease
+        | InjectedFault::ImpairmentIsHidden
         | InjectedFault::RerunLeavesMiss
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }

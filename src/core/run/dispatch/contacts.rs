@@ -11,7 +11,7 @@ use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Now, Wall};
 
 use super::{Dispatch, RunContact, Tracked};
-use crate::store::{Execution, State};
+use crate::store::{Condition, Execution, Impairment, State};
 
 /// While this many runs wait for each node on average, no further due time is claimed. A node
 /// cannot start more while the next claims are written to disk.
@@ -98,6 +98,65 @@ impl Dispatch {
     /// Whether `node` has a session.
     pub fn is_reachable(&self, node: NodeId) -> bool {
         self.sessions.contains(&node)
+    }
+
+    /// What is wrong with `node`.
+    pub fn condition(&self, node: NodeId) -> Option<Condition> {
+        self.conditions.get(&node).copied()
+    }
+
+    /// Sets what is wrong with `node`.
+    pub fn set_condition(&mut self, node: NodeId, condition: Option<Condition>) {
+        if self.condition(node) != condition {
+            self.conditions.remove(&node);
+            self.conditions.extend(condition.map(|condition| (node, condition)));
+            self.moves.want_search();
+        }
+    }
+
+    /// Notes a message of `node` after a silence.
+    pub fn responded(&mut self, node: NodeId) {
+        self.moves.want_search();
+        if self.condition(node).is_some_and(|it| it.cause == Impairment::NoResponse) {
+            self.conditions.remove(&node);
+        }
+    }
+
+    /// Continues the conditions that former leaders have recorded. One of an older version has only
+    /// left its alerts.
+    pub(super) fn inherit_conditions(&mut self, state: &State) {
+        for (node, _, alert) in state.notifications().node_alerts() {
+            let cause = Impairment::NoResponse;
+            self.conditions.insert(node, Condition { cause, since: alert.since });
+        }
+        self.conditions.extend(state.conditions());
+        self.forget_removed_nodes(state);
+    }
+
+    pub(super) fn forget_removed_nodes(&mut self, state: &State) {
+        self.conditions.retain(|&node, _| state.member(node).is_some());
+        self.removed.retain(|&node| state.member(node).is_some());
+    }
+
+    /// Whether `node` would start a run now.
+    pub(super) fn can_start(&self, node: NodeId) -> bool {
+        self.sessions.contains(&node)
+            && self.condition(node).is_none_or(|condition| !condition.cause.stops_runs())
+    }
+
+    /// Whether `node` has an open run that is not queued.
+    pub fn has_open_runs(&self, state: &State, node: NodeId) -> bool {
+        self.runs_of(node).into_iter().any(|run| state.open_run(run).is_some())
+    }
+
+    /// Whether the node of `run` may have an order for it, and has reported no process.
+    pub fn may_start_later(&self, run: RunId) -> bool {
+        self.runs.get(&(run.node, run)).is_some_and(|tracked| match tracked.contact {
+            RunContact::Nothing | RunContact::Ordered | RunContact::Starting => {
+                !tracked.has_started
+            }
+            RunContact::Unsent | RunContact::Running(_) | RunContact::Concluding => false,
+        })
     }
 
     /// How long `node` has had no session, as far as this leader knows.

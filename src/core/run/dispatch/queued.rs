@@ -56,9 +56,16 @@ impl Dispatch {
 
     /// Follows the runs that the last applied record has moved into a queue or out of one.
     pub(super) fn update_waits(&mut self, state: &State, now: Now) {
+        for run in state.ended() {
+            self.moves.forget(run.execution.id());
+        }
         let ended = state.ended().iter().map(|run| (run.job, run.execution.id()));
         for (job, run) in state.enqueued().iter().chain(state.dequeued()).copied().chain(ended) {
             self.limit_wait(state, job, run, now);
+        }
+        for &(job, run) in state.enqueued() {
+            // The lock of another node may be free.
+            self.try_move(state, job, run, now);
         }
     }
 

@@ -1,19 +1,15 @@
 //! Decides when and where failed runs are retried, and orders the retries that are recorded.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Now;
 
 use super::contacts::is_manual;
-use super::{Dispatch, RunContact, Tracked, not_before};
+use super::{Dispatch, RunContact, SESSIONS_WITHIN, Tracked, not_before};
 use crate::run::launch;
 use crate::schedule::Scheduler;
 use crate::store::{Record, Retry, State};
-
-/// How long a new leader waits for the session of a node before it lets another node retry a run.
-const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
 
 /// The retries that are not applied yet. Thousands of runs may fail together.
 #[derive(Debug, Default)]
@@ -43,7 +39,7 @@ impl PendingRetries {
     }
 
     /// Whether a retry of the same fire is to run on `node`.
-    fn has_chosen(&self, job: JobId, group: Index, node: NodeId) -> bool {
+    pub(super) fn has_chosen(&self, job: JobId, group: Index, node: NodeId) -> bool {
         self.retried_by(job, group, node).is_some()
     }
 
@@ -116,9 +112,12 @@ impl Dispatch {
             self.checks.arm(by, run);
             return;
         }
-        let is_free =
-            |node| self.sessions.contains(&node) && !self.retries.has_chosen(job, run.group, node);
-        let may_stay = self.sessions.contains(&run.node);
+        let is_free = |node| {
+            self.can_start(node)
+                && !self.retries.has_chosen(job, run.group, node)
+                && !self.moves.has_chosen(run.group, node)
+        };
+        let may_stay = self.can_start(run.node);
         let node = launch::retry_node(state, job, fire, &spec, run, may_stay, &is_free);
         let not_before = now.wall + launch::retry_wait(spec.retry_backoff, run);
         self.retries.decide(job, run, node);

@@ -93,7 +93,10 @@ impl Dispatch {
             }
             let waits_until = tracked.waits_until();
             self.track(run, tracked);
-            if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
+            if self.try_move(state, job, run, now) {
+                // Its move may have been decided while it was queued.
+                self.note(run, RunContact::Concluding);
+            } else if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
                 self.checks.arm(not_before, run);
             } else if self.sessions.contains(&run.node) {
                 self.order(state, job, run, spec.as_ref(), now);

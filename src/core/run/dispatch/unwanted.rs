@@ -57,6 +57,7 @@ impl Dispatch {
     /// The records that must precede the removal of `node`. They end the runs of which this leader
     /// knows more than the state does.
     pub fn before_removal(&mut self, state: &State, node: NodeId, now: Wall) -> Vec<Record> {
+        self.removed.insert(node);
         let mut records = Vec::new();
         for run in self.runs_of(node) {
             let is_known = matches!(self.contact(run), RunContact::Unsent | RunContact::Running(_));

@@ -14,7 +14,7 @@ use super::{
     BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, RunReport, SessionBody, SessionMessage,
 };
 use crate::run::rules;
-use crate::store::Member;
+use crate::store::{Impairment, Member};
 
 /// How long a node waits for the response to its greeting.
 const GREETING_WAIT: Duration = Duration::from_secs(1);
@@ -39,6 +39,8 @@ pub struct LeaderSession {
     beat: Duration,
     /// How often in a row the leader has refused this node.
     refusals: u32,
+    /// Whether any leader has asked for the condition of this node.
+    is_condition_wanted: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,6 +67,7 @@ impl LeaderSession {
             received: Mono(0),
             beat: BEAT_MIN,
             refusals: 0,
+            is_condition_wanted: false,
         }
     }
 
@@ -152,6 +155,18 @@ impl LeaderSession {
         if self.is_open() { self.message(SessionBody::Report(run, report)) } else { None }
     }
 
+    /// Whether a leader has said that every server reads the condition of this node.
+    pub fn is_condition_wanted(&self) -> bool {
+        self.is_condition_wanted
+    }
+
+    /// The message that tells the leader what is wrong with this node. It has no number.
+    pub fn condition(&self, cause: Option<Impairment>) -> Option<(NodeId, SessionMessage)> {
+        let (leader, epoch) = self.leader?;
+        let body = SessionBody::Condition(cause);
+        Some((leader, SessionMessage { epoch, session: self.session, number: 0, body }))
+    }
+
     /// Handles a message from the node `from`. Returns its content, with deadlines in the time of
     /// this node's clock; `None` if the message belongs to another session, or an earlier message
     /// is missing.
@@ -172,7 +187,10 @@ impl LeaderSession {
             self.refusals += u32::from(why.is_some());
             return Some(SessionBody::Over(why));
         }
-        if number != self.next_received {
+        // A node that has stood still would take the delay for a difference between the clocks.
+        let is_late = matches!(body, SessionBody::Welcome(..))
+            && now.since(self.received) > GREETING_WAIT * 2;
+        if number != self.next_received || is_late {
             self.close(now);
             return None;
         }
@@ -189,6 +207,7 @@ impl LeaderSession {
                 self.refusals = 0;
             }
             SessionBody::Beat(..) if self.is_open() => self.phase = SessionPhase::Open(now),
+            SessionBody::ConditionWanted => self.is_condition_wanted = true,
             _ => {}
         }
         if let SessionBody::Order(order) = &mut body {

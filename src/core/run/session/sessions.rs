@@ -7,6 +7,7 @@ use bellwether_base::ident::{Epoch, NodeId};
 use bellwether_base::time::Mono;
 
 use super::{BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, SessionBody, SessionMessage};
+use crate::run::rules;
 use crate::store::Member;
 
 /// For each group of this many nodes, the time between two beats grows by one second.
@@ -41,6 +42,8 @@ struct WorkerSession {
     next_received: u64,
     received: Mono,
     beat_at: Mono,
+    /// Whether the node was asked for its condition.
+    is_asked: bool,
 }
 
 impl Sessions {
@@ -127,6 +130,7 @@ impl Sessions {
                 next_received: 1,
                 received: now,
                 beat_at,
+                is_asked: false,
             };
             self.by_node.insert(from, session);
             self.ended.remove(&from);
@@ -153,9 +157,22 @@ impl Sessions {
     }
 
     /// The next message to `node`, with the content `body`; `None` if it has no open session.
-    pub fn message(&mut self, node: NodeId, body: SessionBody) -> Option<SessionMessage> {
+    pub fn message(&mut self, node: NodeId, mut body: SessionBody) -> Option<SessionMessage> {
         let session = self.by_node.get_mut(&node).filter(|session| session.wants.is_none())?;
+        if let SessionBody::Order(order) = &mut body {
+            order.deadline = rules::leased(order.deadline, session.received);
+        }
         Some(session.message(self.epoch, body))
+    }
+
+    /// The message that asks `node` for its condition, once in each open session.
+    pub fn ask_for_condition(&mut self, node: NodeId) -> Option<SessionMessage> {
+        let session = self.by_node.get_mut(&node)?;
+        if session.is_asked || session.wants.is_some() {
+            return None;
+        }
+        session.is_asked = true;
+        Some(session.message(self.epoch, SessionBody::ConditionWanted))
     }
 
     /// Ends the session of `node`, and returns the message that informs the node. `why` is the

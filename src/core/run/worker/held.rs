@@ -1,8 +1,9 @@
 //! The runs that a worker has accepted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::RunId;
+use bellwether_base::time::Mono;
 
 use super::{HELD_MAX, HeldRun};
 use crate::run::table::RunPhase;
@@ -14,6 +15,8 @@ pub(super) struct HeldRuns {
     /// How many of them have ended. These have no process, but their output uses memory until the
     /// leader has settled them.
     ended: usize,
+    /// The deadlines of those that wait for the disk or for a launcher.
+    deadlines: BTreeSet<(Mono, RunId)>,
 }
 
 impl HeldRuns {
@@ -30,7 +33,7 @@ impl HeldRuns {
         self.runs.get(&run)
     }
 
-    /// A run, of which everything but the phase may be changed.
+    /// A run, of which everything but the phase and the deadline may be changed.
     pub(super) fn get_mut(&mut self, run: RunId) -> Option<&mut HeldRun> {
         self.runs.get_mut(&run)
     }
@@ -46,6 +49,9 @@ impl HeldRuns {
         if has_ended(&held) {
             self.ended += 1;
         }
+        if held.is_unrequested() && !held.is_withdrawn {
+            self.deadlines.insert((held.deadline, run));
+        }
         self.runs.insert(run, held);
     }
 
@@ -54,7 +60,34 @@ impl HeldRuns {
         if has_ended(&held) {
             self.ended -= 1;
         }
+        self.deadlines.remove(&(held.deadline, run));
         Some(held)
+    }
+
+    /// The first deadline of a run whose process was not requested yet.
+    pub(super) fn next_deadline(&self) -> Option<(Mono, RunId)> {
+        self.deadlines.first().copied()
+    }
+
+    /// Withdraws a run whose process was not requested yet. Returns whether there is one.
+    pub(super) fn withdraw(&mut self, run: RunId) -> bool {
+        let Some(held) = self.runs.get_mut(&run).filter(|held| held.is_unrequested()) else {
+            return false;
+        };
+        held.is_withdrawn = true;
+        self.deadlines.remove(&(held.deadline, run));
+        true
+    }
+
+    /// Lets a withdrawn run start until `deadline`. Returns whether there is one.
+    pub(super) fn renew(&mut self, run: RunId, deadline: Mono) -> bool {
+        let Some(held) = self.runs.get_mut(&run).filter(|held| held.is_withdrawn) else {
+            return false;
+        };
+        held.is_withdrawn = false;
+        held.deadline = deadline;
+        self.deadlines.insert((deadline, run));
+        true
     }
 
     /// Notes that a run must end. Returns whether it is here.

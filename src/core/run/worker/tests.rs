@@ -129,6 +129,8 @@ impl Told {
                         RunReport::Starting => "starting",
                         RunReport::Running(_) => "running",
                         RunReport::Ended(..) => "ended",
+                        RunReport::Withdrawn => "withdrawn",
+                        RunReport::Kept => "kept",
                     };
                     format!("{} {what}", run.group)
                 }
@@ -226,6 +228,60 @@ fn orders_wait_for_a_free_place_a_launcher_and_a_durable_epoch_until_their_deadl
     assert_eq!(node.write(), "+accepted 7 1");
     node.now = now(99);
     assert_eq!(node.write(), "+forgotten 7, 7 never", "the disk was too slow");
+}
+
+#[test]
+fn an_order_is_given_back_without_the_disk_unless_its_process_was_requested() {
+    for steps in [
+        &[("withdraw", "7 withdrawn")][..],
+        &[("order", "+accepted 7 1"), ("withdraw", "7 withdrawn"), ("write", "+forgotten 7")],
+        &[("order", "+accepted 7 1"), ("write", "spawn 7 1, 7 starting"), ("withdraw", "7 kept")],
+        &[("order", "+accepted 7 1"), ("wait", "7 never"), ("write", "+forgotten 7")],
+        &[("order", "+accepted 7 1"), ("kill", "7 never"), ("write", "+forgotten 7")],
+        &[
+            ("order", "+accepted 7 1"),
+            ("withdraw", "7 withdrawn"),
+            ("ask", "7 never"),
+            ("order", ""),
+            ("write", "spawn 7 1, 7 starting"),
+        ],
+        // The question gets no second response, which could cross the next order.
+        &[("gone", ""), ("order", ""), ("ask", ""), ("withdraw", "7 withdrawn"), ("back", "")],
+        &[("epoch", "+epoch 2"), ("withdraw", ""), ("write", "7 withdrawn")],
+    ] {
+        let mut node = Told::ready(1);
+        for (step, wanted) in steps {
+            match *step {
+                "order" => node.worker.order(order(7, 1, 99), node.now),
+                "withdraw" => node.worker.receive(SessionBody::Withdraw(run(7)), node.now),
+                "kill" => node.worker.receive(SessionBody::Kill(run(7)), node.now),
+                "ask" => node.worker.question(run(7)),
+                "wait" => node.worker.tick(now(99)),
+                "epoch" => node.worker.leader_began(Epoch(2)),
+                "gone" => node.worker.launcher(LauncherEvent::Gone, node.now),
+                "back" => node.worker.welcome(B, Vec::new(), node.now),
+                _ => {}
+            }
+            let said = if *step == "write" { node.write() } else { node.said() };
+            assert_eq!(said, *wanted, "{step} in {steps:?}");
+        }
+    }
+}
+
+#[test]
+fn an_order_that_is_repeated_after_its_lease_keeps_its_time_of_arrival() {
+    let mut node = Told::ready(1);
+    node.order(order(7, 1, 99));
+    node.write();
+    node.order(order(8, 1, 20));
+    node.now = now(20);
+    node.worker.tick(node.now);
+    assert_eq!(
+        (node.said(), node.worker.longest_wait(node.now).as_nanos()),
+        ("8 never".into(), 20)
+    );
+    node.order(order(8, 1, 40));
+    assert_eq!(node.worker.longest_wait(now(30)).as_nanos(), 30);
 }
 
 #[test]
@@ -579,8 +635,8 @@ fn a_killed_run_is_not_started_or_its_process_is_ended() {
 
     let mut node = Told::ready(9);
     node.order(order(7, 1, 50));
-    assert_eq!(kill(&mut node), "7 starting");
-    assert_eq!(node.write(), "+forgotten 7, 7 never");
+    assert_eq!(kill(&mut node), "7 never", "it does not wait for the disk");
+    assert_eq!(node.write(), "+forgotten 7");
 
     let mut node = Told::ready(9);
     node.order(order(7, 1, 50));

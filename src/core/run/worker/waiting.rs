@@ -6,7 +6,11 @@ use std::time::Duration;
 use bellwether_base::ident::{Epoch, RunId};
 use bellwether_base::time::Mono;
 
+use super::HELD_MAX;
 use crate::run::session::Order;
+
+/// If the leader repeats an order that has expired, it does so within this time.
+const REPEATED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Orders that are not accepted yet, in the order of their claims, which is that of their due
 /// times. The leader limits how many it gives: see
@@ -17,6 +21,9 @@ pub(super) struct WaitingOrders {
     orders: BTreeMap<RunId, (Order, Mono)>,
     arrivals: BTreeSet<(Mono, RunId)>,
     deadlines: BTreeSet<(Mono, RunId)>,
+    /// When the orders had arrived that have just expired, and until when that is of interest.
+    expired: BTreeMap<RunId, Mono>,
+    expired_until: Mono,
 }
 
 impl WaitingOrders {
@@ -28,9 +35,10 @@ impl WaitingOrders {
     pub(super) fn add(&mut self, order: Order, now: Mono) {
         let run = order.spawn.run;
         if !self.contains(run) {
-            self.arrivals.insert((now, run));
+            let arrived = self.expired.remove(&run).unwrap_or(now);
+            self.arrivals.insert((arrived, run));
             self.deadlines.insert((order.deadline, run));
-            self.orders.insert(run, (order, now));
+            self.orders.insert(run, (order, arrived));
         }
     }
 
@@ -49,7 +57,12 @@ impl WaitingOrders {
 
     /// Takes out an order whose deadline has passed, and returns its run.
     pub(super) fn take_late(&mut self, now: Mono) -> Option<RunId> {
+        if now >= self.expired_until || self.expired.len() >= HELD_MAX {
+            self.expired.clear();
+        }
         let &(_, run) = self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?;
+        self.expired.extend(self.orders.get(&run).map(|&(_, arrived)| (run, arrived)));
+        self.expired_until = now + REPEATED_WITHIN;
         self.remove(run).map(|order| order.spawn.run)
     }
 
@@ -70,6 +83,9 @@ impl WaitingOrders {
 
     /// How long the oldest order has been waiting.
     pub(super) fn longest_wait(&self, now: Mono) -> Duration {
-        self.arrivals.first().map_or(Duration::ZERO, |&(arrived, _)| now.since(arrived))
+        let waiting = self.arrivals.first().map(|&(arrived, _)| arrived);
+        let expired = self.expired.values().next().filter(|_| now < self.expired_until);
+        let oldest = waiting.into_iter().chain(expired.copied()).min();
+        oldest.map_or(Duration::ZERO, |arrived| now.since(arrived))
     }
 }

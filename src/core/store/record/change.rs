@@ -32,6 +32,8 @@ pub enum StateChange {
     Completed(JobId, RunId, Rc<str>),
     /// A retry was created because the previous attempt failed.
     Retried(JobId, RunId),
+    /// An open run has the second id instead of the first. They are the same if it had to stay.
+    Moved(JobId, RunId, RunId),
     /// An operator asked to end a run, or to stop retrying it.
     Killed(JobId, RunId),
     /// The cluster was paused or resumed.
@@ -44,8 +46,9 @@ pub enum StateChange {
     Checkpoint,
     /// A job of a restore was staged.
     Staged,
-    /// The leader has noted why it decided nothing for some time, or which notifications it has
-    /// decided or delivered; or former versions of a job were forgotten; or leftovers are killed.
+    /// The leader has noted why it decided nothing for some time, which notifications it has
+    /// decided or delivered, or the condition of a node; or former versions of a job were
+    /// forgotten; or leftovers are killed.
     Noted,
     /// Jobs were restored; jobs that the restore does not contain may have been removed. The
     /// restored jobs come first, then the removed ones, each in order of name.
@@ -69,6 +72,7 @@ impl StateChange {
             | Self::Ended(job, _)
             | Self::Completed(job, ..)
             | Self::Retried(job, _)
+            | Self::Moved(job, ..)
             | Self::Killed(job, _)
             | Self::Skipped(job) => Some(job),
             Self::EpochStarted(_)

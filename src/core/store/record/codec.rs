@@ -41,7 +41,8 @@ use crate::store::runs::lost::Lost;
 /// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
 /// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
-/// Schema 8 is [`Feature::Controls`], and schema 9 [`Feature::Outcomes`].
+/// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
+/// [`Feature::Conditions`].
 pub const SCHEMA: u16 = 9;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
@@ -70,6 +71,8 @@ variants!(Record "kind" {
     Interruption = 18 "interruption" (interruption as ..),
     Notifications = 19 "notices" (changes as ..),
     Rollback = 20 "rollback" (rollback as ..),
+    Move = 21 "move" { run, node },
+    Condition = 22 "condition" { node, condition },
 });
 
 impl State {
@@ -118,6 +121,7 @@ impl Record {
             ) => Feature::Controls.schema(),
             Self::Operation(Operation::KillLeftovers(..)) => Feature::Leftovers.schema(),
             Self::Operation(Operation::PlanSilence(..)) => Feature::Outcomes.schema(),
+            Self::Move { .. } | Self::Condition { .. } => Feature::Conditions.schema(),
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,
             Self::Interruption(_) => Feature::Past.schema(),

@@ -6,6 +6,7 @@
 
 pub(super) mod change;
 pub(super) mod codec;
+pub(super) mod condition;
 pub(super) mod report;
 
 use bellwether_base::exec::order::AbnormalEnd;
@@ -19,6 +20,7 @@ use super::interruptions::Interruption;
 use super::jobs::facts::{Facts, JobTiming};
 use super::notifications::NotificationChanges;
 use crate::job::Counts;
+use condition::Condition;
 
 /// Maximum number of nodes that one claim targets.
 pub const TARGETS_MAX: usize = 1_024;
@@ -101,6 +103,20 @@ pub enum Record {
     Interruption(Interruption),
     /// Notifications were decided, delivered or given up.
     Notifications(Box<NotificationChanges>),
+    /// A run without a process gets another node. The first one can no longer start it.
+    Move {
+        /// The run, with its first node.
+        run: RunId,
+        /// The node that takes it.
+        node: NodeId,
+    },
+    /// The condition of a node has changed.
+    Condition {
+        /// The node.
+        node: NodeId,
+        /// What is wrong with it now.
+        condition: Option<Condition>,
+    },
 }
 
 impl Record {

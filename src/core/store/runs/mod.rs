@@ -2,8 +2,8 @@
 //!
 //! The `history` of a job holds its open `fires`, and a `summary` of each ended run. `due_times`
 //! reads the outcomes from it, and `verdicts` from those whether the job is failing. `admission`
-//! decides when a run may start, with the table of `locks`, and `lost` keeps the runs whose node
-//! could not be reached.
+//! decides when a run may start, with the table of `locks`. `moves` gives a run another node, and
+//! `lost` keeps the runs whose node could not be reached.
 
 mod admission;
 pub(super) mod due_times;
@@ -11,6 +11,7 @@ pub(super) mod fires;
 pub(super) mod history;
 pub(super) mod locks;
 pub(super) mod lost;
+mod moves;
 pub(super) mod summary;
 mod verdicts;
 

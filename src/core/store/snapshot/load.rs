@@ -10,7 +10,7 @@ use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Second, Wall};
 
 use super::{
-    AUDIT, AUDIT_COUNTS, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INTERRUPTION, JOB,
+    AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INTERRUPTION, JOB,
     NOTIFICATIONS, OPEN_FIRE, PAUSE, PLANNED_SILENCES, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED,
     SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
 };
@@ -27,6 +27,7 @@ use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, Revision, SKIPS_MAX};
 use crate::store::members::FORMER_NAMES_MAX;
 use crate::store::notifications::NotificationEntry;
 use crate::store::record::codec::OF_JOB;
+use crate::store::record::condition::Condition;
 use crate::store::record::{RestorePart, Skip};
 use crate::store::runs::fires::{Fire, Queue};
 use crate::store::runs::lost::LOST_MAX;
@@ -113,6 +114,7 @@ impl SnapshotLoader {
                 AUDIT_COUNTS => self.add_audit_counts(input.get()?)?,
                 PAUSE => self.add_pause(input.get()?, input.get()?)?,
                 DRAIN_TIME => self.add_drain_time(input.get()?, input.get()?)?,
+                CONDITION => self.add_condition(input.get()?, input.get()?)?,
                 FORMER_NAME => self.add_name((input.get()?, input.get()?), input.get()?)?,
                 INTERRUPTION => self.add_interruption(input.get()?)?,
                 NOTIFICATIONS => self.add_notification(input.get()?)?,
@@ -186,14 +188,27 @@ impl SnapshotLoader {
     }
 
     fn add_drain_time(&mut self, node: NodeId, at: Second) -> Result<(), SnapshotError> {
-        let State { drained, drain_times, former, .. } = &mut self.state;
+        let State { drained, drain_times, conditions, former, .. } = &mut self.state;
         let follows = drain_times.last_key_value().is_none_or(|(last, _)| *last < node);
         drain_times.insert(node, at);
-        let is_valid = follows && drained.contains(&node) && former.is_empty();
+        let is_valid =
+            follows && drained.contains(&node) && conditions.is_empty() && former.is_empty();
         if self.position == LoadPosition::Header && is_valid {
             Ok(())
         } else {
             Err(SnapshotError::Order("times of drains out of order"))
+        }
+    }
+
+    fn add_condition(&mut self, node: NodeId, condition: Condition) -> Result<(), SnapshotError> {
+        let State { members, conditions, former, .. } = &mut self.state;
+        let follows = conditions.last_key_value().is_none_or(|(last, _)| *last < node);
+        conditions.insert(node, condition);
+        let is_valid = follows && members.contains_key(&node) && former.is_empty();
+        if self.position == LoadPosition::Header && is_valid {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("conditions of nodes out of order"))
         }
     }
 

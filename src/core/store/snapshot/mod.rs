@@ -56,6 +56,7 @@ pub(super) const VERSION: u8 = 16;
 pub(super) const RESULTS: u8 = 17;
 pub(super) const PLANNED_SILENCES: u8 = 18;
 pub(super) const DRAIN_TIME: u8 = 19;
+pub(super) const CONDITION: u8 = 20;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -345,7 +346,10 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let pause = pause.map(|it| Encoder::new().u8(PAUSE).put(&it.until).put(&it.author).take());
     let drains = state.drain_times.iter();
     let drains = drains.map(|(node, at)| Encoder::new().u8(DRAIN_TIME).put(node).put(at).take());
-    let of_nodes = drains.chain(names);
+    let conditions = state
+        .conditions()
+        .map(|(node, it)| Encoder::new().u8(CONDITION).put(&node).put(&it).take());
+    let of_nodes = drains.chain(conditions).chain(names);
     header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions).chain(notifications)
 }
 

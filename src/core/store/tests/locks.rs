@@ -43,6 +43,30 @@ fn runs_get_a_lock_in_order_of_claim_whatever_their_job_and_trigger() {
 }
 
 #[test]
+fn a_run_that_moves_requests_its_lock_on_its_new_node() {
+    let nodes = [("node 1 a", "members"), ("node 2 b", "members"), ("node 3 c", "members")];
+    for (job, steps) in [
+        ("put a lock=db", [("move 5.1 2", "moved 4 5.2"), ("locks", "db: 5.2 +1")]),
+        ("put a lock=db", [("move 6.1 2", "moved 4 6.2"), ("locks", "db: 5.1 +1")]),
+        ("put a lock=db scope=node", [("move 5.1 2", "moved 4 5.2"), ("locks", "db: 6.1 5.2 +0")]),
+        ("put a lock=db scope=node", [("move 6.1 2", "moved 4 6.2"), ("locks", "db: 5.1 6.2 +0")]),
+        ("put a lock=db queue=1", [("move 6.1 2", "moved 4 6.2"), ("locks", "db: 5.1 +0")]),
+        ("put a each", [("move 5.1 2", "stays"), ("move 9.1 2", "void")]),
+        ("put a", [("move 5.1 1", "stays"), ("move 5.1 4", "stays")]),
+        ("put a", [("drain 2", "members"), ("move 5.1 2", "stays")]),
+        ("put a", [("kill 5.1", "killed 4 5.1"), ("move 5.1 2", "stays")]),
+        ("put a", [("claim 4 hand on=1,2", "claimed 4 as 7"), ("move 7.1 2", "stays")]),
+    ] {
+        let claims = [
+            (job, "put 4"),
+            ("claim 4 hand", "claimed 4 as 5"),
+            ("claim 4 hand", "claimed 4 as 6"),
+        ];
+        check(job, &[&nodes[..], &claims, &steps].concat());
+    }
+}
+
+#[test]
 fn a_retry_needs_the_lock_again_and_is_ahead_of_later_claims() {
     check(
         "retry",

@@ -1,6 +1,7 @@
 //! Random records that mostly fit the state to which they are applied.
 
 use super::*;
+use crate::store::tests::random_records::any_condition;
 
 /// A record that a leader might write next, or one that is slightly outdated.
 fn next_record(rng: &mut Rng, state: &State) -> Record {
@@ -63,7 +64,14 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
                 _ => Operation::Silence(job, Second(until), any_text(rng, 9)),
             })
         }
-        16..50 => claim_of(rng, state, job),
+        16 => {
+            Record::Condition { node: node(rng.below(9) as u32 + 1), condition: any_condition(rng) }
+        }
+        17..21 if state.open_runs().len() > 0 => {
+            let open: Vec<RunId> = state.open_runs().map(|(run, _)| run).collect();
+            Record::Move { run: any(rng, &open), node: node(rng.below(6) as u32 + 1) }
+        }
+        17..50 => claim_of(rng, state, job),
         50..70 if state.owed_retries().len() > 0 => retry_of(rng, state),
         50..90 => end_of(rng, state),
         97 if rng.chance(1, 2) => any_record(rng, 19),

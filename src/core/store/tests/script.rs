@@ -42,6 +42,10 @@ impl World {
             StateChange::Retried(job, run) => {
                 format!("retried {job} {}.{}.{}", run.group, run.node.get(), run.attempt)
             }
+            StateChange::Moved(_, from, to) if from == to => "stays".into(),
+            StateChange::Moved(job, _, run) => {
+                format!("moved {job} {}.{}", run.group, run.node.get())
+            }
             StateChange::Killed(job, run) => {
                 format!("killed {job} {}.{}", run.group, run.node.get())
             }
@@ -171,6 +175,7 @@ impl World {
                 node: node(number("on").unwrap() as u32),
                 not_before: Second(900).wall(),
             }),
+            "move" => Record::Move { run: run_id(words[1]), node: nodes(words[2])[0] },
             "skip" => Record::Skip(Skip {
                 job: job(),
                 clock_era: number("era").map_or(self.state.clock_era(), |era| era as u32),

@@ -46,7 +46,8 @@ fn replies(node: &mut Node) -> Vec<u16> {
 fn messages(node: &mut Node) -> Vec<PeerMessage> {
     let effects = std::iter::from_fn(|| node.poll_effect());
     let message = |effect| if let Effect::Send(_, message) = effect { Some(message) } else { None };
-    effects.filter_map(message).collect()
+    // The node has no launcher, and reports that.
+    effects.filter_map(message).filter(|it| !matches!(it, PeerMessage::Session(_))).collect()
 }
 
 /// A former leader that now follows another node, of an older version.

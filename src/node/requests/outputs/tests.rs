@@ -128,8 +128,10 @@ impl Client {
     /// Carries out all effects.
     fn step(&mut self, node: &mut Node, left: Left) {
         let now = node.now;
+        let mut commits = Vec::new();
         while let Some(effect) = node.poll_effect() {
             match effect {
+                Effect::Commit(_) => commits.push(effect),
                 Effect::Reply(_, response) => {
                     self.status = response.status;
                     let is_range = |(name, _): &&(_, _)| *name == "Content-Range";
@@ -166,6 +168,7 @@ impl Client {
                 _ => {}
             }
         }
+        node.effects.queue().extend(commits);
     }
 
     fn take(&mut self, node: &mut Node, id: StreamId) {

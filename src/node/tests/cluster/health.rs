@@ -97,7 +97,7 @@ fn a_node_that_lives_on_after_a_closed_connection_soon_gets_runs_again() {
 }
 
 /// The notifications about the node `at` that were decided so far.
-fn told(world: &World, at: usize) -> Vec<NotificationKind> {
+pub(super) fn told(world: &World, at: usize) -> Vec<NotificationKind> {
     let decided = world.watch.committed.iter().flat_map(|raw| match decode(raw).record {
         Record::Notifications(changes) => changes.decided,
         _ => Vec::new(),

@@ -52,6 +52,9 @@ pub(super) fn named(name: &str) -> Option<InjectedFault> {
         InjectedFault::KillLostOnFailover,
         InjectedFault::PauseIsOwed,
         InjectedFault::SnapshotWithoutOpenRuns,
+        InjectedFault::MoveWithoutWithdrawal,
+        InjectedFault::OrderOutlivesLease,
+        InjectedFault::ImpairmentIsHidden,
     ];
     let all = FAULTS.iter().chain(&OF_ONE).map(|&(fault, ..)| fault).chain(steered);
     let all = all.chain(OF_LOCKS.iter().chain(&OF_VIEWS).map(|&(fault, _)| fault));
@@ -60,7 +63,7 @@ pub(super) fn named(name: &str) -> Option<InjectedFault> {
 
 /// Whether a simulation has ended with `complaint`, or with a broken invariant of the product. Any
 /// other panic may be a bug of the simulation.
-fn is_detection(panic: Option<Box<dyn Any + Send>>, complaint: &str) -> bool {
+pub(super) fn is_detection(panic: Option<Box<dyn Any + Send>>, complaint: &str) -> bool {
     let Some(panic) = panic else { return false };
     let message = match panic.downcast_ref::<String>() {
         Some(message) => message.as_str(),

@@ -623,22 +623,16 @@ fn a_leader_that_wakes_after_a_minute_orders_nothing() {
     }
 }
 
-/// A node has no launcher, and its session breaks several times. So it is asked about an unknown
-/// run more than once, and after each answer, the run is ordered.
+/// In each new session, the leader repeats the order of a run that has a timeout.
 fn ordered_twice() {
     let mut world = calm(3, 5);
-    with_job(&mut world, r#""all""#, Duration::from_secs(2));
+    with_job(&mut world, r#""all","timeout":"1m""#, Duration::from_secs(20));
     let leader = world.leader().unwrap();
     let other = follower(&world);
-    world.fault(Fault::Launcher(other, 40 * SECOND));
-    world.pass(SECOND);
     let run = run_manually(&mut world, other);
-    world.fault(Fault::Break(leader, other));
-    for _ in 0..6 {
-        world.pass(5 * SECOND / 2);
-        world.fault(Fault::OneWay(leader, other, SECOND));
-        world.pass(9 * SECOND / 10);
-        world.fault(Fault::Break(leader, other));
+    for _ in 0..2 {
+        world.pass(5 * SECOND);
+        world.input(leader, Input::PeerDisconnected(run.node));
     }
     world.pass(30 * SECOND);
     assert!(world.machines[other].launcher.started.contains_key(&run));

@@ -69,6 +69,11 @@ impl World {
                     skip.reason
                 )
             }
+            Record::Move { run, node } => format!("{run} moves to {node}"),
+            Record::Condition { node, condition: Some(it) } => {
+                format!("{node} {}", it.cause.predicate())
+            }
+            Record::Condition { node, condition: None } => format!("{node} works again"),
             Record::Retry(retry) => format!("{} is tried again on {}", retry.run, retry.node),
             Record::ClockCorrected { to } => {
                 format!("the clock is corrected to {}", civil::format_utc(to.wall()))
@@ -117,12 +122,17 @@ impl World {
             SessionBody::Report(run, RunReport::Ended(ending, _)) => {
                 format!("{run} ended: {:?}", ending.end)
             }
+            SessionBody::Withdraw(run) => format!("give {run} back"),
+            SessionBody::Report(run, RunReport::Withdrawn) => format!("{run} is given back"),
+            SessionBody::Report(run, RunReport::Kept) => format!("{run} may have started"),
             SessionBody::Kill(run) => format!("end {run}"),
             SessionBody::Publish(run, _) => format!("log the output of {run}"),
             SessionBody::Settle(run) => format!("the end of {run} is committed"),
             SessionBody::Over(Some(why)) => format!("no: {why}"),
             SessionBody::Greeting(_)
             | SessionBody::Beat(..)
+            | SessionBody::ConditionWanted
+            | SessionBody::Condition(_)
             | SessionBody::Welcome(..)
             | SessionBody::Over(None) => return,
         };

@@ -14,9 +14,7 @@ use bellwether_base::time::Wall;
 use bellwether_consensus::journal::RawRecord;
 use bellwether_core::job::Spec;
 use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::store::{
-    Ending, Entry, FinalState, Overlap, Reason, Record, State, StateChange,
-};
+use bellwether_core::store::{Entry, FinalState, Overlap, Reason, Record, State, StateChange};
 
 use super::super::disk;
 use super::super::oracle::Oracle;
@@ -211,6 +209,10 @@ impl Watch {
             (StateChange::Retried(_, run), Record::Retry(retry)) => {
                 self.retries.insert(*run, (t, retry.not_before));
             }
+            (StateChange::Moved(_, from, to), _) => {
+                let retry = self.retries.remove(from);
+                self.retries.extend(retry.map(|retry| (*to, retry)));
+            }
             (StateChange::Ended(_, run), Record::Finished(_)) => {
                 self.ended(*run, entry, machines, t);
             }
@@ -334,12 +336,8 @@ impl Watch {
             }
             other => panic!("{run} is asked for, and the runs log has {other:?}"),
         }
-        // A leader that gives up an unreachable node can't know which runs this node still starts.
-        let given_up = |ending: &Ending| {
-            matches!(ending.reason, Some(Reason::Forgotten | Reason::NodeRemoved))
-        };
-        let may_start = self.oracle.ending(run).is_none_or(given_up);
-        assert!(may_start, "{run} has ended and is started");
+        assert_eq!(self.oracle.ending(run), None, "{run} has ended and is started");
+        assert!(!self.oracle.moved.contains(&run), "{run} is moved and started");
         assert!(self.oracle.has_begun(run), "{run} is started, and nothing before it has failed");
         let by_itself = claim.is_some_and(|claim| machine.led.is_some_and(|e| e >= claim.epoch));
         let ordered = machine.orders.contains_key(&run);

@@ -6,6 +6,7 @@ use bellwether_core::job::{Concurrency, Feature, Spec};
 use bellwether_core::store::{Claim, Ending, FinalState, Job, Queue, Reason, StateChange};
 
 use super::Oracle;
+use crate::tests::launcher::Launchers;
 use crate::tests::turns::Admission;
 
 impl Oracle {
@@ -63,6 +64,29 @@ impl Oracle {
         assert_eq!(open, claim.targets.len() - skipped, "{}: {what}", spec.name);
     }
 
+    /// Checks that a run moves only without a process, and only if its job may choose its nodes.
+    pub(super) fn move_run(&mut self, from: RunId, to: RunId, launchers: &dyn Launchers) {
+        self.counts.moves += 1;
+        let has_started = launchers.launcher_of(from.node).started.contains_key(&from);
+        assert!(!has_started, "{from} is moved and started");
+        assert!(!self.claimed[&from.group].runs_on_each(), "{from} leaves its node");
+        assert!(!self.ended.contains_key(&from) && !self.killed.contains(&from), "{from} is over");
+        assert!(!self.ended.contains_key(&to), "{to} is made twice");
+        self.moved.insert(from);
+        self.moved.remove(&to);
+        for next in self.retried.values_mut().filter(|next| **next == from) {
+            *next = to;
+        }
+        if let Some((_, targets)) = self.fires.get_mut(&from.group)
+            && from.attempt == 1
+        {
+            targets.retain(|&node| node != from.node);
+            targets.push(to.node);
+        }
+        self.turns.rename(from, to);
+        self.slots.rename(from, to);
+    }
+
     /// Checks which runs are queued after a record.
     pub(super) fn take_turns(&mut self, change: &StateChange, wall: Wall) {
         let jobs: Vec<JobId> = match *change {
@@ -70,6 +94,7 @@ impl Oracle {
             | StateChange::Ended(job, _)
             | StateChange::Completed(job, ..)
             | StateChange::Retried(job, _)
+            | StateChange::Moved(job, ..)
             | StateChange::Killed(job, _)
             | StateChange::JobPut(job)
             | StateChange::JobDeleted(job) => vec![job],

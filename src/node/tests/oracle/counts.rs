@@ -34,6 +34,7 @@ pub(crate) struct Counts {
     /// Histories that were cleared.
     pub(crate) cleared: u64,
     pub(crate) reruns: u64,
+    pub(crate) moves: u64,
     /// Jobs that were enabled, and pauses that were ended, because their time had come.
     pub(crate) expiries: u64,
 }
@@ -62,6 +63,7 @@ impl Counts {
         self.replaced += other.replaced;
         self.cleared += other.cleared;
         self.reruns += other.reruns;
+        self.moves += other.moves;
         self.expiries += other.expiries;
     }
 }

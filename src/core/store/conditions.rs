@@ -1,0 +1,52 @@
+//! What keeps nodes from working, as the leader has recorded it.
+//!
+//! The leader knows a condition before the journal has it, and also while nothing can be committed.
+//! The record lets the other servers show it, and the next leader keep its beginning.
+
+use bellwether_base::ident::NodeId;
+
+use super::record::MemberState;
+use super::record::condition::{Condition, Impairment};
+use super::{State, StateChange};
+
+impl State {
+    /// The recorded condition of `node`; `None` if nothing is wrong with it.
+    pub fn condition(&self, node: NodeId) -> Option<Condition> {
+        self.conditions.get(&node).copied()
+    }
+
+    /// All recorded conditions, in order of node.
+    pub fn conditions(&self) -> impl Iterator<Item = (NodeId, Condition)> {
+        self.conditions.iter().map(|(&node, &condition)| (node, condition))
+    }
+
+    /// Whether `node` neither starts nor ends runs, although it does not count as failed: it
+    /// responds, or it has left the cluster.
+    pub fn is_unable(&self, node: NodeId) -> bool {
+        match self.condition(node).map(|condition| condition.cause) {
+            Some(Impairment::NoResponse) => {
+                self.member(node).is_some_and(|member| member.state == MemberState::Left)
+            }
+            Some(cause) => cause.stops_runs(),
+            None => false,
+        }
+    }
+
+    /// Why `node`, which has failed or is unable, does no work.
+    pub fn impairment_of_stuck(&self, node: NodeId) -> Impairment {
+        let cause = self.condition(node).map(|condition| condition.cause);
+        cause.filter(|cause| cause.stops_runs()).unwrap_or(Impairment::NoResponse)
+    }
+
+    pub(super) fn set_condition(&mut self, node: NodeId, new: Option<Condition>) -> StateChange {
+        match new {
+            Some(condition) if self.members.contains_key(&node) => {
+                self.conditions.insert(node, condition);
+            }
+            Some(_) | None => {
+                self.conditions.remove(&node);
+            }
+        }
+        StateChange::Noted
+    }
+}
