@@ -10,7 +10,7 @@ import { background } from "./page.js";
 import { mayForAll } from "./roles.js";
 import { stateOf } from "./run-table.js";
 import { OPEN_STATES, banner, mark } from "./states.js";
-import { count, jobLink, quote, runPath, sentence, time } from "./text.js";
+import { count, jobLink, quote, runPath, sentence, time, words } from "./text.js";
 
 const PAGE_SIZE = 50;
 const OPEN_RUNS_MAX = 200;
@@ -66,16 +66,21 @@ const nodeTable = (nodes, voters, runs) => table(
   ["State", "Node", "Role", "Vote", "Open runs", "Tags", "Last seen", "Version", unseen("Actions")],
   nodes.map((node) => [
     node.id,
-    mark(node.drained && node.statusText === "alive" ? "drained" : node.statusText),
+    stateOfNode(node),
     [h("span.name", node.Name), h("small.below", node.Addr)],
     h("span.whole", node.role),
     h("span.whole", voteOf(node, voters)),
     runsOn(node.Name, runs),
     tagsOf(node),
-    time(node.last_seen),
+    time(node.last_seen ?? (node.statusText === "failed" ? node.condition?.since : undefined)),
     [h("span.whole", node.version), node.tzdata && h("small.below", `tzdata ${node.tzdata}`)],
-    mayForAll("admin") && nodeActions(node),
+    mayForAll("admin") && nodeActions(node, voteOf(node, voters) === "voter"),
   ]));
+
+function stateOfNode({ statusText: status, drained, condition }) {
+  if (status !== "alive") return mark(status);
+  return condition ? mark("warning", words(condition.cause)) : mark(drained ? "drained" : status);
+}
 
 function voteOf({ id }, voters) {
   if (!voters) return "unknown";
@@ -107,7 +112,7 @@ function tagsOf({ Tags: tags }) {
   ];
 }
 
-function nodeActions({ Name: name, statusText: status, drained }) {
+function nodeActions({ Name: name, statusText: status, drained }, isVoter) {
   const verb = drained ? "undrain" : "drain";
   return h("div.tools",
     status !== "left" && action(drained ? "Undrain" : "Drain", {
@@ -115,7 +120,13 @@ function nodeActions({ Name: name, statusText: status, drained }) {
       command: `bellwether node ${verb} ${name}`,
       done: `${name} gets ${drained ? "new runs again" : "no new runs"}.`,
     }),
-    status === "failed" && action("Remove", {
+    status === "failed" && isVoter && action("Remove vote", {
+      method: "DELETE",
+      path: path("voters", name),
+      command: `bellwether voters remove ${name}`,
+      done: `${name} is being removed from the voters.`,
+    }, { question: `Remove ${name} from the voters?` }),
+    status === "failed" && !isVoter && action("Remove", {
       method: "DELETE",
       path: path("members", name),
       command: `bellwether node remove ${name}`,

@@ -59,6 +59,19 @@ export const killButton = (run, job = { name: run.job_name }) =>
   }, { question: `Kill the run on ${run.node_name}?` });
 
 /**
+ * Gives up an open run whose node does not respond, which frees its lock.
+ * @param {object} run
+ * @param {object} [job]
+ * @returns {Element | false}
+ */
+export const forgetButton = (run, job = { name: run.job_name }) =>
+  Boolean(run.unknown_since) && may("write", job) && action("Forget", {
+    path: path("jobs", run.job_name, "executions", run.id, "forget"),
+    command: `bellwether kill ${run.id} --forget`,
+    done: `The run of ${run.job_name} is recorded as lost.`,
+  }, { question: `It may still be running on ${run.node_name}. Forget it?` });
+
+/**
  * Silences the notifications of a job, or ends the silence.
  * @param {object} job
  * @param {boolean} isSilenced

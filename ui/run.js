@@ -2,7 +2,7 @@
 
 import { get, getOptional, getRuns, path } from "./api.js";
 import { card, facts, h, lasting } from "./dom.js";
-import { killButton, rerunButton } from "./job-actions.js";
+import { forgetButton, killButton, rerunButton } from "./job-actions.js";
 import { commandOf } from "./job-facts.js";
 import { outputPanel } from "./output.js";
 import {
@@ -43,6 +43,7 @@ export function runView(name, id) {
     tools: ({ run, history, job }) => [
       job && canRerun(run) && rerunButton(job, run, { class: "main", "data-key": "r" }),
       killButton(run, job ?? undefined),
+      forgetButton(run, job ?? undefined),
       job && !run.node_name && explainLink(run),
       neighbours(run, history),
     ],

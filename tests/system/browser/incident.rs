@@ -130,10 +130,15 @@ fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question(
     tab.sees(&format!("The kill waits for n{}, which does not respond", victim + 1));
     assert!(!tab.text().contains("SIG"), "{}", tab.text());
     tab.go("#/nodes", "unknown");
-    let forget = format!("/v1/jobs/dump/executions/{id}/forget");
-    wait_until(DEADLINE, "it is lost", || (client.post(&forget, "").status == 200).then_some(()));
+    tab.sees("Remove vote");
+    let forget = format!("/v1/jobs/dump/executions/{id}/forget?dry-run");
+    wait_until(DEADLINE, "it is gone", || (client.post(&forget, "").status == 200).then_some(()));
+    tab.go(&format!("#/jobs/dump/runs/{id}"), "Forget");
+    tab.click(".heading", "Forget");
+    tab.click(".heading", "It may still be running on");
+    wait_until(DEADLINE, "it is lost", || (runs()[0]["state"] == "lost").then_some(()));
     add_job(&cluster.servers[leader], "dump", json!({"command": "true", "run_on": "any"}));
-    tab.go(&format!("#/jobs/dump/runs/{id}"), "Lost");
+    tab.sees("Lost");
     tab.click(".heading", "Rerun");
     tab.sees("It may still be running");
     assert_eq!(runs()[1], Value::Null, "the button asks first");
