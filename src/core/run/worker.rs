@@ -206,11 +206,16 @@ impl Worker {
 
     /// Ends `run`, or does not start it, and reports it.
     fn kill(&mut self, run: RunId, now: Now) {
-        self.withdraw(run, now);
+        let is_withdrawn = self.runs.contains(run) && self.withdraw(run, now);
+        self.waiting.remove(run);
         if self.runs.kill(run) {
             self.step(run, RunEvent::Killed, now);
         }
-        self.question(run);
+        if is_withdrawn && self.epoch_durable {
+            self.push(WorkerTask::Report(run, RunReport::NeverStarted));
+        } else {
+            self.question(run);
+        }
     }
 
     /// Gives up the order for `run`, unless it may have a process. Returns whether it has none.
@@ -233,11 +238,14 @@ impl Worker {
 
     /// Writes the last output of `run` to the logs of this node.
     fn publish(&mut self, run: RunId, logged: Box<LoggedRun>) {
-        let phase = self.runs.get(run).map(|held| &held.phase);
-        if let Some(RunPhase::Ending(ending, tail) | RunPhase::Ended(ending, tail)) = phase {
-            let lines = logged_lines(tail, ending.output_bytes);
-            self.push(WorkerTask::Publish(logged, lines));
-        }
+        let lines = match self.runs.get(run).map(|held| &held.phase) {
+            Some(RunPhase::Ending(..)) if !self.is_disk_full => return,
+            Some(RunPhase::Ending(ending, tail) | RunPhase::Ended(ending, tail)) => {
+                logged_lines(tail, ending.output_bytes)
+            }
+            _ => return,
+        };
+        self.push(WorkerTask::Publish(logged, lines));
     }
 
     /// Handles the report that `record`, which [`Worker::poll`] has returned, is on disk.
