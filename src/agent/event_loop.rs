@@ -219,7 +219,7 @@ impl Agent<'_> {
         self.dirty.extend(self.conns.handle_timeouts(self.now));
         self.shake_hands();
         self.pump();
-        if let Some(event) = self.link.flush() {
+        for event in self.link.flush(self.now.mono) {
             self.input(Input::Launcher(event));
         }
         self.tend_peers();

@@ -14,12 +14,13 @@ use bellwether_base::codec::fields;
 use bellwether_base::exec::order::{Process, Program, SpawnOrder, StartStage};
 use bellwether_base::exec::{NICE_MAX, OUTPUT_FILE, ProcessLimits, is_delivery};
 use bellwether_base::ident::{BootId, RunId};
+use bellwether_base::time::Mono;
 use bellwether_sys::limits::Resource;
 use bellwether_sys::process::{self, Pid};
 use bellwether_sys::spawn::{
     self, Containment, Image, OrRoot, SpawnReport, SpawnStep, Spawned, StartError,
 };
-use bellwether_sys::{file, limits, signal};
+use bellwether_sys::{clock, file, limits, signal};
 
 use super::mounts;
 use super::policy::Policy;
@@ -107,13 +108,15 @@ impl Surroundings {
         })
     }
 
-    /// Starts the process of `order`. Does not wait for its execve(2).
+    /// Starts the process of `order`. Does not wait for its execve(2). `None` if the `deadline` has
+    /// passed, for instance while a secret was read from a file system that hangs.
     pub(super) fn start(
         &self,
         order: &SpawnOrder,
+        deadline: Option<Mono>,
         containment: Containment<'_>,
         secrets: &mut RunSecrets,
-    ) -> Result<Child, SpawnError> {
+    ) -> Result<Option<Child>, SpawnError> {
         let at = |stage| {
             move |error: io::Error| (stage, error.raw_os_error().unwrap_or(0), String::new())
         };
@@ -149,10 +152,13 @@ impl Surroundings {
         // Only root may put a process into the cgroups of a launcher with a policy.
         let rights =
             if containment.cgroup.is_some() { self.policy.rights() } else { FileRights::OWN };
+        if deadline.is_some_and(|at| at <= clock::mono()) {
+            return Ok(None);
+        }
         let started = rights
             .as_root(|| spawn::spawn_contained(image, input.as_fd(), writer.as_fd(), containment));
         let Spawned { pid, report } = started.map_err(refused)?;
-        Ok(Child { run: order.run, pid, output: Some(output), report: Some(report), copier })
+        Ok(Some(Child { run: order.run, pid, output: Some(output), report: Some(report), copier }))
     }
 
     /// Starts a process of the job's user that writes all output into `file` and passes it on to

@@ -34,6 +34,8 @@ pub(super) struct AgentLink {
     pub(super) any_writer: Vec<String>,
     /// The last [`LauncherReply::Policy`] on this connection.
     pub(super) policy: Option<PolicyStatus>,
+    /// The [`LauncherRequest::Deadline`] for the next order.
+    pub(super) deadline: Option<Mono>,
     reader: RequestReader,
     readable: bool,
     out: Buffer,
@@ -49,6 +51,7 @@ impl AgentLink {
             since,
             any_writer: Vec::new(),
             policy: None,
+            deadline: None,
             reader: RequestReader::default(),
             // Assume that the socket is readable: bytes that arrived before its registration cause
             // no event.

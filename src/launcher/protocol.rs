@@ -17,6 +17,7 @@ use bellwether_base::exec::order::{
 };
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::{Instance, NodeId, RunId};
+use bellwether_base::time::Mono;
 
 use super::spool::SpoolLimits;
 
@@ -32,7 +33,8 @@ use super::spool::SpoolLimits;
 /// version 3, a launcher does not say [`LauncherReply::Policy`]. In version 4, a launcher says
 /// neither [`LauncherReply::Tracking`] nor [`LauncherReply::OrphanEnded`], and does not report a
 /// lack of memory. An agent neither gives an order with secrets or limits of the whole run nor says
-/// [`LauncherCommand::KillOrphan`]. In version 5, nothing is said about leftover processes.
+/// [`LauncherCommand::KillOrphan`]. In version 5, nothing is said about leftover processes, and
+/// there are neither beats nor deadlines.
 pub const VERSION: u32 = 6;
 /// The first version whose launchers find all processes of a run.
 pub const TRACKING_VERSION: u32 = 5;
@@ -57,6 +59,10 @@ const SPOOL: u8 = 5;
 const STOP: u8 = 6;
 /// The kind of the agent's message about its program.
 const PROGRAM: u8 = 7;
+/// The kind of the agent's beat.
+const BEAT: u8 = 11;
+/// The kind of the deadline of an order.
+const DEADLINE: u8 = 12;
 
 /// Why a connection has to end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -116,6 +122,10 @@ pub enum LauncherRequest {
     Stop,
     /// The path of the program that the agent runs. The launcher follows an upgrade.
     Program(String),
+    /// Respond with a [`LauncherReply::Beat`].
+    Beat,
+    /// Refuse the next order unless it starts before this time of the launcher's clock.
+    Deadline(Mono),
     /// Any other.
     Command(LauncherCommand),
 }
@@ -154,6 +164,9 @@ pub enum LauncherReply {
     Tracking(Tracking),
     /// See [`LauncherEvent::Leftovers`]. Only an agent that has asked gets this, at any time.
     Leftovers((NodeId, u64), Option<Vec<Leftover>>),
+    /// The launcher works, and this is its clock: that of an agent in another time namespace
+    /// differs. It comes before the welcome, and for each [`LauncherRequest::Beat`].
+    Beat(Mono),
 }
 
 impl LauncherReply {
@@ -173,6 +186,7 @@ impl LauncherReply {
             Self::AnyWriter(_) if version < 3 => None,
             Self::Policy(_) if version < 4 => None,
             Self::OrphanEnded(_) | Self::Tracking(_) if version < TRACKING_VERSION => None,
+            Self::Beat(_) if version < 6 => None,
             Self::Listed(run, entry) => Some(Self::Listed(run, plain(entry))),
             Self::Run(run, entry) => Some(Self::Run(run, plain(entry))),
             other => Some(other),
@@ -195,6 +209,7 @@ variants!(LauncherReply "kind" {
     OrphanEnded = 74 (run),
     Tracking = 75 (method),
     Leftovers = 76 (asker, found),
+    Beat = 77 (clock),
 });
 
 /// The instance of a launcher, after [`VERSION_MIN`].
@@ -231,6 +246,16 @@ pub fn encode_stop(out: &mut Vec<u8>) {
 /// Appends the path of the agent's program.
 pub fn encode_program(path: &str, out: &mut Vec<u8>) {
     append(&(PROGRAM, path.to_owned()).to_bytes(), out);
+}
+
+/// Appends a beat.
+pub fn encode_beat(out: &mut Vec<u8>) {
+    append(&[BEAT], out);
+}
+
+/// Appends the deadline of the next order.
+pub fn encode_deadline(deadline: Mono, out: &mut Vec<u8>) {
+    append(&(DEADLINE, deadline).to_bytes(), out);
 }
 
 /// Appends a command for a launcher that speaks `version`.
@@ -330,6 +355,8 @@ impl RequestReader {
             SPOOL => SpoolLimits::from_bytes(&message[1..]).map(LauncherRequest::Spool),
             PROGRAM => String::from_bytes(&message[1..]).map(LauncherRequest::Program),
             STOP => Decoder::new(&message[1..]).finish().map(|()| LauncherRequest::Stop),
+            BEAT => Decoder::new(&message[1..]).finish().map(|()| LauncherRequest::Beat),
+            DEADLINE => Mono::from_bytes(&message[1..]).map(LauncherRequest::Deadline),
             _ => LauncherCommand::from_bytes(&message).map(LauncherRequest::Command),
         };
         request.map(Some).map_err(|error| ProtocolError::Payload(kind, error))
@@ -344,6 +371,7 @@ pub struct EventReader {
     resisting: Vec<(RunId, i32)>,
     policy: Option<PolicyStatus>,
     tracking: Option<Tracking>,
+    beat: Option<Mono>,
 }
 
 #[derive(Debug, Default)]
@@ -373,6 +401,11 @@ impl EventReader {
     /// The method of tracking, if the launcher has reported one since the last call.
     pub fn take_tracking(&mut self) -> Option<Tracking> {
         self.tracking.take()
+    }
+
+    /// The clock of the launcher, if it has sent a beat since the last call.
+    pub fn take_beat(&mut self) -> Option<Mono> {
+        self.beat.take()
     }
 
     /// The next event. Nothing comes before the only welcome, but for [`LauncherEvent::AnyWriter`].
@@ -420,6 +453,7 @@ impl EventReader {
                     return Ok(Some(LauncherEvent::Leftovers(asker, found)));
                 }
                 (LauncherReply::Tracking(method), _) => self.tracking = Some(method),
+                (LauncherReply::Beat(clock), _) => self.beat = Some(clock),
                 (LauncherReply::OrphanEnded(run), ListingReader::Done) => {
                     return Ok(Some(LauncherEvent::OrphanEnded(run)));
                 }

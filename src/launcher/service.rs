@@ -46,8 +46,11 @@ use super::tracker::Tracker;
 use super::upgrade_state::UpgradeState;
 use super::{IDLE_EXIT, LauncherSettings, PID, SOCKET, ends, take_lock};
 
-/// Maximum number of commands in one turn. Each of them may fork a process.
-const COMMANDS_PER_TURN: usize = 256;
+/// Maximum number of orders that one turn carries out.
+const ORDERS_PER_TURN: usize = 256;
+/// Maximum number of messages that are read at once. A socket holds fewer, so an order does not
+/// start if its kill, or the end of the connection, has arrived behind it.
+const MESSAGES_PER_READ: usize = 16_384;
 /// Maximum number of output bytes that are read from one run in one turn.
 const OUTPUT_PER_TURN_BYTES: usize = 1024 * 1024;
 /// The size of the buffer for all reads.
@@ -73,10 +76,12 @@ pub(super) struct Service {
     listener: UnixListener,
     signals: SignalPipe,
     table: Table,
-    /// Orders that wait for the lookup of a user.
-    waiting: BTreeMap<RunId, SpawnOrder>,
-    /// Whether more of them may be ready than the last turn has admitted.
+    /// Orders that wait for their turn or for the lookup of a user, with their deadlines.
+    waiting: BTreeMap<RunId, (SpawnOrder, Option<Mono>)>,
+    /// Whether one of them was ready at the end of the last turn.
     admits_more: bool,
+    /// The deadline of the order that is being carried out.
+    start_by: Option<Mono>,
     /// The problems of the policy, as the log has them.
     logged: ReloadReport,
     /// When the result of a reload is reported, even if lookups are still in progress.
@@ -152,6 +157,7 @@ impl Service {
             table: Table::new(Instance(random::u64()?)),
             waiting: BTreeMap::new(),
             admits_more: false,
+            start_by: None,
             logged: ReloadReport::default(),
             report_by: None,
             children: Children::new(descriptors.soft),
@@ -207,8 +213,7 @@ impl Service {
                 self.hand_over(&program);
             }
         }
-        self.table.refuse_unwanted();
-        self.reply();
+        self.refuse_waiting();
         if !ends::is_deleted(&self.lock) {
             ends::write(&self.dir, &mut self.table);
         }
@@ -231,6 +236,7 @@ impl Service {
         // does no harm. In addition, a short run has often ended by then, so the launcher reports
         // it once instead of twice.
         self.read_link();
+        self.admit_waiting();
         self.carry_out();
         self.spool.begin_turn();
         let mut had_signal = false;
@@ -253,7 +259,6 @@ impl Service {
             self.take_signals()?;
         }
         self.step_policy();
-        self.admit_waiting();
         self.handle_timeouts(clock::now());
         self.carry_out();
         self.track();
@@ -264,6 +269,7 @@ impl Service {
             self.dir.unlink(ends::FILE)?;
         }
         self.judge_end(clock::now().mono);
+        self.admits_more = !self.ready_orders().is_empty();
         Ok(())
     }
 
@@ -390,7 +396,7 @@ impl Service {
     }
 
     fn read_link(&mut self) {
-        for _ in 0..COMMANDS_PER_TURN {
+        for _ in 0..MESSAGES_PER_READ {
             let Some(link) = &mut self.link else { return };
             if !link.may_have_more() || !self.table.takes_commands() {
                 return;
@@ -401,6 +407,12 @@ impl Service {
                 Ok(Some(LauncherRequest::Spool(limits))) => self.spool.limit(limits),
                 Ok(Some(LauncherRequest::Program(path))) => self.follow(path.into()),
                 Ok(Some(LauncherRequest::Stop)) => self.stop(self.idle_exit.is_some()),
+                Ok(Some(LauncherRequest::Deadline(at))) => link.deadline = Some(at),
+                Ok(Some(LauncherRequest::Beat)) => {
+                    // At once, because the rest of a turn may take long.
+                    self.table.beat(clock::mono());
+                    self.reply();
+                }
                 Ok(None) => return,
                 Err(reason) => return self.drop_link(&reason),
             }
@@ -414,6 +426,7 @@ impl Service {
             link.greeted = true;
             self.surroundings.policy.refresh();
             link.push(LauncherReply::Tracking(self.cgroups.method()));
+            link.push(LauncherReply::Beat(clock::mono()));
             self.send_policy();
             self.table.agent_came();
             return;
@@ -537,6 +550,7 @@ mod tests {
         reader: EventReader,
         instance: Instance,
         ended: BTreeMap<u64, Exit>,
+        refused: Vec<u64>,
     }
 
     impl Rig {
@@ -551,7 +565,8 @@ mod tests {
             let agent = crate::connect(&Dir::open(dir).unwrap()).unwrap();
             let reader = EventReader::default();
             let ended = BTreeMap::new();
-            let mut rig = Self { service, agent, reader, instance: Instance(0), ended };
+            let refused = Vec::new();
+            let mut rig = Self { service, agent, reader, instance: Instance(0), ended, refused };
             let mut hello = Vec::new();
             protocol::encode_hello(protocol::VERSION, &mut hello);
             rig.agent.write_all(&hello).unwrap();
@@ -582,7 +597,7 @@ mod tests {
             self.service.poll.poll(&mut events, Some(TIMEOUT)).unwrap();
             self.service.turn(&events).unwrap();
             let mut buffer = [0; 4_096];
-            while let Ok(count) = self.agent.read(&mut buffer) {
+            while let Ok(count @ 1..) = self.agent.read(&mut buffer) {
                 self.reader.push(&buffer[..count]);
             }
             while let Some(event) = self.reader.next().unwrap() {
@@ -592,10 +607,66 @@ mod tests {
                         self.ended.insert(run.group.0, exit);
                     }
                     LauncherEvent::Run(_, ListedRun::Running(..)) => {}
+                    LauncherEvent::Refused(run) => self.refused.push(run.group.0),
                     other => panic!("{other:?}"),
                 }
             }
         }
+    }
+
+    /// All that follows the order has arrived before the launcher reads it, as after a suspension.
+    #[test]
+    fn an_order_does_not_start_after_its_deadline_its_kill_or_its_connection() {
+        for (valid_s, follows, starts, is_refused) in [
+            (600, "nothing", true, false),
+            (0, "nothing", false, true),
+            (600, "kill", false, true),
+            (600, "stop", false, true),
+            (600, "close", false, false),
+        ] {
+            let temp = tempfile::tempdir().unwrap();
+            let code = in_fork(|| {
+                let mut rig = Rig::new(&temp.path().join("data"));
+                let mut bytes = Vec::new();
+                protocol::encode_deadline(clock::mono() + Duration::from_secs(valid_s), &mut bytes);
+                rig.agent.write_all(&std::mem::take(&mut bytes)).unwrap();
+                rig.order(1..=1);
+                let mut commands = vec![LauncherCommand::Ack(run(2)); 2 * ORDERS_PER_TURN];
+                match follows {
+                    "kill" => commands.push(LauncherCommand::Kill(run(1))),
+                    "stop" => protocol::encode_stop(&mut bytes),
+                    _ => {}
+                }
+                for command in &commands {
+                    protocol::encode_command(command, protocol::VERSION, &mut bytes).unwrap();
+                }
+                rig.agent.write_all(&bytes).unwrap();
+                if follows == "close" {
+                    rig.agent.shutdown(std::net::Shutdown::Write).unwrap();
+                }
+                rig.turn();
+                assert_eq!(
+                    (rig.service.table.has(run(1)), rig.refused == [1]),
+                    (starts, is_refused)
+                );
+                assert!(rig.service.waiting.is_empty());
+            });
+            assert_eq!(code, 0, "{valid_s} s, {follows}");
+        }
+    }
+
+    #[test]
+    fn a_deadline_is_checked_again_before_the_fork() {
+        let temp = tempfile::tempdir().unwrap();
+        let code = in_fork(|| {
+            let mut rig = Rig::new(&temp.path().join("data"));
+            let order = SpawnOrder { instance: rig.instance, ..order(1, Program::of(&["true"])) };
+            rig.service.start_by = Some(clock::mono());
+            rig.service.table.command(LauncherCommand::Spawn(order), clock::now());
+            rig.service.carry_out();
+            assert!(rig.service.table.is_empty() && rig.service.children.is_empty());
+        });
+        assert_eq!(code, 0);
     }
 
     /// A run has ended, and more runs are ordered than a turn carries out.
@@ -612,7 +683,7 @@ mod tests {
             let gone = PidFd::open(pid).unwrap().unwrap();
             assert!(bellwether_sys::file::wait_readable(gone.as_fd(), TIMEOUT).unwrap());
             assert!(rig.ended.is_empty(), "it has not been looked at");
-            let last = COMMANDS_PER_TURN as u64 + 1;
+            let last = ORDERS_PER_TURN as u64 + 1;
             rig.order(2..=last + 1);
             rig.turn();
             assert_eq!(rig.service.table.counts().0 as u64, last, "as many as fit into a turn");

@@ -48,7 +48,7 @@ pub(super) use stop::STOP_GRACE_MAX;
 /// Something that the loop must do.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum LauncherEffect {
-    /// Start this process. Call [`Table::fork_failed`] if that is impossible.
+    /// Start this process. Call [`Table::fork_failed`] or [`Table::expired`] if it is not created.
     Spawn(Box<SpawnOrder>),
     /// Send the signal to all processes of this run.
     Signal(RunId, FatalSignal),
@@ -70,8 +70,8 @@ pub(super) struct Table {
     listing: ListingState,
     alive: usize,
     tails_bytes: usize,
-    /// The runs that were ordered since the launcher was asked to stop.
-    unwanted: Option<Vec<RunId>>,
+    /// Whether the launcher was asked to stop, and has not ended all runs yet.
+    pub(super) is_stopping: bool,
     /// The open runs whose other processes must still be ended when the first one has exited.
     pub(super) kills_leftovers: BTreeSet<RunId>,
 }
@@ -104,7 +104,7 @@ impl Table {
             listing: ListingState::NoAgent,
             alive: 0,
             tails_bytes: 0,
-            unwanted: None,
+            is_stopping: false,
             kills_leftovers: BTreeSet::new(),
         }
     }
@@ -147,6 +147,19 @@ impl Table {
     /// Tells the agent that the order for `run`, which is not in the table, was not carried out.
     pub(super) fn refuse(&mut self, run: RunId) {
         self.replies.push_back(LauncherReply::Refused(run));
+    }
+
+    /// Responds to a beat of the agent.
+    pub(super) fn beat(&mut self, now: Mono) {
+        self.replies.push_back(LauncherReply::Beat(now));
+    }
+
+    /// Refuses the order of a [`LauncherEffect::Spawn`], whose deadline has passed before the fork.
+    pub(super) fn expired(&mut self, run: RunId) {
+        self.ended(run);
+        self.slots.remove(&run);
+        self.news.remove(&run);
+        self.refuse(run);
     }
 
     /// Notes that the process for [`LauncherEffect::Spawn`] could not be created. The caller
@@ -306,7 +319,7 @@ impl Table {
     pub(super) fn restart_grace(&mut self, run: RunId, now: Mono) {
         let Some(slot) = self.slots.get(&run) else { return };
         let is_waiting = matches!(slot.state, SlotState::Terminating(_) | SlotState::Lingering(..));
-        if is_waiting && !slot.kill_grace.is_zero() && self.unwanted.is_none() {
+        if is_waiting && !slot.kill_grace.is_zero() && !self.is_stopping {
             self.arm(run, now + slot.kill_grace);
         }
     }
@@ -345,8 +358,7 @@ impl Table {
 
     /// Whether another command may be carried out, because few replies are waiting.
     pub(super) fn takes_commands(&self) -> bool {
-        let unwanted = self.unwanted.as_ref().map_or(0, Vec::len);
-        self.replies.len() + unwanted < REPLIES_MAX
+        self.replies.len() < REPLIES_MAX
     }
 
     /// Whether there are no runs: all have ended, and the agent has acknowledged that.
@@ -369,8 +381,6 @@ impl Table {
             self.refuse(run);
         } else if self.slots.contains_key(&run) {
             self.announce(run);
-        } else if let Some(unwanted) = &mut self.unwanted {
-            unwanted.push(run);
         } else if !is_allowed(&order) {
             // A refused run is not kept. If it is ordered again, it is refused again.
             self.replies.push_back(refused(0));

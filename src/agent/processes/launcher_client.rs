@@ -1,5 +1,6 @@
 //! The connection to the launcher. The agent reconnects when the connection ends, and starts a
-//! launcher if none is running.
+//! launcher if none is running. It also ends the connection to a launcher that does not respond:
+//! the next one then waits in the launcher's socket until that continues.
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
@@ -10,18 +11,20 @@ use mio::net::UnixStream;
 use mio::{Interest, Registry, Token};
 
 use bellwether_base::buffer::Buffer;
-use bellwether_base::exec::Tracking;
 use bellwether_base::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage,
 };
 use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::exec::{Tracking, is_delivery};
 use bellwether_base::time::{Mono, Now};
 use bellwether_launcher::protocol::{self, EventReader};
 use bellwether_launcher::{self as launcher, SpoolLimits};
 use bellwether_sys::file::{Access, Dir};
 use bellwether_sys::process::{self, Pid, PidFd, ProcessEnd};
 use bellwether_sys::signal::FatalSignal;
-use bellwether_sys::unix_socket;
+use bellwether_sys::{clock, unix_socket};
+
+use super::beats::{BeatTask, Beats};
 
 /// First and longest wait before the next attempt to connect.
 const RETRY_MIN: Duration = Duration::from_millis(2);
@@ -54,6 +57,10 @@ pub(in crate::agent) struct LauncherLink {
     is_stopping: bool,
     /// Whether this agent has been connected to a launcher.
     has_met: bool,
+    /// Whether the last launcher has stopped responding.
+    is_silent: bool,
+    /// Whether a command was queued since the last flush.
+    has_new_commands: bool,
     /// The variables that jobs get from the environment of the agent.
     job_env: Vec<(String, String)>,
     spool: SpoolLimits,
@@ -68,6 +75,8 @@ struct LauncherStream {
     out: Buffer,
     /// The version of the protocol that this agent has asked for.
     version: u32,
+    /// `None` until the launcher has sent a beat. Those before version 6 of the protocol never do.
+    beats: Option<Beats>,
 }
 
 /// Exponential backoff: each pause between two attempts is twice as long as the previous one.
@@ -117,6 +126,8 @@ impl LauncherLink {
             starting,
             is_stopping: false,
             has_met: false,
+            is_silent: false,
+            has_new_commands: false,
             job_env,
             spool,
             has_own_launcher: true,
@@ -145,19 +156,29 @@ impl LauncherLink {
         }
     }
 
-    /// When [`LauncherLink::tend`] must be called at the latest.
+    /// When [`LauncherLink::tend`] and [`LauncherLink::flush`] must be called at the latest.
     pub(in crate::agent) fn poll_timeout(&self) -> Option<Mono> {
-        self.connection.is_none().then_some(self.connecting.next_at)
+        match &self.connection {
+            Some(_) if self.has_new_commands => Some(Mono(0)),
+            Some(connection) => connection.beats.as_ref()?.poll_timeout(),
+            None => Some(self.connecting.next_at),
+        }
     }
 
-    /// Queues a command; without a connection it is dropped. Returns the reply to a command that
-    /// the launcher could not read.
+    /// Queues a command; without a connection it is dropped. `now` is the time at which the node
+    /// has decided it. Returns the reply to a command that the launcher does not get.
     pub(in crate::agent) fn send(
         &mut self,
         mut command: LauncherCommand,
         now: Now,
     ) -> Option<LauncherEvent> {
-        let LauncherStream { out, version, .. } = self.connection.as_mut()?;
+        let LauncherStream { out, version, beats, .. } = self.connection.as_mut()?;
+        self.has_new_commands = true;
+        if let LauncherCommand::Kill(run) = command
+            && beats.as_mut().is_some_and(|beats| beats.held.remove(&run).is_some())
+        {
+            return Some(LauncherEvent::Refused(run));
+        }
         if let LauncherCommand::KillOrphan(run, process) = command
             && *version < protocol::TRACKING_VERSION
         {
@@ -173,7 +194,17 @@ impl LauncherLink {
                 order.extras.output_limit = None;
             }
         }
-        let error = protocol::encode_command(&command, *version, out.end()).err()?;
+        let encoded = match (&command, beats) {
+            // A notification is still of use when it is late.
+            (LauncherCommand::Spawn(order), Some(beats)) if !is_delivery(order.run) => {
+                let mut frames = Vec::new();
+                protocol::encode_deadline(beats.deadline(now.mono), &mut frames);
+                let encoded = protocol::encode_command(&command, *version, &mut frames);
+                encoded.map(|()| drop(beats.held.insert(order.run, frames)))
+            }
+            _ => protocol::encode_command(&command, *version, out.end()),
+        };
+        let error = encoded.err()?;
         if let LauncherCommand::Leftovers(question) = command {
             return Some(LauncherEvent::Leftovers(question.asker, None));
         }
@@ -206,10 +237,22 @@ impl LauncherLink {
         }
     }
 
-    /// Sends as much of the queue as the socket accepts. Returns `Gone` if the connection has
-    /// ended.
-    pub(in crate::agent) fn flush(&mut self) -> Option<LauncherEvent> {
-        let LauncherStream { stream, out, .. } = self.connection.as_mut()?;
+    /// Sends as much of the queue as the socket accepts. Call this once in each turn, after
+    /// [`LauncherLink::read`]. Returns events only if the connection has ended.
+    pub(in crate::agent) fn flush(&mut self, now: Mono) -> Vec<LauncherEvent> {
+        let Some(LauncherStream { stream, out, beats, .. }) = &mut self.connection else {
+            return Vec::new();
+        };
+        self.has_new_commands = false;
+        match beats.as_mut().and_then(|beats| beats.step(now)) {
+            Some(BeatTask::Send) => protocol::encode_beat(out.end()),
+            Some(BeatTask::GiveUp) => {
+                error!("the launcher does not respond, so this node starts no runs");
+                self.is_silent = true;
+                return self.gone();
+            }
+            None => {}
+        }
         while !out.is_empty() {
             match stream.write(out.rest()) {
                 Ok(count) if count > 0 => out.consume(count),
@@ -218,12 +261,12 @@ impl LauncherLink {
                     if error.kind() == io::ErrorKind::WouldBlock
                         && out.len() <= BACKLOG_MAX_BYTES =>
                 {
-                    return None;
+                    break;
                 }
-                Ok(_) | Err(_) => return Some(self.gone()),
+                Ok(_) | Err(_) => return self.gone(),
             }
         }
-        None
+        Vec::new()
     }
 
     /// Reads events, at most one turn's worth. Returns whether there may be more.
@@ -244,11 +287,11 @@ impl LauncherLink {
                         }
                         Err(error) => self.refused(error),
                     }
-                    events.push(self.gone());
+                    events.extend(self.gone());
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
-                Ok(_) | Err(_) => events.push(self.gone()),
+                Ok(_) | Err(_) => events.extend(self.gone()),
             }
         }
         self.connection.is_some()
@@ -302,11 +345,14 @@ impl LauncherLink {
 
     /// Reads the events that have arrived. Returns whether the launcher must be replaced.
     fn take(&mut self, events: &mut Vec<LauncherEvent>) -> Result<bool, protocol::ProtocolError> {
-        let Some(LauncherStream { reader, out, version, .. }) = &mut self.connection else {
+        let Some(LauncherStream { reader, out, version, beats, .. }) = &mut self.connection else {
             return Ok(false);
         };
         while let Some(event) = reader.next()? {
             if let LauncherEvent::Welcome { table, .. } = &event {
+                if std::mem::take(&mut self.is_silent) {
+                    info!("a launcher responds again");
+                }
                 if *version >= protocol::SPOOL_VERSION {
                     protocol::encode_spool_limits(self.spool, out.end());
                 }
@@ -331,6 +377,15 @@ impl LauncherLink {
                 }
             }
             events.push(event);
+        }
+        match (beats.as_mut(), reader.take_beat()) {
+            (None, first) => *beats = first.map(|theirs| Beats::new(theirs, clock::mono())),
+            (Some(beats), None) => beats.heard(),
+            (Some(beats), Some(theirs)) => {
+                for frames in beats.responded(theirs, clock::mono()) {
+                    out.end().extend_from_slice(&frames);
+                }
+            }
         }
         for (run, errno) in reader.take_resisting() {
             let why = io::Error::from_raw_os_error(errno);
@@ -364,7 +419,7 @@ impl LauncherLink {
         let version = std::mem::replace(&mut self.version, protocol::VERSION);
         protocol::encode_hello(version, out.end());
         let reader = EventReader::default();
-        self.connection = Some(LauncherStream { stream, reader, out, version });
+        self.connection = Some(LauncherStream { stream, reader, out, version, beats: None });
     }
 
     fn start(&mut self, now: Mono) {
@@ -385,9 +440,12 @@ impl LauncherLink {
         }
     }
 
-    fn gone(&mut self) -> LauncherEvent {
-        self.connection = None;
-        LauncherEvent::Gone
+    /// Closes the connection. The orders that were never sent are refused first, so that the leader
+    /// can take them back when it learns that there is no launcher.
+    fn gone(&mut self) -> Vec<LauncherEvent> {
+        let beats = self.connection.take().and_then(|connection| connection.beats);
+        let unsent = beats.into_iter().flat_map(|beats| beats.held.into_keys());
+        unsent.map(LauncherEvent::Refused).chain([LauncherEvent::Gone]).collect()
     }
 }
 
@@ -445,7 +503,7 @@ mod tests {
         for wanted in [protocol::VERSION, protocol::VERSION_MIN, protocol::VERSION] {
             let now = link.poll_timeout().unwrap();
             link.tend(poll.registry(), now);
-            assert_eq!(link.flush(), None);
+            assert_eq!(link.flush(now), []);
             let (mut stream, _) = listener.accept().unwrap();
             let mut hello = [0; 9];
             stream.read_exact(&mut hello).unwrap();

@@ -273,3 +273,11 @@ fn an_older_launcher_gets_plain_curl_for_a_request() {
     assert_eq!(frame(&REQUEST, TRACKING_VERSION - 1), frame(&CURL, TRACKING_VERSION));
     assert_ne!(frame(&REQUEST, TRACKING_VERSION), frame(&CURL, TRACKING_VERSION));
 }
+
+/// An older agent would end the connection.
+#[test]
+fn only_an_agent_of_version_6_gets_beats() {
+    for version in VERSION_MIN..=VERSION {
+        assert_eq!(LauncherReply::Beat(Mono(1)).in_version(version).is_some(), version >= 6);
+    }
+}

@@ -1,31 +1,29 @@
-//! Holds orders back until their users are looked up, and reports the state of the policy.
+//! Holds orders back until they can start, and reports the state of the policy.
 //!
-//! An order that waits is not in the table. Like one that is still in the socket, it is dropped
-//! with the connection, and the agent then sees that its run has not started.
+//! An order that waits is not in the table. It is refused if its kill follows or its deadline
+//! passes. It is dropped with the connection, and the agent then sees that its run has not started.
 
 use bellwether_base::exec::order::LauncherCommand;
 use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::ident::RunId;
 use bellwether_sys::clock;
 
 use super::super::RELOAD_SOCKET;
 use super::super::protocol::LauncherReply;
 use super::super::reload::ReloadReport;
 use super::super::table::RUNS_MAX;
-use super::{COMMANDS_PER_TURN, Service};
+use super::{ORDERS_PER_TURN, Service};
 
 impl Service {
-    /// Passes a command to the table, unless it is an order that must wait.
+    /// Passes a command to the table, unless it concerns an order that is not carried out yet.
     pub(super) fn command(&mut self, command: LauncherCommand) {
-        let policy = &mut self.surroundings.policy;
         let now = clock::now();
+        let deadline = self.link.as_mut().and_then(|link| link.deadline.take());
         match command {
             LauncherCommand::Spawn(order) if !self.table.has(order.run) => {
-                policy.refresh();
                 self.waiting.remove(&order.run);
-                if !policy.must_wait(&order, now.mono) {
-                    self.table.command(LauncherCommand::Spawn(order), now);
-                } else if self.waiting.len() < RUNS_MAX {
-                    self.waiting.insert(order.run, order);
+                if self.waiting.len() < RUNS_MAX {
+                    self.waiting.insert(order.run, (order, deadline));
                 } else {
                     self.table.refuse(order.run);
                 }
@@ -42,22 +40,53 @@ impl Service {
         }
     }
 
-    /// Passes the orders to the table that need not wait any longer.
+    /// Carries out the orders that need not wait any longer.
     pub(super) fn admit_waiting(&mut self) {
-        let policy = &mut self.surroundings.policy;
-        let now = clock::now();
-        let is_stopping = self.stop_by.is_some();
+        if !self.waiting.is_empty() {
+            self.surroundings.policy.refresh();
+        }
+        for run in self.ready_orders() {
+            // The starts before this one may have taken long, or the process was suspended.
+            if let Some(link) = &mut self.link {
+                link.set_readable();
+            }
+            self.read_link();
+            if self.table.is_stopping {
+                return;
+            }
+            let Some((order, deadline)) = self.waiting.remove(&run) else { continue };
+            let now = clock::now();
+            if deadline.is_some_and(|at| at <= now.mono) {
+                self.table.refuse(run);
+                continue;
+            }
+            self.start_by = deadline;
+            self.table.command(LauncherCommand::Spawn(order), now);
+            self.carry_out();
+        }
+    }
+
+    /// The orders for one turn, oldest first. Those without a deadline deliver notifications, and
+    /// go before the others.
+    pub(super) fn ready_orders(&mut self) -> Vec<RunId> {
+        let now = clock::mono();
         let mut ready = Vec::new();
-        for (run, order) in &self.waiting {
-            if is_stopping || ready.len() < COMMANDS_PER_TURN && !policy.must_wait(order, now.mono)
-            {
-                ready.push(*run);
+        for (run, (order, deadline)) in &self.waiting {
+            if !self.table.is_stopping && !self.surroundings.policy.must_wait(order, now) {
+                ready.push((*deadline, *run));
             }
         }
-        self.admits_more = ready.len() == COMMANDS_PER_TURN;
-        for order in ready.iter().filter_map(|run| self.waiting.remove(run)) {
-            self.table.command(LauncherCommand::Spawn(order), now);
+        ready.sort_unstable();
+        ready.into_iter().take(ORDERS_PER_TURN).map(|(_, run)| run).collect()
+    }
+
+    /// Refuses the orders that have waited while the launcher was stopping, so that their runs can
+    /// start under another one. Call this when it has stopped: the agent repeats them at once.
+    pub(super) fn refuse_waiting(&mut self) {
+        for run in std::mem::take(&mut self.waiting).into_keys() {
+            self.table.refuse(run);
         }
+        self.reply();
     }
 
     /// Checks the policy, and reports changes to the log, the agent and `bellwether reload`.

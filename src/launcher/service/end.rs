@@ -32,8 +32,8 @@ impl Service {
             if is_over && self.stays {
                 log::info!("all runs have ended, and the launcher waits for the next agent");
                 self.stop_by = None;
-                self.table.refuse_unwanted();
-                self.reply();
+                self.table.is_stopping = false;
+                self.refuse_waiting();
             } else {
                 self.is_done = is_over;
             }

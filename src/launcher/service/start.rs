@@ -18,9 +18,13 @@ impl Service {
     /// Starts the process of `order`.
     pub(super) fn spawn(&mut self, order: &SpawnOrder) {
         match self.start(order) {
-            Ok(child) => {
+            Ok(Some(child)) => {
                 self.take_in(child);
                 self.secrets.started(order.run, || self.children.process_of(order.run, self.boot));
+            }
+            Ok(None) => {
+                self.secrets.release(order.run);
+                self.table.expired(order.run);
             }
             Err((stage, errno, why)) => {
                 self.secrets.release(order.run);
@@ -30,7 +34,7 @@ impl Service {
         }
     }
 
-    fn start(&mut self, order: &SpawnOrder) -> Result<Child, SpawnError> {
+    fn start(&mut self, order: &SpawnOrder) -> Result<Option<Child>, SpawnError> {
         let run = order.run;
         let limits = order.extras.run_limits;
         let cgroup =
@@ -42,15 +46,15 @@ impl Service {
         }
         let containment =
             Containment { cgroup: cgroup.as_ref().map(AsFd::as_fd), label: Some(label_of(run)) };
-        let started = self.surroundings.start(order, containment, &mut self.secrets);
+        let started = self.surroundings.start(order, self.start_by, containment, &mut self.secrets);
         match &started {
-            Ok(child) => {
+            Ok(Some(child)) => {
                 let mut tracked = TrackedRun::new(run, child.pid, cgroup.is_some(), limits.memory);
                 tracked.add_traces(order, child);
                 self.tracker.insert(run, tracked, clock::mono());
                 self.leftovers.started(order, &self.cgroups);
             }
-            Err(_) => self.cgroups.release(run, clock::mono()),
+            Ok(None) | Err(_) => self.cgroups.release(run, clock::mono()),
         }
         started
     }

@@ -7,7 +7,6 @@ use bellwether_base::exec::order::{AbnormalEnd, EndCause, ListedRun};
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_base::time::{Mono, Now};
 
-use super::super::protocol::LauncherReply;
 use super::super::slot::{Failure, RunSlot, SlotState};
 use super::{RUNS_MAX, Table};
 
@@ -70,10 +69,9 @@ impl Table {
         self.slots.len() > self.alive
     }
 
-    /// Ends all runs, because the launcher is to stop. Orders that arrive from now on are refused
-    /// by [`Table::refuse_unwanted`].
+    /// Ends all runs, because the launcher is to stop. Pass no orders while it is stopping.
     pub(crate) fn stop(&mut self, now: Now) {
-        self.unwanted.get_or_insert_default();
+        self.is_stopping = true;
         let latest = now.mono + STOP_GRACE_MAX;
         for run in self.slots.keys().copied().collect::<Vec<_>>() {
             let Some(slot) = self.slots.get_mut(&run) else { continue };
@@ -104,13 +102,5 @@ impl Table {
         for (run, _) in self.ending().into_iter().filter(|(_, is_killed)| !is_killed) {
             self.arm(run, now);
         }
-    }
-
-    /// Refuses the orders that have arrived since [`Table::stop`], so that their runs can start
-    /// under another launcher, and accepts orders again. Call this when the launcher has stopped:
-    /// the agent repeats the orders at once.
-    pub(crate) fn refuse_unwanted(&mut self) {
-        let unwanted = self.unwanted.take().unwrap_or_default().into_iter();
-        self.replies.extend(unwanted.map(LauncherReply::Refused));
     }
 }

@@ -122,6 +122,7 @@ fn show(reply: &LauncherReply) -> String {
         LauncherReply::OrphanEnded(run) => format!("orphan {} ended", run.group),
         LauncherReply::Leftovers(_, found) => format!("{found:?}"),
         LauncherReply::Tracking(method) => method.name().into(),
+        LauncherReply::Beat(_) => "beat".into(),
         LauncherReply::AnyWriter(users) => format!("any writer: {users:?}"),
     }
 }
@@ -368,7 +369,7 @@ fn a_run_that_resists_stays_open_until_its_processes_have_ended() {
 }
 
 #[test]
-fn a_launcher_that_is_to_stop_ends_all_runs_and_starts_none() {
+fn a_launcher_that_is_to_stop_ends_all_runs() {
     let longest = STOP_GRACE_MAX.as_millis() as u64;
     let mut bench = Bench::new();
     bench.running(1, 0, 3_600_000);
@@ -378,8 +379,6 @@ fn a_launcher_that_is_to_stop_ends_all_runs_and_starts_none() {
     bench.effects();
     bench.table.stop(at(0));
     assert_eq!(bench.effects(), ["Terminate 1", "Terminate 2"]);
-    bench.order(4, 0, 0);
-    assert_eq!((bench.effects(), bench.replies()), (vec![], vec![]), "its reply waits");
     bench.advance(500);
     assert_eq!(bench.effects(), ["Kill 2"]);
     bench.advance(longest);
@@ -387,10 +386,9 @@ fn a_launcher_that_is_to_stop_ends_all_runs_and_starts_none() {
     for number in 1..=3 {
         bench.reap(number, false);
     }
-    bench.table.refuse_unwanted();
     let stopped = |number: u64| format!("run {number} ended Code(0) Killed, LauncherStopped");
     let third = "run 3 ended Code(0) Killed".to_owned();
-    assert_eq!(bench.replies(), ["refused 4".to_owned(), stopped(1), stopped(2), third]);
+    assert_eq!(bench.replies(), [stopped(1), stopped(2), third]);
 }
 
 #[test]
@@ -458,6 +456,19 @@ fn a_start_may_fail_after_its_run_was_killed() {
         bench.advance(10);
         bench.ack(1);
         assert!(bench.table.is_empty());
+    }
+}
+
+#[test]
+fn an_order_that_expires_before_its_fork_leaves_no_entry() {
+    let mut bench = Bench::new();
+    for _ in 0..2 {
+        bench.order(1, 0, 0);
+        assert_eq!(bench.effects(), ["spawn 1"]);
+        bench.table.expired(run(1));
+        bench.advance(10_000);
+        assert_eq!(bench.replies(), ["refused 1"]);
+        assert_eq!(bench.table.counts(), (0, 0));
     }
 }
 

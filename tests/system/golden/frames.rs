@@ -106,6 +106,8 @@ fn to_launcher(bytes: &[u8]) -> Result<Vec<u8>, String> {
             LauncherRequest::Hello(version) => protocol::encode_hello(version, &mut out),
             LauncherRequest::Spool(limits) => protocol::encode_spool_limits(limits, &mut out),
             LauncherRequest::Program(path) => protocol::encode_program(&path, &mut out),
+            LauncherRequest::Beat => protocol::encode_beat(&mut out),
+            LauncherRequest::Deadline(at) => protocol::encode_deadline(at, &mut out),
             LauncherRequest::Stop => protocol::encode_stop(&mut out),
             LauncherRequest::Command(command) => {
                 protocol::encode_command(&command, 1, &mut out).map_err(text)?;

@@ -88,7 +88,7 @@ fn no_run_is_lost_or_repeated_when_the_launcher_is_upgraded() {
     check_each_ran_once(&agent);
 }
 
-/// The launcher does not read the order until the agent that has sent it is dead.
+/// The launcher does not respond until the agent that has accepted the order is dead.
 #[test]
 fn an_order_that_outlives_its_agent_starts_one_process() {
     let mut agent = Agent::start();
@@ -99,7 +99,7 @@ fn an_order_that_outlives_its_agent_starts_one_process() {
     let launcher = agent.launcher_pid();
     send(launcher, libc::SIGSTOP).expect("it runs");
     agent.post("/v1/jobs/late/run", "").expect(200);
-    // Once a later change is answered, the agent has accepted the order and sent it.
+    // Once a later change is answered, the agent has accepted the order.
     let job = json!({"name": "later", "schedule": "@manually", "command": "true"});
     agent.post("/v1/jobs", job).expect(201);
     agent.kill9();
@@ -110,11 +110,11 @@ fn an_order_that_outlives_its_agent_starts_one_process() {
     assert_eq!(fs::read_to_string(witness).expect("it has run").lines().count(), 1);
 }
 
-/// The launcher reads only some of the orders of a killed agent, because it notices the death when
-/// it answers the first ones. The next agent learns that the others were never started.
+/// The orders of a killed agent are on its disk, but the launcher has not got them. The next agent
+/// learns that they were never started.
 #[test]
 fn an_order_that_its_launcher_has_never_read_is_carried_out_once_by_the_next_agent() {
-    /// More than a launcher reads before it answers.
+    /// More than a launcher starts in one turn.
     const ORDERS: usize = 300;
     let mut agent = Agent::builder().flag("--max-running", "1000").start();
     let witness = agent.home().join("witness");
@@ -124,7 +124,7 @@ fn an_order_that_its_launcher_has_never_read_is_carried_out_once_by_the_next_age
     let launcher = agent.launcher_pid();
     send(launcher, libc::SIGSTOP).expect("it runs");
     (0..ORDERS).for_each(|_| drop(agent.post("/v1/jobs/many/run", "").expect(200)));
-    // Once a later change is answered, the agent has accepted the orders and sent them.
+    // Once a later change is answered, the agent has accepted the orders.
     agent.post("/v1/jobs/many/disable", "").expect(200);
     agent.kill9();
     send(launcher, libc::SIGCONT).expect("it runs");
@@ -133,9 +133,7 @@ fn an_order_that_its_launcher_has_never_read_is_carried_out_once_by_the_next_age
         let log = fs::read_to_string(&log).ok()?;
         log.lines().find(|line| line.contains("runs continue")).map(str::to_owned)
     });
-    let alive = line.split_whitespace().find_map(|word| word.strip_prefix("alive="));
-    let alive: usize = alive.and_then(|count| count.parse().ok()).expect("it says how many");
-    assert!((1..ORDERS).contains(&alive), "{line}");
+    assert!(line.split_whitespace().any(|word| word == "alive=0"), "{line}");
     agent.restart();
     assert_eq!(agent.launcher_pid(), launcher);
     let started = wait_until(DEADLINE, "all have started", || {

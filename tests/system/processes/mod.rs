@@ -13,6 +13,7 @@ mod requests;
 mod secrets;
 mod success_codes;
 mod surroundings;
+mod suspended;
 mod upgrades;
 mod users;
 
