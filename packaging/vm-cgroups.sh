@@ -87,6 +87,51 @@ service() {
     until_true 15 "its cgroup is removed" has_no_cgroup
 }
 
+# leave NAME [KEYS]: a run of a new job fails, and leaves a process that ignores SIGTERM.
+leave() {
+    install -d -m 777 "/tmp/$1"
+    define "$1" "exec 9>/tmp/$1/lock; flock 9; trap '' TERM; setsid sleep 602 >&- 2>&- & exit 1" \
+        "\"kill_grace\": \"2s\"${2:+, $2}"
+    start "$1"
+    until_true 30 "$1 fails" has "$1" '"state":"failed"'
+}
+
+is_listed() { bellwether leftovers | grep -w "$1"; }
+
+# outlives NAME: its process is alive and listed.
+outlives() {
+    until_true 20 "$1 is listed" is_listed "$1"
+    check "the process of $1 lives" fails is_gone "$1"
+}
+
+# kill_leftover NAME
+kill_leftover() {
+    outlives "$1"
+    check "kill" bellwether kill "$1"
+    until_true 20 "the process of $1 ends" is_gone "$1"
+    until_true 20 "$1 is no longer listed" fails is_listed "$1"
+}
+
+leftovers() {
+    step "leftover processes are listed, and end only by kill or kill_leftovers"
+    local name
+    leave tidy '"kill_leftovers": true'
+    check "the run has ended after its processes" is_gone tidy
+    for name in first reloaded stopped crashed removed; do leave $name; done
+    kill_leftover first
+    check "reload" systemctl reload bellwether-launcher
+    kill_leftover reloaded
+    check "stop" systemctl stop bellwether-launcher
+    check "start" systemctl start bellwether-launcher
+    kill_leftover stopped
+    crash
+    kill_leftover crashed
+    check "remove" dpkg -r bellwether
+    check "install" dpkg -i new.deb
+    kill_leftover removed
+    until_true 15 "no cgroup is left" has_no_cgroup
+}
+
 limits() {
     step "limits and usage are those of the whole run"
     local five='for n in 1 2 3 4 5; do dd if=/dev/zero bs=20M count=1 2>/dev/null | sleep 5 & done; wait'
@@ -157,5 +202,5 @@ echo 'users = root' >>/etc/bellwether/launcher.conf
 check "reload" systemctl reload bellwether-launcher
 until_true 20 "the node uses cgroups" prints ' cgroup' bellwether nodes -o wide
 until_true 10 "the agent is ready" bellwether status --quiet
-for part in witnesses service limits journal many without; do $part; done
+for part in witnesses leftovers service limits journal many without; do $part; done
 step "passed"
