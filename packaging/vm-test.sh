@@ -38,7 +38,8 @@ run_cluster() {
         MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$1"
 }
 
-[ $# -gt 0 ] || set -- vm-inside.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh
+[ $# -gt 0 ] ||
+    set -- vm-inside.sh vm-boot.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
         build_released 035225a
