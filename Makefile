@@ -108,8 +108,8 @@ sim:
 	GOSSIP_NODES=1000 GOSSIP_SEEDS=4 GOSSIP_MINUTES=60 \
 		$(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::measure -- --nocapture
 
-# Real agents that are killed, paused and partitioned for so long, in network namespaces of their
-# own. Needs user namespaces and iproute2. SURVIVAL_SEED=n repeats the faults.
+# Real agents that are killed, paused and partitioned for so long, with disks that fill up and
+# launchers that stop. Needs user namespaces and iproute2. SURVIVAL_SEED=n repeats the faults.
 SOAK_SECONDS ?= 600
 soak:
 	SOAK_SECONDS=$(SOAK_SECONDS) $(CARGO) test --locked --test system soak::

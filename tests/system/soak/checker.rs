@@ -1,12 +1,13 @@
 //! Shows that the checker of a soak finds each kind of fault.
 
 use super::ledger::{Answer, Ledger};
+use super::work::second_of;
 use crate::survival::jobs::{by_hand, every_second};
 use serde_json::{Value, json};
 use std::fs;
 
 /// What a soak of three seconds has left behind. Runs and lines are a second and an id; the number
-/// in an id is the group.
+/// in an id is the group. The launcher is terminated in the first two seconds.
 struct Traces {
     runs: Vec<(u32, &'static str, &'static str)>,
     lines: Vec<(u32, &'static str)>,
@@ -19,7 +20,7 @@ struct Traces {
 #[test]
 fn the_checker_finds_what_starts_twice_or_is_lost() {
     type Row = (fn(&mut Traces), Option<&'static str>);
-    let rows: [Row; 12] = [
+    let rows: [Row; 16] = [
         (|_| {}, None),
         (|traces| traces.lines.push((1, "1")), Some("run 1 has two lines")),
         (|traces| traces.lines.push((1, "9")), Some("has two lines")),
@@ -28,6 +29,10 @@ fn the_checker_finds_what_starts_twice_or_is_lost() {
         (|traces| traces.runs.retain(|run| run.0 != 2), Some("is not decided")),
         (|traces| traces.lines.truncate(1), Some("has no line")),
         (|traces| traces.runs[2].2 = "lost", Some("no run should end like")),
+        (|traces| traces.runs[0].2 = "killed", None),
+        (|traces| traces.runs[0].2 = "failed", Some("no run should end like")),
+        (|traces| traces.runs[2].2 = "killed", Some("no run should end like")),
+        (|traces| (traces.runs[1].2 = "claimed", traces.later.push((2, "02", "skipped"))).0, None),
         (|traces| traces.later.push((2, "2", "skipped")), Some("became")),
         (|traces| traces.manual.clear(), Some("which was answered 200, is gone")),
         (|traces| traces.manual.push("8"), Some("ran for 0 requests")),
@@ -54,7 +59,8 @@ fn faults(traces: Traces) -> Vec<String> {
     let time = |second: u32| format!("2026-06-01T12:00:{second:02}Z");
     let item = |&(second, id, state): &(u32, &str, &str)| {
         let group: u64 = id.parse().expect("a number");
-        json!({"id": id, "group": group, "state": state, "scheduled_for": time(second)})
+        json!({"id": id, "group": group, "state": state, "scheduled_for": time(second),
+            "node_name": "n1", "finished_at": time(second), "reason": "the launcher is gone"})
     };
     let manual_runs = traces.manual.iter().map(|&id| (0, id, "succeeded")).collect();
     let manual_lines = traces.manual.iter().map(|&id| (0, id)).collect();
@@ -63,7 +69,8 @@ fn faults(traces: Traces) -> Vec<String> {
         let count = |state| runs.iter().filter(|run| run.2 == state).count();
         let shown = json!({
             "created_at": time(0), "updated_at": time(3), "success_count": count("succeeded"),
-            "error_count": count("lost"), "missed_count": count("missed"),
+            "error_count": count("lost") + count("killed"),
+            "missed_count": count("missed") + count("claimed"),
         });
         for list in [runs, later] {
             ledger.note(at, shown.clone(), &list.iter().map(item).collect::<Vec<Value>>());
@@ -72,6 +79,7 @@ fn faults(traces: Traces) -> Vec<String> {
         let witness = &ledger.accounts[at].job.witness;
         fs::write(witness, lines.collect::<String>()).expect("a witness can be written");
     }
+    ledger.terminations.push(("n1".into(), second_of(&time(1))..=second_of(&time(2))));
     ledger.answers = traces.answers;
     ledger.faults()
 }

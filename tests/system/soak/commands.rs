@@ -43,19 +43,20 @@ impl Commands {
     }
 
     /// Ends the schedules. The jobs stay enabled, because a disabled one does not count as failing.
-    pub(crate) fn stop(&mut self, server: &Agent) {
-        for job in &self.jobs[self.periods.len()..] {
-            let shown = patch(server, job, &json!({"schedule": "@manually"}));
+    /// Returns when their last runs have ended.
+    pub(crate) fn finish(&mut self, servers: &[Agent]) {
+        for job in &self.jobs {
+            let shown = patch(&servers[0], job, &json!({"schedule": "@manually"}));
             let second = |key: &str| second_of(shown[key].as_str().expect("a time"));
             self.periods.push(second("created_at") + 1..=second("updated_at"));
         }
+        User { servers, turn: Cell::new(0) }.wait_for_ends(&self.jobs);
     }
 
     /// Checks the commands before and after the reruns, and returns a summary. `status` names only
     /// a few jobs, so no other job may have a problem.
     pub(crate) fn check(&self, servers: &[Agent]) -> String {
         let user = User { servers, turn: Cell::new(0) };
-        user.wait_for_ends(&self.jobs);
         fs::write(&self.repaired, "").expect("a file can be written");
         for job in &self.jobs {
             patch(&servers[0], job, &json!({"tags": null, "start_deadline": "5m"}));

@@ -1,12 +1,14 @@
 //! What the cluster has said during a soak. A job keeps only its newest runs, so they are collected
 //! after each round.
 
+use super::work::second_of;
 use crate::common::{Client, DEADLINE, Reply, wait_until};
 use crate::survival::audit::{self, Job, Kind, Losses};
-use crate::survival::observer::{Seen, contradictions, text};
+use crate::survival::observer::{FINAL, Seen, contradictions, text};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
+use std::ops::RangeInclusive;
 
 /// How many entries of a history are read each time: more than a round adds.
 const READ_AT_ONCE: usize = 1_000;
@@ -47,6 +49,8 @@ pub(crate) struct Account {
 pub(crate) struct Ledger {
     pub(crate) accounts: Vec<Account>,
     pub(crate) answers: Vec<Answer>,
+    /// The nodes whose launchers were terminated, and the seconds until they were ready again.
+    pub(crate) terminations: Vec<(String, RangeInclusive<i64>)>,
     /// The ends of runs that have changed.
     changed: Vec<String>,
 }
@@ -55,7 +59,7 @@ impl Ledger {
     pub(crate) fn new(jobs: Vec<Job>) -> Self {
         let account = |job| Account { job, shown: Value::Null, history: BTreeMap::new() };
         let accounts = jobs.into_iter().map(account).collect();
-        Self { accounts, answers: Vec::new(), changed: Vec::new() }
+        Self { accounts, answers: Vec::new(), terminations: Vec::new(), changed: Vec::new() }
     }
 
     /// The jobs that are due every second.
@@ -87,6 +91,12 @@ impl Ledger {
             list.iter().map(|item| (text(item, "id").to_owned(), item.clone())).collect();
         let known = newest.keys().filter_map(|id| account.history.remove_entry(id)).collect();
         self.changed.extend(contradictions(&account.job.name, &known, &newest));
+        // An open run gets another id when it moves.
+        let attempt = |run: &Value| (run["group"].as_u64(), run["attempt"].as_u64());
+        let attempts: BTreeSet<_> = newest.values().map(attempt).collect();
+        account.history.retain(|_, run| {
+            FINAL.contains(&text(run, "state")) || !attempts.contains(&attempt(run))
+        });
         account.history.extend(newest);
         account.shown = shown;
     }
@@ -96,7 +106,11 @@ impl Ledger {
         let seen = Seen { groups: self.started().collect(), ..Seen::default() };
         let mut wrong = self.changed.clone();
         for Account { job, shown, history } in &self.accounts {
-            wrong.extend(audit::faults(job, shown, history, &seen, Losses::None));
+            let mut found = audit::faults(job, shown, history, &seen, Losses::None);
+            for run in history.values().filter(|run| self.has_ended_with_launcher(run)) {
+                found.retain(|fault| !fault.ends_with(&format!("no run should end like {run}")));
+            }
+            wrong.extend(found);
             if job.kind == Kind::ByHand {
                 let groups = history.values().filter_map(|run| run["group"].as_u64());
                 let unasked = groups.filter(|group| !seen.groups.contains(group));
@@ -126,6 +140,17 @@ impl Ledger {
             "due times: {states:?}; manual runs: {started} started, {refused} refused, {unknown} \
              with an unknown outcome"
         )
+    }
+
+    /// A launcher that is terminated kills its runs. An order that it has not read at its exit is
+    /// lost.
+    fn has_ended_with_launcher(&self, run: &Value) -> bool {
+        let is_during = |(node, seconds): &(String, RangeInclusive<i64>)| {
+            run["node_name"] == *node && seconds.contains(&second_of(text(run, "finished_at")))
+        };
+        ["killed", "lost"].contains(&text(run, "state"))
+            && self.terminations.iter().any(is_during)
+            && text(run, "reason").contains("the launcher")
     }
 
     fn started(&self) -> impl Iterator<Item = u64> {

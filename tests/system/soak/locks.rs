@@ -22,7 +22,8 @@ impl SharedLock {
     pub(crate) fn jobs(&self) -> [Value; 2] {
         let say =
             |what| format!("echo {what} $BELLWETHER_EXECUTION_ID >> {}", self.witness.display());
-        let command = format!("{}; sleep 0.2; {}", say("begin"), say("end"));
+        // A run that has begun must write its end, even if its launcher is terminated.
+        let command = format!("trap '' TERM; {}; sleep 0.2; {}", say("begin"), say("end"));
         [("all", 0), ("any", 1)].map(|(run_on, exit_code)| {
             json!({
                 "name": format!("{}-{run_on}", self.name), "schedule": "* * * * * *",

@@ -1,27 +1,30 @@
 //! A network that can be partitioned. Each node has a network namespace, which is connected to one
 //! of two bridges in a further namespace. All of them belong to a new user namespace, so that this
-//! needs no privileges and cannot change the network of the host.
+//! needs no privileges and cannot change the network of the host. Each node also has a mount
+//! namespace, with a small file system for its data.
 
 use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// The namespaces of the nodes, and the one with the bridges.
 pub(crate) struct Network {
     switch: Namespace,
     nodes: Vec<Namespace>,
+    data: PathBuf,
 }
 
 impl Network {
-    /// Connects so many nodes.
+    /// Connects so many nodes. Each gets a disk of `disk_kib` on the empty directory `data`.
     ///
     /// # Errors
     /// What the system lacks for that.
-    pub(crate) fn new(count: usize) -> Result<Self, String> {
-        let switch = Namespace::new("unshare --map-root-user --net")?;
+    pub(crate) fn new(count: usize, data: &Path, disk_kib: u64) -> Result<Self, String> {
+        let switch = Namespace::new("unshare --map-root-user --net --mount")?;
         switch.run("for side in side0 side1; do ip link add $side up type bridge; done")?;
         let mut nodes = Vec::new();
         for at in 0..count {
-            let node = Namespace::new(&format!("{} unshare --net", switch.enter()))?;
+            let node = Namespace::new(&format!("{} unshare --net --mount", switch.enter()))?;
             let pid = node.holder.id();
             let address = Self::address(at);
             switch.run(&format!(
@@ -30,14 +33,21 @@ impl Network {
             node.run(&format!(
                 "ip link set lo up; ip address add {address}/24 dev eth0; ip link set eth0 up"
             ))?;
+            let options = format!("size={disk_kib}k,mode=700");
+            node.run(&format!("mount -t tmpfs -o {options} soak '{}'", data.display()))?;
             nodes.push(node);
         }
-        Ok(Self { switch, nodes })
+        Ok(Self { switch, nodes, data: data.into() })
     }
 
     /// The IP address of a node.
     pub(crate) fn address(at: usize) -> String {
         format!("192.0.2.{}", at + 1)
+    }
+
+    /// The disk of a node, by a path that is valid on the node and in the test.
+    pub(crate) fn disk(&self, at: usize) -> PathBuf {
+        format!("/proc/{}/root{}", self.nodes[at].holder.id(), self.data.display()).into()
     }
 
     /// A shell script that executes its arguments on a node.
@@ -54,7 +64,7 @@ impl Network {
     }
 }
 
-/// A network namespace. Its process ends with its standard input, even if the test is killed.
+/// A network and a mount namespace. Its process ends with its standard input, even if the test is killed.
 struct Namespace {
     holder: Child,
 }
@@ -76,7 +86,7 @@ impl Namespace {
 
     /// A command that executes its arguments in this namespace.
     fn enter(&self) -> String {
-        format!("nsenter --target {} --user --net --preserve-credentials", self.holder.id())
+        format!("nsenter --target {} --user --net --mount --preserve-credentials", self.holder.id())
     }
 
     fn run(&self, script: &str) -> Result<(), String> {
