@@ -23,6 +23,7 @@ use crate::error::{ApiError, ErrorCode};
 use crate::response::etag::check_version;
 use crate::response::fields::Fields;
 use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE};
+use crate::runs::leftovers::after_deletion;
 use crate::{
     ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
 };
@@ -42,7 +43,8 @@ pub(crate) fn merge(call: &Call<'_>) -> Handled {
     definition::read(call, Mode::Merge, |draft, warnings| put(call, Mode::Merge, draft, warnings))
 }
 
-/// DELETE: deletes the job. Its open runs continue, or are stopped if the query has `kill`.
+/// DELETE: deletes the job. Its open runs and leftover processes continue, or are stopped if the
+/// query has `kill`.
 pub(crate) fn delete(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     let authorized = call.editor().change(call.view, job)?;
@@ -53,9 +55,11 @@ pub(crate) fn delete(call: &Call<'_>) -> Handled {
         return Err(ApiError::new(ErrorCode::HasDependents, message).of_job(&*job.name));
     }
     let body = render::job(call.view, job, Vec::new(), call.job_style());
-    let change = Change::Delete { job: authorized, kill: call.has(&KILL) };
+    let response = Response::json(200, body);
+    let kill = call.has(&KILL);
+    let then = if kill { after_deletion(call, job, response) } else { OnApplied::Fixed(response) };
     let lock = ChangeKey::Job(job.name.to_string());
-    Ok(call.change(lock, change, OnApplied::Fixed(Response::json(200, body))))
+    Ok(call.change(lock, Change::Delete { job: authorized, kill }, then))
 }
 
 /// Enables a disabled job and disables an enabled one.

@@ -2,12 +2,13 @@
 //!
 //! Only the launcher of a node knows them, also for runs and jobs that the state has forgotten. The
 //! node asks the launchers, and then calls [`LeftoverQuery::response`]. A kill is committed first,
-//! so that the audit log has it whatever happens next.
+//! so that the audit log has it whatever happens next. After the deletion of a job, the node asks
+//! for its runs, and then carries out [`LeftoverQuery::kills`].
 
 use std::collections::BTreeMap;
 
 use bellwether_base::exec::leftover::Leftover;
-use bellwether_base::ident::{Index, NodeId, RunId, check_job_name};
+use bellwether_base::ident::{Index, JobId, NodeId, RunId, check_job_name};
 use bellwether_core::job::Feature;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::launch::{execution_id, node_name};
@@ -20,7 +21,7 @@ use crate::error::{ApiError, ErrorCode};
 use crate::response::pretty;
 use crate::router::params::JOB;
 use crate::types::{LeftoverList, LeftoverRun, UnknownNode};
-use crate::{ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, Scope, conflict};
+use crate::{ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, Scope, conflict, overtaken};
 
 /// What a client wants of the launchers.
 #[derive(Debug)]
@@ -31,6 +32,16 @@ pub struct LeftoverQuery {
     pub kill: Option<RunId>,
     scope: Scope,
     pub(crate) is_pretty: bool,
+    deletion: Option<Deletion>,
+}
+
+/// The deletion of a job, which ends what its runs have left.
+#[derive(Debug)]
+struct Deletion {
+    job: JobId,
+    /// Later runs may belong to a new job of the same name.
+    last_claim: Index,
+    response: Response,
 }
 
 /// What a node has said.
@@ -76,7 +87,37 @@ pub(crate) fn kill(call: &Call<'_>) -> Handled {
     Ok(call.change(ChangeKey::Job(name.to_owned()), change, then))
 }
 
+/// Ends the processes that the runs of `job` have left, once it is deleted. The client gets
+/// `response` without waiting for the nodes.
+pub(crate) fn after_deletion(call: &Call<'_>, job: &Job, response: Response) -> OnApplied {
+    let mut query = query(call, Some(&job.name), None);
+    query.deletion =
+        Some(Deletion { job: job.id, last_claim: call.view.state.applied(), response });
+    OnApplied::Leftovers(query)
+}
+
 impl LeftoverQuery {
+    /// The response to the deletion that this query follows, if there is one.
+    pub fn deletion_response(&self, state: &State) -> Option<Response> {
+        let Deletion { job, response, .. } = self.deletion.as_ref()?;
+        Some(if state.job(*job).is_some() { overtaken() } else { self.finish(response.clone()) })
+    }
+
+    /// The kills that follow when a node has `found` these runs. Only a deletion has any.
+    pub fn kills(&self, state: &State, found: &[Leftover]) -> Vec<Self> {
+        let deletion = self.deletion.as_ref().filter(|it| state.job(it.job).is_none());
+        let Some(Deletion { last_claim, .. }) = deletion else { return Vec::new() };
+        let kill = |leftover: &Leftover| Self {
+            job: self.job.clone(),
+            kill: Some(leftover.run),
+            scope: self.scope.clone(),
+            is_pretty: false,
+            deletion: None,
+        };
+        let is_meant = |it: &&Leftover| it.run.group <= *last_claim && self.shows(state, it);
+        found.iter().filter(is_meant).map(kill).collect()
+    }
+
     /// The nodes that the response depends on. Those that are silent must be asked.
     pub fn nodes(&self, view: &ApiView<'_>) -> BTreeMap<NodeId, NodeLeftovers> {
         let mut nodes = BTreeMap::new();
@@ -93,7 +134,10 @@ impl LeftoverQuery {
 
     /// The response, when the `nodes` have said this.
     pub fn response(&self, state: &State, nodes: &BTreeMap<NodeId, NodeLeftovers>) -> Response {
-        let mut found = Vec::new();
+        if let Some(deletion) = &self.deletion {
+            return self.finish(deletion.response.clone());
+        }
+        let mut found: Vec<&Leftover> = Vec::new();
         let mut unknown = Vec::new();
         for (&node, said) in nodes {
             match (said, self.kill) {
@@ -105,12 +149,14 @@ impl LeftoverQuery {
                 }),
             }
         }
-        found.retain(|Leftover { run, job, count, .. }| {
-            *count > 0 && !is_open(state, job, *run) && is_in_scope(state, &self.scope, job, *run)
-        });
+        found.retain(|leftover| self.shows(state, leftover));
         found.sort_by_key(|leftover| leftover.run);
         let runs = found.into_iter().map(|leftover| object(state, leftover)).collect();
         self.finish(Response::json(200, LeftoverList { runs, unknown }.to_json()))
+    }
+
+    fn shows(&self, state: &State, Leftover { run, job, count, .. }: &Leftover) -> bool {
+        *count > 0 && !is_open(state, job, *run) && is_in_scope(state, &self.scope, job, *run)
     }
 
     fn finish(&self, mut response: Response) -> Response {
@@ -133,7 +179,13 @@ impl NodeLeftovers {
 
 fn query(call: &Call<'_>, job: Option<&str>, kill: Option<RunId>) -> Box<LeftoverQuery> {
     let job = job.map(str::to_owned);
-    Box::new(LeftoverQuery { job, kill, scope: call.view.scope.clone(), is_pretty: false })
+    Box::new(LeftoverQuery {
+        job,
+        kill,
+        scope: call.view.scope.clone(),
+        is_pretty: false,
+        deletion: None,
+    })
 }
 
 fn object(state: &State, leftover: &Leftover) -> LeftoverRun {

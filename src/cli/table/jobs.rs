@@ -479,7 +479,11 @@ stays so, unless its file has the key disabled.",
         .remote(jobs::enable),
     changes("job delete", "delete jobs and their history")
         .args(JOBS)
-        .takes(&[SET, Opt::flag("kill").sent().help("Also kills the open runs."), YES])
+        .takes(&[
+            SET,
+            Opt::flag("kill").sent().help("Also kills the open runs and leftover processes."),
+            YES,
+        ])
         .aliases(&["job rm", "job remove"])
         .guesses(&["rm", "del", "remove", "job del"])
         .help(

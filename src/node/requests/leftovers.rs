@@ -53,8 +53,14 @@ impl Requests {
 impl Responder<'_> {
     /// Begins to ask the nodes. A kill is in the audit log already, so it is never refused, and is
     /// also sent if its `request` has had a response.
-    pub(crate) fn ask_leftovers(&mut self, request: Option<RequestId>, query: Box<LeftoverQuery>) {
-        if query.kill.is_none() && self.requests.leftovers.len() >= SEARCHES_MAX {
+    pub(crate) fn ask_leftovers(
+        &mut self,
+        mut request: Option<RequestId>,
+        query: Box<LeftoverQuery>,
+    ) {
+        if let Some(response) = query.deletion_response(self.view.state()) {
+            self.reply(request.take(), response);
+        } else if query.kill.is_none() && self.requests.leftovers.len() >= SEARCHES_MAX {
             return self.reply(request, overloaded_by("too many clients list leftover processes"));
         }
         let nodes = query.nodes(&self.api_view());
@@ -92,17 +98,24 @@ impl Responder<'_> {
     ) {
         let Some(search) = self.requests.leftovers.get_mut(&number) else { return };
         let Some(said @ NodeLeftovers::Silent) = search.nodes.get_mut(&from) else { return };
+        let found = found.map(|mut runs| {
+            runs.retain(|leftover| leftover.run.node == from);
+            runs
+        });
+        let kills = search.query.kills(self.view.state(), found.as_deref().unwrap_or_default());
         *said = match found {
             None => NodeLeftovers::Unable,
             Some(runs) if runs.len() > search.room => NodeLeftovers::TooMany,
-            Some(mut runs) => {
-                runs.retain(|leftover| leftover.run.node == from);
+            Some(runs) => {
                 search.room -= runs.len();
                 NodeLeftovers::Found(runs)
             }
         };
         if search.silent().next().is_none() {
             self.end_search(number);
+        }
+        for kill in kills {
+            self.ask_leftovers(None, Box::new(kill));
         }
     }
 
@@ -154,7 +167,7 @@ mod tests {
 
     use super::*;
     use crate::testing::{answered, ask, at, every_second, node_after, records_of, sync};
-    use crate::{Input, Node};
+    use crate::{Durable, Input, Node};
 
     fn node() -> Node {
         let mut node = node_after(records_of(&every_second()), 0);
@@ -171,6 +184,10 @@ mod tests {
                 Effect::Launcher(LauncherCommand::Leftovers(question)) => questions.push(question),
                 Effect::Reply(_, bellwether_http::Response { body: Body::Bytes(body), .. }) => {
                     bodies += &String::from_utf8_lossy(&body);
+                }
+                Effect::Commit(batch) => {
+                    let durable = Durable { ticket: batch.ticket, ..Durable::default() };
+                    node.handle(Input::Durable(durable), at(0));
                 }
                 _ => {}
             }
@@ -210,6 +227,27 @@ mod tests {
             let found = count.map(|count| vec![one; count]);
             node.handle(Input::Launcher(LauncherEvent::Leftovers(asker, found)), at(0));
             assert!(effects(&mut node).1.contains(wanted), "{count:?} {is_own}");
+        }
+    }
+
+    /// The launcher also names a run that is newer than the deletion.
+    #[test]
+    fn a_deletion_is_answered_at_once_and_kills_what_the_job_has_left_if_it_should() {
+        for (query, wanted) in [("", 0), ("?kill&dry-run", 0), ("?kill", 1)] {
+            let mut node = node();
+            ask(&mut node, Method::Delete, &format!("/v1/jobs/a{query}"), "");
+            let (questions, body) = effects(&mut node);
+            assert!(body.contains(r#""name":"a""#), "{query}: {body}");
+            assert_eq!(questions.len(), wanted, "{query}");
+            let Some(&LeftoverQuestion { asker, .. }) = questions.first() else { continue };
+            let runs = [1, 999].map(|at| RunId { group: Index(at), node: asker.0, attempt: 1 });
+            let left =
+                |run| Leftover { run, job: "a".into(), count: 1, pids: vec![7], is_ending: false };
+            let found = LauncherEvent::Leftovers(asker, Some(runs.map(left).into()));
+            node.handle(Input::Launcher(found), at(0));
+            let (kills, body) = effects(&mut node);
+            let kills: Vec<_> = kills.iter().map(|it| (it.job.as_deref(), it.kill)).collect();
+            assert_eq!((kills, &*body), (vec![(Some("a"), Some(runs[0]))], ""));
         }
     }
 

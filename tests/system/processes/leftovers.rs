@@ -81,6 +81,21 @@ fn leftovers_are_listed_and_killed_after_an_upgrade_a_restart_and_the_deletion_o
     assert_eq!(listed(&agent), [Value::Null; 0]);
 }
 
+#[test]
+fn the_deletion_of_a_job_with_kill_ends_what_its_runs_have_left() {
+    let agent = Agent::start();
+    let mut dirs = Vec::new();
+    for case in ["daemon", "handler"] {
+        let dir = start_leaving(&agent, case, false);
+        fs::write(dir.join("go"), "").expect("written");
+        wait_for_state(&agent, case, "succeeded");
+        dirs.push(dir);
+    }
+    crate::commands::check(&agent, &["job", "delete", "daemon", "--kill", "--yes"], 0, &[], &[]);
+    wait_until(DEADLINE, "the daemon is gone", || is_gone(&dirs[0]).then_some(()));
+    assert!(!is_gone(&dirs[1]), "it belongs to another job");
+}
+
 /// Each job becomes root, as with sudo(8), while the agent is another user.
 #[test]
 fn a_run_that_the_agent_may_not_end_stays_open_and_says_why() {
