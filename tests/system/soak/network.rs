@@ -35,6 +35,8 @@ impl Network {
             ))?;
             let options = format!("size={disk_kib}k,mode=700");
             node.run(&format!("mount -t tmpfs -o {options} soak '{}'", data.display()))?;
+            // Jobs start in the home of root, which another user cannot enter even from here.
+            node.run("cd ~root || mount -t tmpfs soak ~root")?;
             nodes.push(node);
         }
         Ok(Self { switch, nodes, data: data.into() })
@@ -64,7 +66,8 @@ impl Network {
     }
 }
 
-/// A network and a mount namespace. Its process ends with its standard input, even if the test is killed.
+/// A network and a mount namespace. Its process ends with its standard input, even if the test is
+/// killed.
 struct Namespace {
     holder: Child,
 }
