@@ -19,6 +19,7 @@ const JOB_ACTIONS = [
 ];
 const CLUSTER_ACTIONS = [
   "forget", "restore", "pause", "unpause", "drain", "undrain", "remove_node", "change_voters",
+  "leave", "recover",
 ];
 const LOGS = {
   changes: { label: "Changes", actions: [...JOB_ACTIONS, ...CLUSTER_ACTIONS] },

@@ -1,7 +1,8 @@
 //! Fills the holes in this node's audit log from the other servers, and reports its problems.
 //!
 //! A server that takes a snapshot from the leader skips records, and so lacks their entries. It
-//! asks the other servers in turn. It records a gap only if none of them has the entries.
+//! asks the other servers in turn. It records a gap only if none of them has the entries. Those of
+//! a recovery have no records, and come from the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -9,8 +10,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
-use bellwether_core::audit::{ArchiveStatus, AuditTask, Excerpt, Gap, LogName};
-use bellwether_core::store::Feature;
+use bellwether_core::audit::{ArchiveStatus, AuditTask, AuditedChange, Excerpt, Gap, LogName};
+use bellwether_core::store::{AuditAction, AuditDetails, AuditEntry, Feature, State};
 
 use crate::effect::{Effect, Effects, Level, PeerMessage};
 use crate::view::View;
@@ -176,11 +177,39 @@ fn fill_hole(log: LogName, hole: &mut Hole, view: View<'_>, effects: &mut Effect
     if let Some(node) = hole.last_server {
         return effects.send(node, PeerMessage::AuditWanted(log, after));
     }
+    let mut own = changes_of_recovery(view.state());
+    own.retain(|change| change.log() == log && hole.numbers.contains(&change.number));
+    if !own.is_empty() {
+        for change in own {
+            effects.push(Effect::Audit(AuditTask::Append(Box::new(change))));
+        }
+        // The archive then reports what is still missing.
+        return effects.push(Effect::Audit(AuditTask::Expect(view.state().audit_counts())));
+    }
     effects.push(Effect::Audit(AuditTask::Fill(log, after, Excerpt::Gap(gap))));
     if !gap.is_expired {
         let fields = vec![("log", log.name().to_owned()), ("after", after.to_string())];
         effects.log(Level::Error, "entries of the audit log are lost", fields);
     }
+}
+
+/// The entries of the last recovery, if the state still has them. They share one index.
+fn changes_of_recovery(state: &State) -> Vec<AuditedChange> {
+    let is_numbered =
+        |entry: &&AuditEntry| !entry.action.is_about_run() && entry.action != AuditAction::Restore;
+    let entries: Vec<&AuditEntry> = state.audit().filter(is_numbered).collect();
+    let Some(recovery) = entries.iter().rfind(|it| it.action == AuditAction::Recover) else {
+        return Vec::new();
+    };
+    let numbered = entries.iter().rev().zip((1..=state.audit_counts().changes).rev());
+    let change = |(entry, number): (&&AuditEntry, u64)| AuditedChange {
+        number,
+        entry: (*entry).clone(),
+        before: Vec::new(),
+        after: Vec::new(),
+        details: AuditDetails::default(),
+    };
+    numbered.filter(|(entry, _)| entry.index == recovery.index).map(change).collect()
 }
 
 /// The other servers that may have the entries of `log`.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::fault::{InjectedFault, is_injected};
-use bellwether_base::ident::{NodeId, RunId};
+use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::Now;
 use bellwether_consensus::journal::Hard;
 use bellwether_core::cron::Zones;
@@ -15,8 +15,8 @@ use bellwether_core::run::judge::judge;
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::schedule::Scheduler;
 use bellwether_core::store::{
-    AuditCounts, Ending, Entry, FinalState, Finished, Member, MemberState, Operation, Reason,
-    Record, Retry, RunState, SCHEMA, Servers, Skip, SkipReason, State,
+    AuditAction, AuditCounts, Ending, Entry, FinalState, Finished, Member, MemberState, Operation,
+    Reason, Record, Retry, RunState, SCHEMA, Servers, Skip, SkipReason, State,
 };
 
 /// A recovery in progress.
@@ -32,6 +32,10 @@ pub struct Recovery {
     pub lost_due_times: u64,
     /// The entries of the audit log that the records before `entries` have added.
     audited: AuditCounts,
+    /// The last of those records.
+    kept: Index,
+    /// What the audit log is to say about the recovery.
+    actions: Vec<(AuditAction, String)>,
     now: Now,
 }
 
@@ -40,15 +44,20 @@ impl Recovery {
     pub fn new(state: State, now: Now) -> Self {
         let now = Now { wall: now.wall.max(state.newest_wall()), ..now };
         let audited = state.audit_counts();
-        Self { state, entries: Vec::new(), lost_runs: 0, lost_due_times: 0, audited, now }
+        let kept = state.applied();
+        let entries = Vec::new();
+        let actions = Vec::new();
+        Self { state, entries, lost_runs: 0, lost_due_times: 0, audited, kept, actions, now }
     }
 
-    /// Lets the new cluster continue an audit log whose files end at `written`. Call this last.
+    /// Lets the new cluster continue an audit log whose files end at `written`. Call this last. The
+    /// agent writes the entries of the recovery from the state, so a recovery that fails has none.
     pub fn continue_audit_log(&mut self, written: AuditCounts) {
         self.state.continue_audit_log(AuditCounts {
             changes: written.changes.max(self.audited.changes),
             runs: written.runs.max(self.audited.runs),
         });
+        self.state.audit_recovery(self.kept, std::mem::take(&mut self.actions));
     }
 
     /// Records everything as lost that the missing records may have started, runs with the reason
@@ -107,15 +116,22 @@ impl Recovery {
         if self.state.is_drained(before) {
             self.add(Record::Operation(Operation::Drain(after.node, true)));
         }
-        self.leave(&old, after);
-        for member in &old {
+        self.leave(&old, Some(before), after);
+        for member in old {
             self.add(Record::Operation(Operation::Remove(member.id)));
+            if member.id != before {
+                self.actions.push((AuditAction::RemoveNode, member.name));
+            }
         }
     }
 
     /// Makes `after` the one voter of a new cluster, and records that the nodes `old` have left.
-    /// Their new store number ends their open runs, and all waiting for late reports.
-    pub fn leave(&mut self, old: &[Member], after: &Hard) {
+    /// Their new store number ends their open runs, and all waiting for late reports. `before` is
+    /// the number that this node had.
+    pub fn leave(&mut self, old: &[Member], before: Option<NodeId>, after: &Hard) {
+        let own = old.iter().find(|member| Some(member.id) == before);
+        self.actions
+            .push((AuditAction::Recover, own.map(|it| it.name.clone()).unwrap_or_default()));
         self.add(Record::Config(Servers::of(after.cluster, vec![after.node])));
         for member in old.iter().cloned() {
             let store = after.store;

@@ -283,11 +283,22 @@ fn each_server_has_the_whole_log_after_snapshots_a_failover_and_a_recovery() {
     servers[away].restart();
     put(&servers[away], "recovered");
     fs::write(servers[away].home().join("head"), head).expect("room");
+    let log = changes(&servers[away], 106);
+    let entries = log.lines().skip(102).map(|line| {
+        let entry: Value = serde_json::from_str(line).expect("JSON");
+        format!("{} {}", entry["action"], entry["name"]).replace('"', "")
+    });
+    let mut entries: Vec<String> = entries.collect();
+    entries[1..3].sort_unstable();
+    let removed =
+        [leader.min(other), leader.max(other)].map(|at| format!("remove_node n{}", at + 1));
+    let recovered = format!("recover n{}", away + 1);
+    assert_eq!(entries, [&recovered, &removed[0], &removed[1], "create recovered"]);
     check(
         &servers[away],
         "bellwether audit verify --head head",
         0,
-        &["1 to 103", "up to the head"],
+        &["1 to 106", "up to the head"],
     );
 }
 

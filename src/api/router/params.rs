@@ -275,7 +275,7 @@ pub(crate) const NEW: Param = text("new", "The server that replaces it");
 pub(crate) const TO: Param = text("to", "The voter that is to lead; by default any");
 
 /// The names of [`bellwether_core::store::AuditAction`], and that of a refused request.
-pub(crate) const ACTIONS: [&str; 22] = [
+pub(crate) const ACTIONS: [&str; 24] = [
     "create",
     "change",
     "enable",
@@ -297,6 +297,8 @@ pub(crate) const ACTIONS: [&str; 22] = [
     "silence",
     "unsilence",
     "clear_versions",
+    "leave",
+    "recover",
     bellwether_core::audit::REFUSE,
 ];
 

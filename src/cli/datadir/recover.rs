@@ -59,12 +59,13 @@ pub(in crate::cli) fn run(path: &Path, consent: Consent) -> Result<ExitCode, Str
     check_possible(&found)?;
     let hard = rebuild::identity(&found)?;
     let kept = found.kept;
+    let before = node_before(&found);
     let loses_records = loses_records(&found);
     let mut recovery = Recovery::new(found.replay.into_state(), clock::now());
     if loses_records {
         recovery.give_up(Reason::StoreReplaced, &[], &FileZones::system());
     }
-    recovery.leave(&recovery.state.members().cloned().collect::<Vec<_>>(), &hard);
+    recovery.leave(&recovery.state.members().cloned().collect::<Vec<_>>(), before, &hard);
     let subdirectory = rebuild::replace(&dir, rebuild::DAMAGED, &hard, kept, &mut recovery)?;
     let last = recovery.state.applied();
     info!(

@@ -106,6 +106,10 @@ pub enum AuditAction {
     Unsilence,
     /// The former versions of a job were forgotten.
     ClearVersions,
+    /// A node has left the cluster.
+    Leave,
+    /// A new cluster has continued the journal of one server.
+    Recover,
 }
 
 variants!(AuditAction "action" {
@@ -130,6 +134,8 @@ variants!(AuditAction "action" {
     Silence = 18 "silence",
     Unsilence = 19 "unsilence",
     ClearVersions = 20 "clear_versions",
+    Leave = 21 "leave",
+    Recover = 22 "recover",
 });
 
 impl AuditAction {

@@ -10,7 +10,7 @@ pub(super) mod entry;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::record::{FireTrigger, Operation, Reason, Record};
+use super::record::{FireTrigger, MemberState, Operation, Reason, Record};
 use super::{State, StateChange};
 use crate::job::Feature;
 use bellwether_base::codec::fields;
@@ -131,6 +131,14 @@ impl State {
         self.audit.counts = counts;
     }
 
+    /// Replaces the changes after the record `kept`, which a recovery has made, by `entries`.
+    pub fn audit_recovery(&mut self, kept: Index, entries: Vec<(AuditAction, String)>) {
+        self.audit.changes.retain(|entry| entry.index <= kept);
+        for (action, subject) in entries {
+            self.add_audit(Some(self.about_to(action, subject)), self.applied, self.newest_wall);
+        }
+    }
+
     /// The numbered entries that were added since the last call. The next record discards them.
     pub fn take_audit_events(&mut self) -> Vec<AuditEvent> {
         std::mem::take(&mut self.events.audit_events)
@@ -208,6 +216,14 @@ impl State {
                 let names: Vec<String> =
                     servers.wanted.iter().map(|&node| self.node_text(node)).collect();
                 Some((AuditAction::ChangeVoters, names.join(", ")))
+            }
+            // With another store, its name is taken over, or the cluster is recovered.
+            Record::Node(member) if member.state == MemberState::Left => {
+                let before = self.member(member.id)?;
+                let leaves =
+                    before.state == MemberState::Registered && before.store == member.store;
+                (leaves && self.supports(Feature::Conditions))
+                    .then(|| (AuditAction::Leave, member.name.clone()))
             }
             Record::Operation(operation) => Some(self.audited_operation(operation)),
             _ => None,
