@@ -8,7 +8,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::{FIRST, format_utc};
 use bellwether_core::cron::moment::{Direction, Form};
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::{DueTime, Ending, FinalState, FireTrigger, Job};
+use bellwether_core::store::{DueTime, Ending, FinalState, FireTrigger, Job, SkipReason};
 use bellwether_http::Response;
 
 use super::history::id_of;
@@ -392,7 +392,14 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, repeated: Repeated<'_, '
 /// The oldest due time in the history, if that has dropped runs that have failed or were missed.
 fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     let mut errors = 0;
-    let mut misses: u64 = job.skips().map(|(.., skip)| u64::from(skip.count)).sum();
+    let mut misses = 0;
+    for (.., skip) in job.skips() {
+        if skip.reason == SkipReason::Lost {
+            errors += u64::from(skip.count);
+        } else {
+            misses += u64::from(skip.count);
+        }
+    }
     for ending in job.executions().filter(|it| !it.run.retried).filter_map(|it| it.run.outcome()) {
         errors += u64::from(ending.is_error());
         misses += u64::from(!ending.end.may_have_started());
