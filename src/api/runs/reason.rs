@@ -14,6 +14,7 @@ use bellwether_base::text::shortened;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::http;
+use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::warnings::lasting;
 use bellwether_core::run::dispatch::RunContact;
 use bellwether_core::run::launch::node_name;
@@ -194,7 +195,16 @@ pub(super) fn start_errno(ending: &Ending) -> Option<i32> {
 }
 
 /// The `reason` of an open run whose node has no connection to the leader.
-pub const NODE_UNREACHABLE: &str = "its node cannot be reached";
+const NODE_UNREACHABLE: &str = "its node cannot be reached";
+
+/// Whether the `reason` of an open run says that its node cannot start it.
+pub fn is_held_up(reason: &str) -> bool {
+    reason == NODE_UNREACHABLE || Impairment::WORDS.iter().any(|(it, _)| reason == of_node(*it))
+}
+
+fn of_node(cause: Impairment) -> String {
+    format!("its node {}", cause.predicate())
+}
 
 /// What an open run waits for, as a clause; empty if it runs, or if only the leader knows.
 pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> String {
@@ -215,7 +225,7 @@ pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> String {
     }
     let cause = view.condition(run.node).map(|condition| condition.cause);
     if let Some(cause @ (Impairment::DiskFull | Impairment::NoLauncher)) = cause {
-        return format!("its node {}", cause.predicate());
+        return of_node(cause);
     }
     let retried_at = execution.run.not_before.filter(|&at| at > view.now.wall);
     match (dispatch.contact(run), retried_at) {

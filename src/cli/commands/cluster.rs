@@ -2,8 +2,7 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::ErrorCode;
-use bellwether_api::types::{Member, MemberStatus, PauseState, VoterList};
+use bellwether_api::types::PauseState;
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::escape_control;
 
@@ -77,31 +76,7 @@ pub(in crate::cli) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 pub(in crate::cli) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let name = cx.line.arg(0);
-    match change_node(cx, Request::change("DELETE", &node_path(cx)), "was removed", "remove") {
-        Err(failure) if failure.is(ErrorCode::Conflict) && is_voter(cx, name) => {
-            Err(Failure::refused(format!(
-                "{name} is a voter; first run: bellwether voters remove {name}"
-            )))
-        }
-        result => result,
-    }
-}
-
-fn is_voter(cx: &Context<'_>, name: &str) -> bool {
-    let members = cx.client.get::<Vec<Member<'_>>>("/v1/members").unwrap_or_default();
-    let mut meant: Vec<_> = members.iter().filter(|member| member.name == name).collect();
-    if meant.len() > 1 {
-        meant.retain(|member| member.status.is(MemberStatus::Left));
-    }
-    let voters = cx.client.get::<VoterList<'_>>("/v1/voters").unwrap_or_default();
-    // An older server sends no ids.
-    let has_ids = !voters.wanted_ids.is_empty();
-    match meant[..] {
-        [member] if has_ids => voters.wanted_ids.contains(&member.id),
-        [member] => voters.wanted.contains(&member.name),
-        _ => false,
-    }
+    change_node(cx, Request::change("DELETE", &node_path(cx)), "was removed", "remove")
 }
 
 fn node_path(cx: &Context<'_>) -> String {

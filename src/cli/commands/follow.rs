@@ -8,10 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use bellwether_api::ErrorCode;
-use bellwether_api::NODE_UNREACHABLE;
 use bellwether_api::types::ExecutionState::{self, Ended};
 use bellwether_api::types::{self, Job};
+use bellwether_api::{ErrorCode, is_held_up};
 use bellwether_base::text::escape_control;
 use bellwether_core::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_sys::file::wait_readable;
@@ -87,25 +86,36 @@ pub(super) fn conclude_start(
         return follow_group(cx, &path, &job, group.unwrap_or(0));
     }
     // The run is claimed, so the command has succeeded even if this request fails.
-    let mut runs = match group {
+    let runs = match group {
         Some(group) if !cx.line.is_dry_run() => runs_of(cx, &path, group).unwrap_or_default(),
         _ => Vec::new(),
     };
-    runs.retain(|run| !run.state.known().is_some_and(ExecutionState::is_unstarted));
-    let is_queued = |run: &Execution| run.state.is(ExecutionState::Queued);
-    let done = match runs.first() {
-        Some(run) if runs.iter().all(is_queued) => {
-            format!("{name} is queued{due} as {}: {}", run.id, run.reason)
+    cx.report(&start_message((name, due), &runs), &format!("run {name}{due}")).map(|()| 0)
+}
+
+/// Says what has become of a start that has caused `runs`; none if they are not known.
+fn start_message((name, due): (&str, &str), runs: &[Execution]) -> String {
+    let wanted: Vec<&Execution> = runs.iter().filter(|run| !is_unstarted(run)).collect();
+    match (wanted.first(), runs.first()) {
+        (Some(run), _) if wanted.iter().all(|run| waits(run)) => {
+            let verb = if run.state.is(ExecutionState::Queued) { "is queued" } else { "waits" };
+            format!("{name} {verb}{due} as {}: {}", run.id, run.reason)
         }
-        Some(run) if runs.iter().all(|run| run.reason == NODE_UNREACHABLE) => {
-            format!("{name} waits{due} as {}: {NODE_UNREACHABLE}", run.id)
-        }
-        Some(run) if !due.is_empty() => {
+        (None, Some(run)) => format!("{name} was not started{due}: {}", run.reason),
+        (Some(run), _) if !due.is_empty() => {
             format!("{name} runs{due}; follow it: bellwether output {} -f", run.id)
         }
         _ => format!("{name} runs{due}; follow it: bellwether output {name} -f"),
-    };
-    cx.report(&done, &format!("run {name}{due}")).map(|()| 0)
+    }
+}
+
+/// Whether a run will not start in a moment. Its reason says why.
+fn waits(run: &Execution) -> bool {
+    run.state.is(ExecutionState::Queued) || is_held_up(run.reason.raw())
+}
+
+fn is_unstarted(run: &Execution) -> bool {
+    run.state.known().is_some_and(ExecutionState::is_unstarted)
 }
 
 /// Requests a run. If nobody knows whether it was started, the same request is sent again, so that
@@ -140,7 +150,7 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
         if let Some(run) = new {
             let id = run.id.to_string();
             log::info!("run {id} on {}", run.node_name);
-            if run.state.is(ExecutionState::Queued) {
+            if waits(run) {
                 log::info!("{}", run.reason);
             }
             detach.is_at(&id);
@@ -226,7 +236,7 @@ fn conclude(runs: &[&Execution]) -> u8 {
     failed.first().copied().unwrap_or(0)
 }
 
-/// Lets Ctrl-C end the program while it follows a run, and says that the run goes on.
+/// Lets Ctrl-C end the program while it follows a run, and says that this does not end the run.
 struct Detach(Arc<Mutex<String>>);
 
 impl Detach {
@@ -260,7 +270,7 @@ impl Detach {
         };
         let id = id.lock().map_or_else(|_| String::new(), |id| id.clone());
         log::info!(
-            "the run continues; watch it: bellwether output {id} -f; end it: bellwether kill {id}"
+            "the run stays open; watch it: bellwether output {id} -f; end it: bellwether kill {id}"
         );
         std::process::exit(code);
     }
@@ -295,6 +305,7 @@ fn follow_run(
         copy_from(cx, cx.client.send(request)?, offset)
     };
     let mut is_read = true;
+    let mut warning = String::new();
     loop {
         let shown = if is_read { show() } else { Ok(()) };
         match shown {
@@ -302,9 +313,11 @@ fn follow_run(
             // The reader has gone, but the exit code must still be that of the run.
             Err(failure) if failure.code == 0 && exit_with == ExitWith::Run => is_read = false,
             Err(failure) if failure.code == 0 => return Err(failure),
+            Err(failure) if failure.message == warning => {}
             Err(failure) => {
+                warning = failure.message;
                 cx.end_line();
-                log::warn!("{}; the run continues", failure.message);
+                log::warn!("{warning}; still waiting for the end of the run");
             }
         }
         let state = cx.client.get(&format!("{run}?output_size_limit=0"))?;
@@ -323,7 +336,7 @@ fn is_open(run: &Execution) -> bool {
 fn outcome(run: &Execution) -> String {
     let state = &run.state;
     let reason = &run.reason;
-    let took = took(run);
+    let took = if is_unstarted(run) { String::new() } else { took(run) };
     let reason = if reason.is_empty() { String::new() } else { format!(": {reason}") };
     let attempt = match run.attempt {
         number @ 2.. => format!(" at attempt {number}"),
@@ -419,9 +432,11 @@ pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         if runs.len() > before {
             continue;
         }
+        let named = run_with_id(cx, word);
+        let subject = if let Ok(Some(run)) = &named { run.id.raw() } else { word };
         let found =
-            if action == "kill" { leftovers::find(cx, word, is_run(word))? } else { Vec::new() };
-        match run_with_id(cx, word) {
+            if action == "kill" { leftovers::find(cx, subject, is_run(word))? } else { Vec::new() };
+        match named {
             // Its retry may still have to be cancelled.
             Ok(Some(run)) => runs.push(run),
             // Processes may outlive the history of their run, and their job.
@@ -460,7 +475,8 @@ fn is_run(word: &str) -> bool {
     is_number(parts.next()) && (is_skip || is_number(parts.next_back()) && parts.next().is_some())
 }
 
-/// The run with this id, whichever job it belongs to; `None` if `id` stands for a job instead.
+/// The run that `id` means, whichever job it belongs to; `None` if `id` stands for a job instead.
+/// A run that has moved has another id by now.
 pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution>, Failure> {
     if !is_run(id) {
         return Ok(None);
@@ -470,18 +486,29 @@ pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution
     let query =
         format!("/v1/executions?state=all&output_size_limit=0&before={before}&_end={RUNS_MAX}");
     let all: Vec<Execution> = cx.client.get(&query)?;
-    let found = all.into_iter().find(|run| run.id == id);
-    if found.is_none() && !cx.client.has_job(id)? {
-        let id = escape_control(id);
-        return Err(Failure::refused(format!("no run {id} is kept; see: bellwether runs")));
+    // The list only tells the job. One record may skip the due times of several.
+    let of_claim = all.into_iter().filter(|run| run.group == group);
+    if let Some(listed) = of_claim.max_by_key(|run| run.id == id) {
+        let job = job_path(listed.job_name.raw());
+        match cx.client.get(&format!("{job}/executions/{}?output_size_limit=0", in_path(id))) {
+            // An older server may list a run of a deleted job that it does not show by itself.
+            Err(failure) if failure.is(ErrorCode::NotFound) && listed.id == id => {
+                return Ok(Some(listed));
+            }
+            Err(failure) if failure.is(ErrorCode::NotFound) => {}
+            run => return run.map(Some),
+        }
     }
-    Ok(found)
+    if cx.client.has_job(id)? {
+        return Ok(None);
+    }
+    Err(Failure::refused(format!("no run {} is kept; see: bellwether runs", escape_control(id))))
 }
 
 /// The path of the job and the id of the run that a word means: a run, or the newest of a job.
 fn run_named(cx: &Context<'_>, word: &str) -> Result<(String, String), Failure> {
     if let Some(run) = run_with_id(cx, word)? {
-        return Ok((job_path(run.job_name.raw()), word.to_owned()));
+        return Ok((job_path(run.job_name.raw()), run.id.to_string()));
     }
     let path = job_path(&cx.client.full_name(word)?);
     let newest: Vec<Execution> =
@@ -538,6 +565,27 @@ mod tests {
             let last = last_attempts(&runs);
             let found = last.iter().map(|run| format!("{}{}", run.node_name, run.attempt));
             assert_eq!(found.collect::<Vec<_>>(), wanted, "{runs:?}");
+        }
+    }
+
+    #[test]
+    fn a_job_is_said_to_run_only_if_one_of_its_runs_can_start() {
+        let no_launcher = "its node has no launcher";
+        for (runs, wanted) in [
+            (&[][..], "a runs; follow it"),
+            (&[("claimed", "it waits until its node accepts it")], "a runs; follow it"),
+            (&[("claimed", no_launcher), ("running", "")], "a runs; follow it"),
+            (&[("starting", no_launcher)], "a waits as 7-n-1: its node has no launcher"),
+            (&[("missed", "x"), ("claimed", "its node cannot be reached")], "a waits as 7-n-1"),
+            (&[("queued", "x"), ("claimed", no_launcher)], "a is queued as 7-n-1: x"),
+            (&[("missed", "x")], "a was not started: x"),
+        ] {
+            let run =
+                |(state, why): &(&str, &str)| json!({"id": "7-n-1", "state": state, "reason": why});
+            let runs: Vec<Execution> =
+                serde_json::from_value(runs.iter().map(run).collect()).unwrap();
+            let message = start_message(("a", ""), &runs);
+            assert!(message.starts_with(wanted), "{message}");
         }
     }
 

@@ -15,7 +15,7 @@ use bellwether_core::job::{Feature, Status};
 
 use super::follow::{run_with_id, runs_of};
 use super::silence::until;
-use super::states::{Detail, clause};
+use super::states::{Detail, clauses};
 use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::ClientResponse;
@@ -207,8 +207,7 @@ pub(super) fn job_row(cx: &Context<'_>, job: &Job, detail: Detail) -> [String; 5
         _ => "never".into(),
     };
     let states = job.states.as_deref().unwrap_or_default();
-    let mut clauses: Vec<_> =
-        states.iter().map(|it| clause(cx, job.name.raw(), it, detail)).collect();
+    let mut clauses = clauses(cx, job.name.raw(), states, detail);
     if states.iter().all(|state| state.state.is(JobStateName::Suspended)) {
         clauses.insert(0, last_outcome(job));
         clauses.retain(|clause| !clause.is_empty());
@@ -387,7 +386,7 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let time = cx.line.args[1..].join(" ");
     let (name, at) = match run_with_id(cx, subject)? {
         Some(_) if !time.is_empty() => return Err(Failure::usage("TIME cannot be used with RUN")),
-        Some(run) => (run.job_name.to_string(), subject.to_owned()),
+        Some(run) => (run.job_name.to_string(), run.id.to_string()),
         None => (subject.to_owned(), time),
     };
     let mut query = format!("?timezone={}", in_path(cx.zone().name()));

@@ -44,7 +44,7 @@ pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                 warn_of_success(&run, &preview.plan);
             }
             let due = shown(cx, run.scheduled_for);
-            let target = format!("{}/executions/{}/rerun?", job_path(name), in_path(word));
+            let target = format!("{}/executions/{}/rerun?", job_path(name), in_path(run.id.raw()));
             conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)?
         }
         (None, true) => by_time(cx, word)?,

@@ -22,6 +22,25 @@ pub(super) enum Detail {
     LastLine,
 }
 
+/// A [`clause`] for each of the `states` of the job `name`. A cause is given only once.
+pub(super) fn clauses(
+    cx: &Context<'_>,
+    name: &str,
+    states: &[JobState],
+    detail: Detail,
+) -> Vec<String> {
+    let mut clauses = Vec::new();
+    for (at, state) in states.iter().enumerate() {
+        let mut state = state.clone();
+        let is_repeated = states[..at].iter().any(|earlier| earlier.reason == state.reason);
+        if is_repeated && !state.state.is(JobStateName::Failing) {
+            state.reason = "".into();
+        }
+        clauses.push(clause(cx, name, &state, detail));
+    }
+    clauses
+}
+
 /// A clause that begins with the state of the job `name`, and ends with its cause.
 pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
     let JobState { reason, node_name, .. } = state;

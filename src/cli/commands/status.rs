@@ -16,7 +16,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::job::UndeliveredNotification;
 use bellwether_core::store::Impairment;
 
-use super::states::{Detail, clause};
+use super::states::{Detail, clauses};
 use super::voters;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
@@ -82,7 +82,7 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         match part(cx) {
             Ok(text) => cx.print(text.as_bytes())?,
             Err(failure) if failure.is(ErrorCode::NotAServer) => {
-                cx.print(worker(cx)?.as_bytes())?;
+                cx.print(worker(cx, &ready)?.as_bytes())?;
                 break;
             }
             // The rest would fail for the same reason.
@@ -126,8 +126,7 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
 
 /// The name of a job, and its problems.
 fn problem_line(cx: &Context<'_>, job: &JobProblems) -> (String, String) {
-    let describe = |state| clause(cx, job.job_name.raw(), state, Detail::LastLine);
-    let mut clauses: Vec<String> = job.states.iter().map(describe).collect();
+    let mut clauses = clauses(cx, job.job_name.raw(), &job.states, Detail::LastLine);
     if job.silenced_until.is_some() {
         clauses.push("silenced".into());
     }
@@ -347,6 +346,7 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     let (workers, worker_text) = count(true);
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
     let mut notes = impaired(cx, &members);
+    notes.extend(out_of_service(&members));
     if quorum.working() < quorum.voters {
         notes.push(quorum.describe());
     }
@@ -389,8 +389,35 @@ fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     notes
 }
 
+/// The nodes that get no runs because somebody wants that.
+fn out_of_service(members: &[Member<'_>]) -> Vec<String> {
+    let has_left = |node: &Member<'_>| node.status.is(MemberStatus::Left);
+    let mut drained = Vec::new();
+    let mut left = Vec::new();
+    for node in members {
+        let is_successor = |other: &Member<'_>| other.name == node.name && !has_left(other);
+        if has_left(node) && !members.iter().any(is_successor) {
+            left.push(node.name.raw());
+        } else if !has_left(node) && node.drained {
+            drained.push(node.name.raw());
+        }
+    }
+    let mut notes = Vec::new();
+    for (mut names, one, several) in
+        [(drained, "is drained", "are drained"), (left, "has left", "have left")]
+    {
+        names.sort_unstable();
+        names.dedup();
+        if !names.is_empty() {
+            let what = if names.len() == 1 { one } else { several };
+            notes.push(format!("{} {what}", escape_control(&listed(&names))));
+        }
+    }
+    notes
+}
+
 /// The state of a worker, which knows neither the jobs nor the other workers.
-fn worker(cx: &Context<'_>) -> Result<String, Failure> {
+fn worker(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
     let AgentStatus { name, leader, processes, servers, .. } =
         cx.client.get::<NodeStatus<'_>>("/v1")?.agent;
     let mut text =
@@ -409,6 +436,12 @@ fn worker(cx: &Context<'_>) -> Result<String, Failure> {
     } else {
         servers.to_string().replace(',', ", ")
     };
-    let leader = if leader.is_empty() { "no leader".into() } else { format!("{leader} leads") };
-    Ok(text + &cx.wrap(format!("Servers: {servers}; {leader}")))
+    let leader = if !leader.is_empty() {
+        format!("; {leader} leads")
+    } else if ready.reasons.iter().any(|code| *code == ProblemKind::NoMajority.code()) {
+        "; no leader".into()
+    } else {
+        String::new()
+    };
+    Ok(text + &cx.wrap(format!("Servers: {servers}{leader}")))
 }

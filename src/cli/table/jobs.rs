@@ -212,10 +212,11 @@ pub(super) const CONTROL: &[Row] = &[
   bellwether run migrate -f && deploy
 
 With -f, the exit code is that of the job; 128 and the number of the signal that ended it; 124
-after its timeout; 126 or 127 if it could not be started; and 125 if it never started or its
-outcome is unknown. A job may also exit with 125 itself: the last line on standard error tells the
-difference. If the job runs on several nodes, the first code that is not 0 counts. Ctrl-C ends only
-the command, not the run.",
+after its timeout; 126 or 127 if it could not be started; and 125 if the run was missed or skipped,
+or its outcome is unknown. If the agent refuses the run, as when the job has no node, the exit code
+is that of any failed command. A job may also exit with these codes itself: the last line on
+standard error tells the difference. If the job runs on several nodes, the first code that is not 0
+counts. Ctrl-C ends only the command, not the run.",
         )
         .remote(follow::run),
     changes("rerun", "repeat a run with its due time")

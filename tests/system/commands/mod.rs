@@ -382,7 +382,7 @@ fn ctrl_c_ends_only_the_command_and_says_so() {
     let found = child.wait_with_output().expect("it ends");
     let err = String::from_utf8_lossy(&found.stderr);
     assert_eq!(found.status.code(), Some(130), "{err}");
-    assert!(err.contains("the run continues; watch it: bellwether output "), "{err}");
+    assert!(err.contains("the run stays open; watch it: bellwether output "), "{err}");
     check(&agent, &["runs", "--state", "running", "-o", "name"], 0, &["-1\n"], &[]);
     check(&agent, &["kill", "a"], 0, &["terminating"], &[]);
 }
