@@ -7,6 +7,9 @@ use bellwether_base::exec::policy::PolicyStatus;
 /// The code in `/ready` of a node that cannot read the stored definition of a job.
 pub const DEFINITION_UNREADABLE: &str = "definition_unreadable";
 
+/// The code in `/ready` of a node that the cluster has not accepted.
+pub const NOT_REGISTERED: &str = "not_registered";
+
 /// The state of this node's launcher and configuration files.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HostStatus {
@@ -37,6 +40,8 @@ pub enum ProblemKind {
     RestartRequired,
     SocketRoleUnresolved,
     Rejected,
+    TurnedAway,
+    NoJournal,
     NoMajority,
     Superseded,
     NotJoined,
@@ -78,15 +83,21 @@ impl HostStatus {
         }
     }
 
-    /// Why the cluster does not accept this node, if it has said so.
-    pub fn rejection(&self) -> Option<&str> {
-        self.problems.get(&ProblemKind::Rejected)?.first().map(String::as_str)
+    /// The first message of this kind.
+    pub fn problem(&self, kind: ProblemKind) -> Option<&str> {
+        self.problems.get(&kind)?.first().map(String::as_str)
+    }
+
+    /// Why the cluster does not send this node the journal, if that is known.
+    pub fn exclusion(&self) -> Option<&str> {
+        let kinds = [ProblemKind::Rejected, ProblemKind::TurnedAway, ProblemKind::NoJournal];
+        kinds.into_iter().find_map(|kind| self.problem(kind))
     }
 
     /// Why this node cannot serve the cluster, if trying again soon will not help.
     pub fn obstacle(&self) -> Option<&str> {
-        let kinds = [ProblemKind::Superseded, ProblemKind::Rejected, ProblemKind::NoMajority];
-        kinds.iter().find_map(|kind| self.problems.get(kind)?.first()).map(String::as_str)
+        let superseded = self.problem(ProblemKind::Superseded);
+        superseded.or(self.exclusion()).or(self.problem(ProblemKind::NoMajority))
     }
 
     /// The messages of each kind that has some.
@@ -113,7 +124,8 @@ impl ProblemKind {
             Self::ConfigInvalid => "config_invalid",
             Self::RestartRequired => "restart_required",
             Self::SocketRoleUnresolved => "socket_role_unresolved",
-            Self::Rejected => "not_registered",
+            Self::Rejected | Self::TurnedAway => NOT_REGISTERED,
+            Self::NoJournal => "no_journal",
             Self::NoMajority => "no_leader",
             Self::Superseded => "superseded",
             Self::NotJoined => "not_joined",
@@ -141,6 +153,8 @@ impl ProblemKind {
             Self::RestartRequired => "a changed setting needs a restart",
             Self::SocketRoleUnresolved => "an account in socket-role was not found",
             Self::Rejected => "the leader rejects this node; see its log",
+            Self::TurnedAway => "the cluster rejects this node; see its log",
+            Self::NoJournal => "this server has no vote, and gets no journal",
             Self::NoMajority => "no majority of the voters responds",
             Self::Superseded => "the cluster was recovered without this node; see its log",
             Self::NotJoined => "this node has a cluster of its own, and does not join another",

@@ -42,9 +42,11 @@ pub use backup::settle::unlinked;
 pub use backup::{Restore, streamed};
 pub use cluster::audit::{LAST_FIELD, NEXT_FIELD, PENDING_FIELD, audit_page};
 pub use cluster::health::{
-    NO_COMMIT, NODE_FAILED, NODE_IMPAIRED, Quorum, REDUNDANCY_LOST, listed, members_by_impairment,
+    LastHeard, NO_COMMIT, NODE_FAILED, NODE_IMPAIRED, Quorum, REDUNDANCY_LOST, listed,
+    members_by_impairment,
 };
 pub use cluster::members_by_status;
+pub use cluster::voters::why_no_journal;
 pub use dashboard::dashboard_page;
 pub use error::{ApiError, ErrorCode, Remedy};
 pub use host::HostStatus;
@@ -158,8 +160,12 @@ pub struct ApiView<'a> {
     pub live: &'a BTreeSet<NodeId>,
     /// Until when servers count as responding, because they have taken part in the consensus.
     pub heard_until: &'a BTreeMap<NodeId, Mono>,
+    /// When messages of the consensus have last arrived.
+    pub last_heard: &'a LastHeard,
     /// The other servers that this node believes to be alive, with their names.
     pub live_servers: &'a [(NodeId, String)],
+    /// The same for those that it no longer believes to be alive.
+    pub former_servers: &'a [(NodeId, String)],
     /// How many runs have a process on this node.
     pub processes: usize,
     /// Whether the nodes encrypt their messages to each other.

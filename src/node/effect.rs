@@ -96,6 +96,8 @@ pub enum Input {
     PeerGone(NodeId),
     /// The server at this address belongs to a cluster that was recovered from this one.
     Superseded(core::net::SocketAddr),
+    /// A server refuses to communicate with this node, for this reason.
+    TurnedAway(String),
     /// The connection to this node has closed. Its agent may still run, and connect again.
     PeerDisconnected(NodeId),
     /// The part of a snapshot that [`Effect::ReadSnapshot`] has requested for this node.

@@ -9,8 +9,8 @@
 use core::net::SocketAddr;
 use std::time::Duration;
 
-use bellwether_api::HostStatus;
 use bellwether_api::host::ProblemKind;
+use bellwether_api::{HostStatus, why_no_journal};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::{Mono, Wall};
@@ -29,6 +29,23 @@ const LATE_AGAIN: Duration = Duration::from_secs(60);
 /// How often a node repeats to its leader what is wrong with it.
 pub(crate) const REPORT_EVERY: Duration = Duration::from_secs(2);
 
+/// How long the refusal of a server counts. This node tries again every few seconds.
+const TURNED_AWAY_FOR: Duration = Duration::from_secs(30);
+/// How long a server that has its session may wait for the journal.
+const JOURNAL_WITHIN: Duration = Duration::from_secs(10);
+
+/// What a node gets from its cluster.
+pub(crate) enum Contact {
+    /// It leads, or has all that it needs from the leader.
+    Complete,
+    /// The server of this name has a session, but the leader does not send it the journal.
+    SessionOnly(String),
+    /// It has no session.
+    Missing,
+    /// There is no leader, because these voters do not respond.
+    NoMajority(String),
+}
+
 /// What is wrong with this node and its host.
 #[derive(Default)]
 pub(crate) struct Health {
@@ -42,6 +59,10 @@ pub(crate) struct Health {
     reported: Option<(Epoch, Impairment, Mono)>,
     /// While records wait for their commit: the last applied one, and since when it is that.
     stalled: Option<(Index, Mono)>,
+    /// When a server has last refused this node.
+    turned_away_at: Option<Mono>,
+    /// Since when this server has had only a session.
+    no_journal_since: Option<Mono>,
 }
 
 /// A change of the free space that a leader acts on.
@@ -90,22 +111,46 @@ impl Health {
         const REJECTS: &str = "the leader rejects this node";
         let message = format!("{REJECTS}: {why}");
         // The leader repeats this for each greeting.
-        if self.host.rejection() != Some(&message) {
+        if self.host.problem(ProblemKind::Rejected) != Some(&message) {
             self.host.set_problems(ProblemKind::Rejected, vec![message]);
             effects.log(Level::Warn, REJECTS, vec![("why", why)]);
         }
     }
 
-    /// Tells clients whether there is no leader because most voters do not respond.
-    pub(crate) fn set_majority_lost(&mut self, is_lost: bool) {
-        let mut messages = Vec::new();
-        if is_lost {
-            let message = "the cluster has no leader, because no majority of its voters responds; \
-                           start them, or if they are lost for good, see: bellwether help cluster \
-                           recover";
-            messages.push(message.to_owned());
+    /// Notes why a server refuses the connections of this node. The mesh has logged that.
+    pub(crate) fn turned_away(&mut self, why: &str, now: Mono) {
+        self.turned_away_at = Some(now);
+        let message = format!("the cluster rejects this node: {why}");
+        self.host.set_problems(ProblemKind::TurnedAway, vec![message]);
+    }
+
+    /// Updates the problems that follow from the contact with the cluster.
+    pub(crate) fn note_contact(&mut self, contact: Contact, now: Mono) {
+        let is_accepted = matches!(contact, Contact::Complete | Contact::SessionOnly(_));
+        let is_over = |at: &mut Mono| is_accepted || now.since(*at) >= TURNED_AWAY_FOR;
+        if self.turned_away_at.take_if(is_over).is_some() {
+            self.host.set_problems(ProblemKind::TurnedAway, Vec::new());
         }
-        self.host.set_problems(ProblemKind::NoMajority, messages);
+        let since = self.no_journal_since.take().unwrap_or(now);
+        let mut no_journal = Vec::new();
+        let mut no_majority = Vec::new();
+        match contact {
+            Contact::SessionOnly(name) => {
+                self.no_journal_since = Some(since);
+                if now.since(since) >= JOURNAL_WITHIN {
+                    no_journal.push(why_no_journal(&name));
+                }
+            }
+            Contact::NoMajority(voters) if self.turned_away_at.is_none() => {
+                no_majority.push(format!(
+                    "the cluster has no leader, because no majority of its voters responds; start \
+                     {voters}, or if that is not possible, see: bellwether help cluster recover"
+                ));
+            }
+            Contact::Complete | Contact::Missing | Contact::NoMajority(_) => {}
+        }
+        self.host.set_problems(ProblemKind::NoJournal, no_journal);
+        self.host.set_problems(ProblemKind::NoMajority, no_majority);
     }
 
     /// Notes that the cluster of the server at `by` runs the same jobs.
@@ -492,6 +537,24 @@ mod tests {
         space(&mut node, DiskSpace::Full);
         space(&mut node, DiskSpace::Enough);
         assert_eq!(node.replica.unapplied().len(), appended);
+    }
+
+    #[test]
+    fn a_refusal_is_the_reason_until_the_node_is_accepted_or_no_longer_refused() {
+        let mut follower = follower_with_a_retry();
+        follower.handle(Input::Tick, at(20));
+        follower.handle(Input::Tick, at(21));
+        follower.handle(Input::TurnedAway("it is a copy".into()), at(21));
+        for (second, wanted, other) in
+            [(50, "it is a copy", "no_leader"), (51, "no_leader", "copy")]
+        {
+            follower.handle(Input::Tick, at(second));
+            let ready = get(&mut follower, "/ready").1;
+            assert!(ready.contains(wanted) && !ready.contains(other), "{second}: {ready}");
+        }
+        let mut leader = leader(&every_second());
+        leader.handle(Input::TurnedAway("it is a copy".into()), at(0));
+        assert_eq!(get(&mut leader, "/ready").0, 200);
     }
 
     /// An agent was killed after it had answered 201 to the creation of a job. After the restart,

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bellwether_api::LastHeard;
 use bellwether_base::ident::{Epoch, NodeId};
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Mono;
@@ -38,6 +39,9 @@ pub(crate) struct Peers {
     live: BTreeSet<NodeId>,
     /// The other servers and their names according to gossip.
     servers: Vec<(NodeId, String)>,
+    /// The servers that gossip has given up, the latest first. A session may outlast that.
+    former_servers: Vec<(NodeId, String)>,
+    last_heard: LastHeard,
     /// The servers that have sent a message of the consensus, and until when they count as
     /// responding for that reason.
     heard_until: BTreeMap<NodeId, Mono>,
@@ -66,6 +70,8 @@ impl Peers {
             starts: Starts::default(),
             live: BTreeSet::new(),
             servers: Vec::new(),
+            former_servers: Vec::new(),
+            last_heard: LastHeard::default(),
             heard_until: BTreeMap::new(),
             early_messages: Vec::new(),
             search: LeaderSearch { rng, turn: 0, ask_at: now, named: None, named_at: now },
@@ -88,7 +94,19 @@ impl Peers {
     pub(crate) fn set_servers(&mut self, me: NodeId, mut servers: Vec<(NodeId, String)>) {
         servers.retain(|(node, _)| *node != me);
         servers.truncate(SERVERS_MAX);
-        self.servers = servers;
+        let mut former = std::mem::replace(&mut self.servers, servers);
+        former.append(&mut self.former_servers);
+        former.retain(|(node, _)| self.servers.iter().all(|(live, _)| live != node));
+        former.truncate(SERVERS_MAX);
+        self.former_servers = former;
+    }
+
+    pub(crate) fn former_servers(&self) -> &[(NodeId, String)] {
+        &self.former_servers
+    }
+
+    pub(crate) fn last_heard(&self) -> &LastHeard {
+        &self.last_heard
     }
 
     pub(crate) fn heard_until(&self) -> &BTreeMap<NodeId, Mono> {
@@ -100,6 +118,16 @@ impl Peers {
         let span = if has_leader { HEARD_FOR } else { HEARD_WITHOUT_LEADER_FOR };
         self.heard_until.retain(|_, until| now < *until);
         self.heard_until.insert(node, now + span);
+        let LastHeard { servers, with_leader } = &mut self.last_heard;
+        if has_leader {
+            *with_leader = Some(now);
+        }
+        servers.insert(node, now);
+        if servers.len() > SERVERS_MAX
+            && let Some((&oldest, _)) = servers.iter().min_by_key(|(_, at)| **at)
+        {
+            servers.remove(&oldest);
+        }
     }
 
     pub(crate) fn disconnected(&mut self, node: NodeId) {

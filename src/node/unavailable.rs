@@ -7,8 +7,9 @@ pub(super) fn no_leader(why: &str) -> Response {
     api::unavailable(api::ErrorCode::NoLeader, &format!("{why}; try again in a moment"))
 }
 
+/// The client may have sent its request to another node, which passes this on.
 pub(super) fn stepped_down() -> Response {
-    no_leader("the node is no longer the leader")
+    no_leader("the leader has stepped down")
 }
 
 pub(super) fn handing_over() -> Response {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use bellwether_api as api;
-use bellwether_api::host::{DEFINITION_UNREADABLE, ProblemKind};
+use bellwether_api::host::{DEFINITION_UNREADABLE, NOT_REGISTERED, ProblemKind};
+use bellwether_base::english::all_of;
 use bellwether_base::exec::Tracking;
 use bellwether_base::ident::{Boot, Epoch, NodeId};
 use bellwether_base::time::Now;
@@ -13,7 +14,7 @@ use bellwether_core::store::{Impairment, Member, MemberState, State};
 
 use crate::clock::ClockGuard;
 use crate::effect::DiskSpace;
-use crate::health::{Health, OVERDUE};
+use crate::health::{Contact, Health, OVERDUE};
 use crate::lifecycle::{Lifecycle, Stage};
 use crate::local::Local;
 use crate::peers::Peers;
@@ -62,21 +63,51 @@ impl<'a> View<'a> {
     pub(crate) fn other_leader(&self) -> Option<(NodeId, Epoch)> {
         let elected = self.replica.consensus().election().leader();
         let elected = elected.filter(|&(node, _)| node != self.local.me());
-        let is_rejected = self.health.host().rejection().is_some();
+        let is_rejected = self.health.has_problem(ProblemKind::Rejected);
         let named = self.peers.named_leader(is_rejected, self.now.mono);
         [elected, named].into_iter().flatten().max_by_key(|&(_, epoch)| epoch)
     }
 
-    /// Whether there is no leader because most voters do not respond.
-    pub(crate) fn is_majority_lost(&self) -> bool {
+    /// What this node gets from its cluster at the moment.
+    pub(crate) fn contact(&self) -> Contact {
+        if self.leads() {
+            return Contact::Complete;
+        }
+        if !self.runner.session().is_open() {
+            return self.missing_majority().map_or(Contact::Missing, Contact::NoMajority);
+        }
+        let settings = &self.local.settings;
+        // A server that stops or cannot write has its own reasons.
+        let wants_journal = settings.server
+            && !self.lifecycle.is_leaving()
+            && self.health.space() != DiskSpace::Full;
+        if wants_journal && self.replica.consensus().election().leader().is_none() {
+            return Contact::SessionOnly(settings.name.clone());
+        }
+        Contact::Complete
+    }
+
+    /// The voters that do not respond, as a list for people, if there is no leader because of them.
+    fn missing_majority(&self) -> Option<String> {
         if self.known_leader().is_some()
             || self.now.mono.since(self.local.started) < VOTERS_KNOWN_AFTER
             || self.health.has_problem(ProblemKind::Superseded)
         {
-            return false;
+            return None;
         }
         let responds = |node| node == self.local.me() || self.peers.live().contains(&node);
-        self.replica.consensus().config().is_some_and(|config| !config.voters.carried(responds))
+        let voters = &self.replica.consensus().config()?.voters;
+        if voters.carried(responds) {
+            return None;
+        }
+        let missing = voters.nodes().iter().filter(|node| !responds(**node));
+        let name = |node: &NodeId| match self.replica.registered(*node) {
+            Some(member) => member.name.clone(),
+            None => format!("node {node}"),
+        };
+        let mut names: Vec<String> = missing.map(name).collect();
+        names.sort_unstable();
+        Some(all_of(names))
     }
 
     /// Whether a leader may decide what is due.
@@ -177,14 +208,18 @@ impl<'a> View<'a> {
     }
 
     /// All codes of [`Self::not_ready`], each with whether it holds.
-    pub(crate) fn readiness(&self) -> [(bool, &'static str); 14] {
+    pub(crate) fn readiness(&self) -> [(bool, &'static str); 15] {
         let problem = |kind: ProblemKind| (self.health.has_problem(kind), kind.code());
         let knows_leader = self.known_leader().is_some();
         let is_starting = self.local.settings.server && self.replica.is_starting();
+        // Such a node cannot know whether there is a leader.
+        let is_turned_away = self.health.has_problem(ProblemKind::TurnedAway);
+        let has_journal = !self.health.has_problem(ProblemKind::NoJournal);
         [
             (!self.leads() && is_starting, api::STARTING),
-            (!knows_leader, "no_leader"),
-            (knows_leader && !self.is_known(), "not_registered"),
+            (!knows_leader && !is_turned_away, "no_leader"),
+            (is_turned_away || knows_leader && has_journal && !self.is_known(), NOT_REGISTERED),
+            problem(ProblemKind::NoJournal),
             (!self.runner.worker().has_launcher(), "no_launcher"),
             problem(ProblemKind::PolicyInvalid),
             problem(ProblemKind::DefaultUserUnavailable),

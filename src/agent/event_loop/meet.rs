@@ -32,6 +32,7 @@ impl Agent<'_> {
                 MeshAction::Frame(from, role, frame) => self.receive(&from, &role, &frame),
                 MeshAction::Gone(node) => self.input(Input::PeerGone(node)),
                 MeshAction::Superseded(by) => self.input(Input::Superseded(by)),
+                MeshAction::TurnedAway(why) => self.input(Input::TurnedAway(why)),
                 MeshAction::Disconnected(node) => self.input(Input::PeerDisconnected(node)),
                 MeshAction::Live(live) => self.input(Input::Live(live)),
                 MeshAction::Servers(servers) => self.input(Input::Servers(servers)),

@@ -4,16 +4,19 @@
 //! other voters. Otherwise a node relies on gossip. The results are shown to users; no decision
 //! about a run or a record depends on them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bellwether_base::english::counted;
 use bellwether_base::ident::NodeId;
 use bellwether_base::text::abridged;
+use bellwether_base::time::{Mono, Wall};
+use bellwether_core::job::Feature;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::store::{Condition, Impairment, Member, MemberState};
 
 use crate::ApiView;
+use crate::host::NOT_REGISTERED;
 
 /// The warning in `/ready` while a registered node does not respond.
 pub const NODE_FAILED: &str = "node_failed";
@@ -23,11 +26,22 @@ pub const NODE_IMPAIRED: &str = "node_impaired";
 pub const NO_COMMIT: &str = "no_commit";
 /// The warning in `/ready` while a voter does not count, and no other may fail.
 pub const REDUNDANCY_LOST: &str = "redundancy_lost";
+/// The warning in `/ready` of a worker that has a session, but gets no gossip from any server.
+const NO_GOSSIP: &str = "no_gossip";
 
 /// How long a node or a new leader needs to receive messages from all nodes that are alive.
 const HEARD_WITHIN: Duration = Duration::from_secs(10);
 /// Most names in a list for people.
 const NAMES_MAX: usize = 5;
+
+/// When a server has last received messages of the consensus.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LastHeard {
+    /// From each of the other servers.
+    pub servers: BTreeMap<NodeId, Mono>,
+    /// From any of them while there was a leader.
+    pub with_leader: Option<Mono>,
+}
 
 /// How many voters there are, and how many of them respond.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -141,6 +155,31 @@ impl ApiView<'_> {
         member.state == MemberState::Registered && !self.responds(member.id)
     }
 
+    /// When `node` last responded, as far as a server without a leader knows.
+    pub(super) fn last_seen_without_leader(&self, node: NodeId) -> Option<Wall> {
+        if self.responds(node) {
+            return Some(self.now.wall);
+        }
+        let wall = |at: Mono| {
+            let ago_ms = i64::try_from(self.now.mono.since(at).as_millis()).unwrap_or(i64::MAX);
+            Wall(self.now.wall.0.saturating_sub(ago_ms))
+        };
+        let by_leader = match self.condition(node) {
+            Some(condition) => Some(condition.since),
+            // The last leader would have recorded a silence of more than a few seconds.
+            None if self.state.supports(Feature::Conditions) => {
+                self.last_heard.with_leader.map(wall)
+            }
+            None => None,
+        };
+        by_leader.max(self.last_heard.servers.get(&node).copied().map(wall))
+    }
+
+    /// Whether this node is a worker that the leader has accepted.
+    pub(super) fn is_worker_in_session(&self) -> bool {
+        !self.is_server && self.leader.is_some() && !self.not_ready.contains(&NOT_REGISTERED)
+    }
+
     /// Whether `node` responds, as far as this node knows.
     pub(crate) fn responds(&self, node: NodeId) -> bool {
         let voters = &self.state.servers().voters;
@@ -182,6 +221,12 @@ pub(super) fn warnings(view: &ApiView<'_>, has_role: bool) -> Vec<(&'static str,
         let message =
             if has_role { quorum.describe() } else { "no further voter may fail".to_owned() };
         warnings.push((REDUNDANCY_LOST, message));
+    }
+    if view.is_worker_in_session() && view.live_servers.is_empty() && view.uptime >= HEARD_WITHIN {
+        let message = "this worker still gets runs, but no server responds to its gossip, so it \
+                       may not find the cluster again; check that encrypt-file has the key of the \
+                       servers, and that UDP is not blocked";
+        warnings.push((NO_GOSSIP, message.into()));
     }
     warnings
 }

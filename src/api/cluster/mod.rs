@@ -93,7 +93,8 @@ pub(super) fn leader_name<'a>(view: &ApiView<'a>) -> &'a str {
     let leader = view.leader.and_then(|(id, _)| view.state.member(id));
     let is_leader = |node| view.leader.is_some_and(|(id, _)| id == node);
     // A worker has no registry.
-    let gossiped = || view.live_servers.iter().find(|(node, _)| is_leader(*node));
+    let gossiped =
+        || view.live_servers.iter().chain(view.former_servers).find(|(node, _)| is_leader(*node));
     let name = leader.map(|member| &member.name).or_else(|| gossiped().map(|(_, name)| name));
     name.map_or("", String::as_str)
 }
@@ -107,6 +108,10 @@ fn server_names<'a>(view: &ApiView<'a>) -> Vec<&'a str> {
     } else {
         view.live_servers.iter().map(|(_, name)| &**name).collect()
     };
+    let leader = leader_name(view);
+    if view.is_worker_in_session() && !leader.is_empty() && !names.contains(&leader) {
+        names.push(leader);
+    }
     names.sort_unstable();
     names
 }
@@ -183,8 +188,8 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
     let is_trusted = call.peer.origin != CallerOrigin::Network && !call.peer.scope.is_limited();
     let role = if is_trusted { call.peer.role } else { None };
     let view = call.view;
-    // A server that the leader rejects gets no journal, so waiting does not end its start.
-    let is_cause = |code: &&str| *code != STARTING || view.host.rejection().is_none();
+    // Waiting does not end the start of a server that gets no journal.
+    let is_cause = |code: &&str| *code != STARTING || view.host.exclusion().is_none();
     let mut readiness = Readiness {
         behind: view.behind.as_secs(),
         problems: problems(view, role),
@@ -338,6 +343,9 @@ fn last_seen(view: &ApiView<'_>, member: &Member) -> Option<Wall> {
     match member.state {
         MemberState::Left => None,
         MemberState::Registered if member.id == view.me => Some(view.now.wall),
+        MemberState::Registered if view.leader.is_none() => {
+            view.last_seen_without_leader(member.id)
+        }
         MemberState::Registered => view.leads.map(|_| contact(view, member.id).1),
     }
 }

@@ -7,7 +7,7 @@
 use serde_json::{Map, Value};
 
 use bellwether_base::ident::NodeId;
-use bellwether_consensus::cluster::VOTERS_MAX;
+use bellwether_consensus::cluster::{LEARNERS_MAX, VOTERS_MAX};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::store::{Member, MemberState, Servers};
 use bellwether_http::Response;
@@ -19,7 +19,7 @@ use crate::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
 use crate::types::{JsonStr, MemberStatus, Voter, VoterList};
 use crate::{ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, cluster, conflict};
 
-/// Most nodes that each list of a request may name.
+/// Most nodes that each list of a request may name, and that warnings name.
 const NAMED_MAX: usize = 16;
 
 pub(crate) fn list(call: &Call<'_>) -> Handled {
@@ -112,6 +112,15 @@ pub(crate) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8> {
             member.name, member.id
         )
     });
+    let is_left_out = |member: &&Member| {
+        let lists = [&servers.voters, &servers.learners, &servers.wanted];
+        member.server
+            && member.state == MemberState::Registered
+            && servers.learners.len() >= LEARNERS_MAX
+            && !lists.iter().any(|list| list.contains(&member.id))
+    };
+    let left_out = view.state.members().filter(is_left_out).take(NAMED_MAX);
+    let left = left.chain(left_out.map(|member| why_no_journal(&member.name)));
     let list = VoterList {
         learners: servers.learners.iter().map(voter).collect(),
         tolerates: view.quorum().tolerates(),
@@ -122,6 +131,14 @@ pub(crate) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8> {
         warnings: JsonStr::all(warning(servers.wanted.len()).into_iter().chain(left)),
     };
     list.to_json()
+}
+
+/// Why the server `name` gets no journal, and the remedy.
+pub fn why_no_journal(name: &str) -> String {
+    format!(
+        "{name} gets no journal, because only {LEARNERS_MAX} servers without a vote do; make it a \
+         worker, or run on another server: bellwether voters add {name}"
+    )
 }
 
 /// A warning if this number of voters tolerates fewer failures than users may expect.

@@ -10,6 +10,7 @@ use bellwether_core::job::Feature;
 
 use super::route::{ReplyBody, Route, Source};
 use crate::error::{ApiError, ErrorCode};
+use crate::host::ProblemKind;
 use crate::{ApiView, NO_COMMIT};
 
 /// The header field of a response that the leader might give differently. Its value is the name of
@@ -24,7 +25,9 @@ pub(crate) fn staleness(view: &ApiView<'_>, route: &Route) -> Option<ErrorCode> 
     if !view.is_server || route.changes {
         return None;
     }
-    if route.source != Source::Node && view.not_ready.contains(&NO_COMMIT) {
+    let is_stuck =
+        view.not_ready.contains(&NO_COMMIT) || view.host.problem(ProblemKind::NoJournal).is_some();
+    if route.source != Source::Node && is_stuck {
         return Some(ErrorCode::NoCommit);
     }
     let why = obstacle(view)?;

@@ -193,3 +193,56 @@ fn the_summary_lists_twenty_blocked_jobs_and_counts_all() {
     assert_eq!(summary["blocked"].as_array().map(Vec::len), Some(20));
     assert_eq!(summary["blocked_jobs"], 25);
 }
+
+#[test]
+fn a_server_without_a_leader_says_when_it_last_knew_of_each_node() {
+    let second = |at: u64| Mono(at * 1_000_000_000);
+    // Whether the leader has recorded a silence, when the node and a leader were last heard.
+    for (is_recorded, heard, with_leader, wanted) in [
+        (false, None, None, None),
+        (false, None, Some(40), Some("11:59:40")),
+        (false, Some(50), Some(40), Some("11:59:50")),
+        (true, None, Some(40), Some("11:59:10")),
+        (true, Some(50), Some(40), Some("11:59:50")),
+    ] {
+        let mut world = with_a_dead_worker();
+        world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+        if is_recorded {
+            let cause = store::Impairment::NoResponse;
+            let condition = Some(store::Condition { cause, since: Wall(NOON.0 - 50_000) });
+            world.apply(Record::Condition { node: node(2), condition });
+        }
+        world.established = false;
+        world.last_heard.servers.extend(heard.map(|at| (node(2), second(at))));
+        world.last_heard.with_leader = with_leader.map(second);
+        let found = &world.body("GET /v1/members", 200)[1]["last_seen"];
+        assert_eq!(*found, json!(wanted.map(|time| format!("2026-06-01T{time}Z"))));
+    }
+}
+
+#[test]
+fn a_worker_without_gossip_still_names_its_leader_and_warns() {
+    let world = World::new();
+    let servers = [(node(7), "s1".to_owned())];
+    let body = |view: &ApiView<'_>, text| match handle(view.clone(), &request(text), &world.peer) {
+        ApiAction::Now(Response { body: Body::Bytes(bytes), .. }) => {
+            serde_json::from_slice::<Value>(&bytes).unwrap()
+        }
+        other => panic!("{other:?}"),
+    };
+    for (live, former, warnings) in
+        [(&servers[..], &[][..], json!([])), (&[], &servers, json!(["no_gossip"]))]
+    {
+        let view = ApiView {
+            is_server: false,
+            leads: None,
+            leader: Some((node(7), Epoch(1))),
+            live_servers: live,
+            former_servers: former,
+            ..world.view()
+        };
+        let agent = &body(&view, "GET /v1")["agent"];
+        assert_eq!([&agent["leader"], &agent["servers"]], ["s1", "s1"]);
+        assert_eq!(body(&view, "GET /ready")["warnings"], warnings);
+    }
+}

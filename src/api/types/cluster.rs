@@ -142,7 +142,7 @@ json_struct! {
         pub epoch: Option<u64>,
         /// The number of the node.
         pub id: JsonStr<'a>,
-        /// When it last responded. Only the leader shows this of other nodes.
+        /// When it last responded. Without a leader, this may be some seconds off.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub last_seen: Option<Wall>,

@@ -188,7 +188,8 @@ impl Election {
         let is_over = is_due(self.deadline);
         match &mut self.role {
             VoterRole::Follower if is_over && context.electable => self.request_pre_votes(context),
-            VoterRole::Follower if is_over => self.follow(now),
+            // It holds no pre-vote, whose failure would tell it that the leader is gone.
+            VoterRole::Follower if is_over => self.resign(now),
             VoterRole::PreCandidate { .. } if is_over => self.fail(now),
             VoterRole::PreCandidate { yields_until, .. } if is_due(*yields_until) => {
                 self.campaign(None, context);
@@ -367,7 +368,7 @@ impl Election {
         }
     }
 
-    /// Stops leading.
+    /// Stops leading, or gives up the leader.
     pub(super) fn resign(&mut self, now: Mono) {
         self.leader = None;
         self.follow(now);

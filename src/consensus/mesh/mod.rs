@@ -152,6 +152,8 @@ pub enum MeshAction {
     /// The server at this address belongs to a cluster that was recovered from this one. This node
     /// communicates no more.
     Superseded(SocketAddr),
+    /// A server refuses to communicate with this node, for this reason.
+    TurnedAway(String),
     /// Write to the log.
     Log(MeshLogEvent),
     /// This node has announced that it leaves, and may stop.

@@ -21,7 +21,8 @@ use super::NodeIdentity;
 /// known only from the registry.
 pub const MET_MAX: usize = 2_048;
 
-const PUT_BACK: &str = "its data directory was restored from an older copy; give it an empty one";
+const PUT_BACK: &str = "its data directory was restored from an older copy; stop its agent, and \
+                        give it an empty one: bellwether reset --rejoin DIR";
 const REPLACED: &str = "its number belongs to another data directory; an empty one gets its own";
 
 /// Whether nodes of these two clusters may communicate: both belong to the same cluster, or one of

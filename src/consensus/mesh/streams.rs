@@ -198,6 +198,17 @@ impl Mesh {
         }
     }
 
+    /// Whether the node at the other end of a stream is known as a server. This proves nothing.
+    pub fn leads_to_server(&self, id: LinkId) -> bool {
+        let Some(link) = self.links.get(&id) else { return false };
+        let node = match (link.session(), &link.purpose) {
+            (Some(session), _) => session.peer.node,
+            (None, StreamPurpose::Frames(_, node)) => *node,
+            (None, StreamPurpose::List | StreamPurpose::Accepted) => return false,
+        };
+        self.servers.contains(&node) || self.registered.contains_key(&node)
+    }
+
     /// The bytes to send over a stream.
     pub fn output(&self, id: LinkId) -> &[u8] {
         self.links.get(&id).map(|link| link.output.rest()).unwrap_or_default()
@@ -429,6 +440,9 @@ impl Mesh {
             REFUSAL => {
                 let why = String::from_utf8_lossy(&body[..body.len().min(REFUSAL_MAX_BYTES)]);
                 self.refused(address, format!("it rejects this node: {why}"), now.mono);
+                if role == ProvenRole::Server {
+                    self.actions.push_back(MeshAction::TurnedAway(why.into_owned()));
+                }
                 self.close(id);
             }
             _ if role == ProvenRole::UnknownPeer && !is_list => {

@@ -31,6 +31,7 @@ struct Machine {
     /// Until then, its socket accepts streams although the agent has ended.
     dies_until: u64,
     superseded_by: Option<SocketAddr>,
+    is_turned_away: bool,
 }
 
 #[derive(Debug)]
@@ -134,6 +135,7 @@ impl World {
             disconnected: Vec::new(),
             dies_until: 0,
             superseded_by: None,
+            is_turned_away: false,
         });
         self.start(at);
         at
@@ -212,6 +214,7 @@ impl World {
                 }
                 MeshAction::Gone(node) => self.machines[at].gone.push(node),
                 MeshAction::Superseded(by) => self.machines[at].superseded_by = Some(by),
+                MeshAction::TurnedAway(_) => self.machines[at].is_turned_away = true,
                 MeshAction::Disconnected(node) => self.machines[at].disconnected.push(node),
                 MeshAction::Live(_) | MeshAction::Servers(_) | MeshAction::Left => {}
                 MeshAction::Keep(genesis) => {
@@ -640,6 +643,20 @@ fn a_flood_of_streams_closes_the_oldest_and_never_a_new_one() {
     }
 }
 
+#[test]
+fn the_streams_of_servers_are_told_from_those_of_workers() {
+    let mut world = World::new(6);
+    for is_server in [true, true, false] {
+        world.add(0, is_server, 5, gossip_key());
+    }
+    world.pass(10 * SECOND);
+    world.send(1, 0, 1);
+    world.pass(SECOND);
+    let mesh = world.machines[0].mesh.as_ref().unwrap();
+    let stream = |at: usize| mesh.current[&(world.machines[at].identity.node, Lane::Talk)];
+    assert_eq!([1, 2].map(|at| mesh.leads_to_server(stream(at))), [true, false]);
+}
+
 /// Whether somebody was refused for a reason that contains `what`.
 fn was_refused(news: &[MeshLogEvent], what: &str) -> bool {
     news.iter().any(|news| matches!(news, MeshLogEvent::Refused(_, why) if why.contains(what)))
@@ -672,6 +689,8 @@ fn a_copied_directory_is_refused_while_the_first_one_runs() {
     for at in [0, copy] {
         assert!(was_refused(&world.machines[at].news, "bellwether reset --rejoin"), "{at}");
     }
+    let turned_away = [0, 1, copy].map(|at| world.machines[at].is_turned_away);
+    assert_eq!(turned_away, [false, false, true]);
     // It may have moved: the first has ended.
     world.stop(1);
     world.pass(SECOND);

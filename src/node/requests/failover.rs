@@ -143,7 +143,7 @@ impl Responder<'_> {
             let Some(sent) = self.requests.forwards.sent.remove(&number) else { continue };
             if is_replaced(&sent) {
                 self.settle_replaced(number, sent);
-            } else if is_lost && sent.impact == Impact::None {
+            } else if known.is_none() && sent.impact == Impact::None {
                 self.repeat(sent.id);
             } else {
                 self.give_up(sent);

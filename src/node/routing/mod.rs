@@ -73,6 +73,7 @@ impl Node {
                 self.health.superseded(by, &mut self.effects);
                 self.runner.retire();
             }
+            Input::TurnedAway(why) => self.health.turned_away(&why, self.now.mono),
             Input::PeerGone(node) => self.peer_gone(node),
             Input::PeerDisconnected(node) => {
                 self.disconnected(node);
@@ -141,7 +142,7 @@ impl Node {
             self.apply_up_to(Index(u64::MAX));
         }
         self.health.log_lateness(self.view().behind(), self.now.mono, &mut self.effects);
-        self.health.set_majority_lost(self.view().is_majority_lost());
+        self.health.note_contact(self.view().contact(), self.now.mono);
         // All decisions of this turn go to the disk as one batch.
         self.end_turn();
     }

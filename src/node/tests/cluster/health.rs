@@ -139,3 +139,60 @@ fn the_loss_of_a_node_and_its_end_are_told_once_whoever_leads() {
         world.heal();
     }
 }
+
+/// The body of the response of the node `at` to a request that it serves at once.
+fn shown(world: &mut World, at: usize, path: &str) -> String {
+    world.input(at, Input::Tick);
+    get(world.machines[at].node.as_mut().expect("it runs"), path).1
+}
+
+#[test]
+fn a_server_without_a_vote_notices_that_its_leader_has_stepped_down() {
+    const SPARE: usize = 2;
+    for seed in 0..4 {
+        let mut world = calm_with(Crew { voters: 2, spares: 1, workers: 0 }, seed);
+        world.pass(10 * SECOND);
+        let missing = 1 - world.leader().expect("there is a leader");
+        world.fault(Fault::Machine(missing, 100 * SECOND));
+        world.pass(5 * SECOND);
+        for _ in 0..10 {
+            world.pass(3 * SECOND);
+            assert!(shown(&mut world, SPARE, "/v1/voters").contains("tolerates"), "{seed}");
+        }
+        let live = [world.machines[1 - missing].id].into();
+        world.input(SPARE, Input::Live(live));
+        let ready = shown(&mut world, SPARE, "/ready");
+        let remedy = format!("responds; start n{}, or", missing + 1);
+        assert!(ready.contains(r#""reasons":["no_leader"]"#) && ready.contains(&remedy), "{ready}");
+        let members = shown(&mut world, SPARE, "/v1/members");
+        assert_eq!(members.matches("last_seen").count(), 3, "{members}");
+        world.heal();
+    }
+}
+
+#[test]
+fn a_server_that_gets_no_journal_says_so_until_it_votes() {
+    let mut world = calm_with(Crew { voters: 1, spares: 3, workers: 0 }, 1);
+    let left_out = |world: &World| {
+        let servers = world.watch.oracle.state.servers();
+        let has_journal = |id| servers.voters.contains(id) || servers.learners.contains(id);
+        world.machines.iter().position(|machine| !has_journal(&machine.id))
+    };
+    world.pass(20 * SECOND);
+    let at = left_out(&world).expect("one is left out");
+    let remedy = format!("bellwether voters add n{}", at + 1);
+    for other in 0..4 {
+        let ready = shown(&mut world, other, "/ready");
+        let says_so = ready.contains(r#""reasons":["no_journal"]"#) && ready.contains(&remedy);
+        assert!(if other == at { says_so } else { ready.contains(r#""reasons":[]"#) }, "{ready}");
+    }
+    assert!(shown(&mut world, 0, "/v1/voters").contains(&remedy));
+    let body = format!(r#"{{"add":["n{}"]}}"#, at + 1);
+    assert_eq!(ask(&mut world, 0, (Method::Post, "/v1/voters"), &body), 200);
+    world.pass(20 * SECOND);
+    assert_eq!(left_out(&world), None);
+    for at in 0..4 {
+        let ready = shown(&mut world, at, "/ready");
+        assert!(ready.contains(r#""reasons":[]"#), "{ready}");
+    }
+}
