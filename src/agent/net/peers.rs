@@ -27,10 +27,11 @@ const ARRIVALS: Token = Token(9);
 /// Tokens of streams start here, beyond those of the API's connections.
 const FIRST_STREAM: usize = usize::MAX / 2;
 
-/// Limits for one turn: the number of datagrams, the number of new streams, and the bytes of one
-/// stream.
+/// Limits for one turn: the number of datagrams, of new streams and of the streams that are read
+/// besides those of servers, and the bytes of one stream.
 const DATAGRAMS_PER_TURN: usize = 256;
 const ARRIVALS_PER_TURN: usize = 64;
+const STREAMS_PER_TURN: usize = 16;
 const BYTES_PER_TURN: usize = 256 * 1024;
 /// Maximum number of bytes of one read.
 const READ_BYTES: usize = 64 * 1024;
@@ -62,9 +63,17 @@ pub(in crate::agent) struct PeerSockets {
     /// Sockets that may have more to read although no further event will report it.
     has_datagrams: bool,
     has_arrivals: bool,
-    readable: BTreeSet<LinkId>,
+    readable: Readable,
     accept_again_at: Option<Mono>,
     buffer: Box<[u8]>,
+}
+
+/// The streams that wait to be read. Those of servers are read in each turn. The others are read in
+/// rounds of several turns, so that a crowd of workers does not delay heartbeats and votes.
+#[derive(Debug, Default)]
+struct Readable {
+    round: BTreeSet<LinkId>,
+    next: BTreeSet<LinkId>,
 }
 
 #[derive(Debug)]
@@ -132,7 +141,7 @@ impl PeerSockets {
             streams: BTreeMap::new(),
             has_datagrams: true,
             has_arrivals: true,
-            readable: BTreeSet::new(),
+            readable: Readable::default(),
             accept_again_at: None,
             buffer: vec![0; READ_BYTES].into(),
         })
@@ -148,7 +157,7 @@ impl PeerSockets {
                 if let Some(stream) = self.streams.get_mut(&id) {
                     stream.is_writable |= writable;
                     if readable || writable {
-                        self.readable.insert(id);
+                        self.readable.next.insert(id);
                     }
                 }
             }
@@ -163,11 +172,14 @@ impl PeerSockets {
         if let Some(addresses) = self.names.as_ref().and_then(NameLookup::poll) {
             self.mesh.set_join(addresses, now.mono);
         }
-        self.accept(registry, now.mono);
-        self.take_datagrams(now);
-        for id in std::mem::take(&mut self.readable) {
+        // New streams displace unfinished handshakes, which must have had their turn before.
+        if self.readable.round.is_empty() {
+            self.accept(registry, now.mono);
+        }
+        for id in self.readable.take(|id| self.mesh.leads_to_server(id)) {
             self.move_bytes(id, now);
         }
+        self.take_datagrams(now);
         if self.mesh.poll_timeout().is_some_and(|at| at <= now.mono) {
             self.mesh.tick(now);
         }
@@ -287,7 +299,7 @@ impl PeerSockets {
                     self.mesh.received(id, &self.buffer[..count], now);
                     taken += count;
                     if taken >= BYTES_PER_TURN {
-                        self.readable.insert(id);
+                        self.readable.next.insert(id);
                         return;
                     }
                 }
@@ -324,8 +336,46 @@ impl PeerSockets {
     }
 }
 
+impl Readable {
+    fn is_empty(&self) -> bool {
+        self.round.is_empty() && self.next.is_empty()
+    }
+
+    /// The streams to read in this turn, in order.
+    fn take(&mut self, is_of_server: impl Fn(LinkId) -> bool) -> Vec<LinkId> {
+        let of_servers = self.next.iter().copied().filter(|id| is_of_server(*id));
+        let mut streams: Vec<LinkId> = of_servers.collect();
+        for id in &streams {
+            self.next.remove(id);
+        }
+        if self.round.is_empty() {
+            self.round = std::mem::take(&mut self.next);
+        }
+        for _ in 0..STREAMS_PER_TURN {
+            streams.extend(self.round.pop_first());
+        }
+        streams
+    }
+}
+
 /// Random bytes for a handshake.
 fn fresh() -> Option<[u8; RANDOM_BYTES]> {
     let mut bytes = [0; RANDOM_BYTES];
     random::fill(&mut bytes).ok().map(|()| bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_are_read_first_in_each_turn_and_no_other_stream_starves() {
+        let server = LinkId(1_000);
+        let workers: Vec<LinkId> = (0..3 * STREAMS_PER_TURN as u64).map(LinkId).collect();
+        let mut readable = Readable::default();
+        for wanted in workers.chunks(STREAMS_PER_TURN).cycle().take(6) {
+            readable.next.extend(workers.iter().chain([&server]));
+            assert_eq!(readable.take(|id| id == server), [&[server], wanted].concat());
+        }
+    }
 }
