@@ -72,7 +72,7 @@ const nodeTable = (nodes, voters, runs) => table(
     h("span.whole", voteOf(node, voters)),
     runsOn(node.Name, runs),
     tagsOf(node),
-    time(node.last_seen ?? (node.statusText === "failed" ? node.condition?.since : undefined)),
+    time(node.last_seen),
     [h("span.whole", node.version), node.tzdata && h("small.below", `tzdata ${node.tzdata}`)],
     mayForAll("admin") && nodeActions(node, voteOf(node, voters) === "voter"),
   ]));

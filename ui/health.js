@@ -5,13 +5,30 @@ import { h, joined } from "./dom.js";
 import { banner, mark } from "./states.js";
 import { count, sentence, words } from "./text.js";
 
+/** The problems of /ready about other nodes. Without a token, they have no names. */
+const ABOUT_NODES = ["node_failed", "node_impaired"];
+const NAMES_SHOWN = 5;
+/** For each condition: what is said of one node and of several, and the next step. */
+const CONDITIONS = {
+  no_response: ["does not respond", "do not respond",
+    "Start the agent there, or remove a node that will not return."],
+  disk_full: ["has a full disk", "have a full disk", "Free space for the data directory."],
+  disk_low: ["has a nearly full disk", "have a nearly full disk",
+    "Free space for the data directory."],
+  no_launcher: ["has no launcher", "have no launcher", "Start bellwether-launcher there."],
+};
+const RESTORE_MAJORITY =
+  "Start the agent there. If most voters are lost for good, see: bellwether help cluster recover";
+
 /**
- * Reads what `healthLine` needs besides the numbers of nodes.
- * @returns {Promise<{voters: ?object, readiness: ?object}>}
+ * Reads what `healthLine` and `nodeProblems` need besides the numbers of nodes.
+ * @returns {Promise<{voters: ?object, readiness: ?object, members: ?object[]}>}
  */
 export async function readHealth() {
   const [voters, readiness] = await Promise.all([getOptional("/voters"), getReadiness()]);
-  return { voters, readiness };
+  const isNeeded = readiness?.problems?.some(({ code }) => ABOUT_NODES.includes(code));
+  const members = isNeeded ? await getOptional("/members?cluster&_sort=Name") : null;
+  return { voters, readiness, members };
 }
 
 /**
@@ -32,9 +49,9 @@ export function healthLine(agent, { alive, failed }, health) {
 }
 
 /**
- * What is wrong with the node that serves the page.
+ * What is wrong with the node that serves the page, and with the others.
  * @param {object} agent
- * @param {?{readiness: ?object}} health
+ * @param {?{readiness: ?object, members: ?object[]}} health
  * @returns {Element[]}
  */
 export function nodeProblems(agent, health) {
@@ -42,12 +59,34 @@ export function nodeProblems(agent, health) {
   // The page has a message of its own for a missing leader.
   const unexplained = reasons.filter((reason) =>
     reason !== "no_leader" && !problems.some(({ code }) => code === reason));
+  const others = conditions(agent, health?.members ?? []);
+  const own = problems.filter(({ code }) => !others.length || !ABOUT_NODES.includes(code));
   return [
     ...unexplained.map((reason) =>
       banner("failed", `${agent.name} is not ready: ${words(reason)}.`)),
-    ...problems.map(({ code, message }) =>
+    ...others,
+    ...own.map(({ code, message }) =>
       banner(reasons.includes(code) ? "failed" : "warning", sentence(message))),
   ];
+}
+
+function conditions(agent, members) {
+  const causeOf = ({ statusText: status, condition }) =>
+    (status === "failed" ? "no_response" : status === "alive" && condition?.cause);
+  return Object.entries(CONDITIONS).flatMap(([cause, [one, several, step]]) => {
+    const names = members.filter((node) => causeOf(node) === cause && node.Name !== agent.name)
+      .map((node) => node.Name);
+    if (!names.length) return [];
+    const isFatal = cause === "no_response" && !agent.leader;
+    const what = `${listed(names)} ${names.length === 1 ? one : several}.`;
+    return banner("warning", h("b", what), " ", isFatal ? RESTORE_MAJORITY : step);
+  });
+}
+
+function listed(names) {
+  const more = names.length - NAMES_SHOWN;
+  const shown = more > 0 ? [...names.slice(0, NAMES_SHOWN), `${more} more`] : names;
+  return new Intl.ListFormat("en-GB").format(shown);
 }
 
 function verdict(agent, failed, health) {

@@ -45,9 +45,13 @@ fn a_page_goes_on_with_the_next_leader() {
     // The new leader has told this one when it heard the old one last.
     tab.wait(&format!("{FAILED}?.querySelector('time')"));
     tab.sees("Cluster degraded");
+    tab.sees(&format!("{old} does not respond. Start the agent there, or remove"));
     tab.sees("3 voters, none may fail");
     third.kill9();
     tab.wait(&format!("{TROUBLE}.includes('no leader')"));
+    let [a, b] = [number, (number + 1) % 3 + 1];
+    tab.sees(&format!("n{} and n{} do not respond. Start the agent there. If", a.min(b), a.max(b)));
+    tab.wait("document.querySelectorAll('td[data-label=\"Last seen\"] time').length === 3");
     assert!(!tab.text().contains("healthy"), "{}", tab.text());
     leader.relaunch();
     third.relaunch();
