@@ -39,6 +39,16 @@ impl Cluster {
         cluster
     }
 
+    /// Starts a cluster of one server, with a new key in `home`.
+    fn of_one(home: TempDir, server: Builder) -> Self {
+        let net = Net::draw();
+        let key = home.path().join("key");
+        make_key(PROGRAM.as_ref(), &key);
+        let server = server.flag("--node-name", "n1").flag("--bind-addr", &net.address(1));
+        let agents = vec![server.flag("--encrypt-file", &key.to_string_lossy()).start()];
+        Self { agents, home, net }
+    }
+
     /// The next node, which joins the first ones.
     fn builder(&self, key: &Path) -> Builder {
         let agent = Agent::builder().flag("--snapshot-after", "8192");
@@ -492,6 +502,8 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     wait_for_starts(2);
     agents[0].get(&format!("/v1/jobs/a/executions/{}", text(&known))).expect(200);
     check(&agents[0], "runs a", 0, &["lost"]);
+    let preview = agents[0].get("/v1/jobs/a/rerun?since=1h").expect(200).text();
+    assert!(!preview.contains("complete_since\":\""), "{preview}");
 
     agents[1..].iter_mut().for_each(Agent::relaunch);
     for old in &mut agents[1..] {
@@ -512,4 +524,113 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     let mut all = starts();
     all.sort_unstable();
     assert!(all.windows(2).all(|pair| pair[0] != pair[1] && !pair[0].is_empty()), "{all:?}");
+}
+
+/// Waits until the command prints `part`, and returns all that it has printed then.
+#[track_caller]
+fn wait_for_text(agent: &Agent, words: &str, part: &str) -> String {
+    let has_part = || Some(command(agent, words).1).filter(|text| text.contains(part));
+    wait_until(AGAIN_WITHIN, &format!("{words} says {part}"), has_part)
+}
+
+/// The server `n1`, and the worker `n2`.
+fn with_a_worker() -> Cluster {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let mut cluster = Cluster::of_one(home, Agent::builder());
+    let worker = cluster.builder(&cluster.key()).args(["--server=false"]).start();
+    cluster.agents.push(worker);
+    cluster
+}
+
+#[test]
+fn the_first_id_of_a_moved_run_serves_every_command() {
+    let cluster = with_a_worker();
+    let server = &cluster.agents[0];
+    let gate = cluster.home.path().join("gate");
+    let job = json!({
+        "name": "a", "schedule": "@manually", "shell": true, "run_on": "any", "lock": "db",
+        "command": format!("echo on $BELLWETHER_NODE_NAME; until [ -e {} ]; do sleep 0.05; done",
+            gate.display()),
+    });
+    server.post("/v1/jobs", job).expect(201);
+    check(server, "node drain n1", 0, &[]);
+    check(server, "run a", 0, &["a runs"]);
+    check(server, "run a", 0, &["a is queued"]);
+    let newest = || text(&server.get("/v1/jobs/a/executions").json()[0]["id"]).to_owned();
+    let first = newest();
+    wait_for_text(server, "status", "Running: a on n2");
+    check(server, "node undrain n1", 0, &[]);
+    check(server, "node drain n2", 0, &[]);
+    check(server, "status", 0, &["n2 is drained\n"]);
+    let moved = first.replace("n2", "n1");
+    wait_until(DEADLINE, "the run has moved", || (newest() == moved).then_some(()));
+    assert_ne!(first, moved);
+    check(server, &format!("why {first}"), 0, &[]);
+    check(server, &format!("kill {first} --dry-run"), 0, &[&format!("kill {moved} of a")]);
+    fs::write(&gate, "").expect("the gate opens");
+    check(server, &format!("output {first} -f"), 0, &["on n1"]);
+    check(server, &format!("why {first}"), 0, &[&format!("bellwether output {moved}")]);
+    check(server, &format!("rerun {first} -f"), 0, &["on n1"]);
+    check(server, &format!("why {}", first.replace("n2", "n9")), 1, &["is kept"]);
+}
+
+#[test]
+fn a_lost_run_and_a_node_that_has_left_are_reported_once() {
+    let mut cluster = with_a_worker();
+    let job = json!({"name": "a", "schedule": "@manually", "command": "sleep 600",
+        "tags": {"node": "n2"}});
+    cluster.agents[0].post("/v1/jobs?runoncreate", job).expect(201);
+    wait_for_text(&cluster.agents[0], "status", "Running: a on n2");
+    cluster.agents[1].post("/v1/leave", "").expect(200);
+    cluster.agents[1].wait();
+    let server = &cluster.agents[0];
+    wait_for_text(server, "audit --action leave", "leave  n2");
+    wait_for_text(server, "kill a --forget", "of a: lost");
+    let status = wait_for_text(server, "status", "n2 has left\n");
+    assert_eq!(status.matches("somebody had it forgotten").count(), 1, "{status}");
+    check(server, "node remove n1", 1, &["n1 votes; first: bellwether voters remove n1"]);
+}
+
+#[test]
+fn a_worker_with_an_older_copy_of_its_directory_says_why_it_is_rejected() {
+    let mut cluster = with_a_worker();
+    let copy = cluster.home.path().join("hard");
+    let worker = &mut cluster.agents[1];
+    let hard = worker.data_dir().join("hard");
+    worker.stop();
+    fs::copy(&hard, &copy).expect("room");
+    worker.relaunch();
+    worker.wait_until_ready_again();
+    worker.stop();
+    fs::copy(&copy, &hard).expect("room");
+    // The number of a start is its second, unless an earlier start has had that number.
+    pass(Duration::from_secs(4));
+    worker.relaunch();
+    worker.wait_until_listening();
+    let status = wait_for_text(worker, "status", "restored from an older copy");
+    assert!(status.contains("reset --rejoin DIR") && !status.contains("no leader"), "{status}");
+    assert_eq!(worker.get("/ready").expect(503).json()["reasons"], json!(["not_registered"]));
+}
+
+#[test]
+fn a_worker_with_only_a_removed_key_for_gossip_says_that_it_still_gets_runs() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let path = |name: &str| home.path().join(name).to_string_lossy().into_owned();
+    let [server_key, worker_key, old_key] = ["server", "worker", "old"].map(path);
+    make_key(PROGRAM.as_ref(), server_key.as_ref());
+    let mut cluster = Cluster::of_one(home, Agent::builder().flag("--server-key", &server_key));
+    let derive = format!("keygen --worker n2 --server-key {server_key}");
+    let (_, derived) = command(&cluster.agents[0], &derive);
+    for file in [&worker_key, &old_key] {
+        fs::copy(cluster.key(), file).expect("room");
+    }
+    fs::write(&worker_key, derived).expect("room");
+    let worker = cluster.builder(old_key.as_ref()).flag("--worker-key", &worker_key);
+    let worker = worker.args(["--server=false"]).start();
+    fs::remove_file(cluster.key()).expect("it is there");
+    make_key(PROGRAM.as_ref(), &cluster.key());
+    cluster.agents[0].signal(libc::SIGHUP);
+    let warns = || Some(command(&worker, "status").1).filter(|it| it.contains("encrypt-file"));
+    let status = wait_until(AGAIN_WITHIN * 2, "the worker warns", warns);
+    assert!(status.contains("still gets runs") && status.contains("n1; n1 leads"), "{status}");
 }
