@@ -26,6 +26,8 @@
 //! - No process without a claim: a start is decided once and is on disk before anything starts.
 //! - A node records that it accepts an order before it asks for a process. A repeated order starts
 //!   nothing.
+//! - An order expires soon after the last message of its node. A run moves to another node only if
+//!   it was never ordered, or its node has given the order back.
 //! - The state depends only on the journal: `apply` sees the record and the state, but not the
 //!   clock, a time zone, a schedule or a setting.
 //! - An effect that depends on a write leaves the node only after that write is on disk.

@@ -72,8 +72,8 @@ pub enum Input {
     /// The watched process of this run has ended, or can't be watched. `None` if nobody knows how
     /// it has ended.
     ProcessGone(RunId, Option<OrphanEnd>),
-    /// The free space of the disk has changed. After [`DiskSpace::Full`], the disk writes nothing
-    /// until it reports more space, which it does before it completes the waiting batches.
+    /// The free space of the disk has changed. The disk reports that before it completes the
+    /// batches that have waited for space.
     Space(DiskSpace),
     /// The wall clock was set, or the machine slept.
     ClockSet,
@@ -169,7 +169,7 @@ pub enum DiskSpace {
     Enough,
     /// Little: it is reserved for the records of fires and of ended runs.
     Low,
-    /// None: batches wait until there is free space.
+    /// None: batches use up the reserve of the logs, and then wait until there is free space.
     Full,
 }
 

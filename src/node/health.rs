@@ -1,10 +1,9 @@
 //! The health of a node, and its behaviour while the disk is full.
 //!
 //! When the disk is nearly full, the node refuses changes but still runs jobs: the remaining space
-//! is reserved for the records of fires and of ended runs. On a full disk, no record could become
-//! durable, so the node decides nothing. Batches that the disk has already received wait until
-//! there is space. After they are written, the node catches up on missed due times, as after any
-//! other outage.
+//! is reserved for the records of fires and of ended runs. On a full disk, the node starts nothing,
+//! and its logs have only a small reserve for the commands that stop work. Beyond that, batches
+//! wait until there is space. Then the node catches up on missed due times, as after any outage.
 
 use core::net::SocketAddr;
 use std::time::Duration;
@@ -13,7 +12,7 @@ use bellwether_api::host::ProblemKind;
 use bellwether_api::{HostStatus, why_no_journal};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::{Epoch, Index};
-use bellwether_base::time::{Mono, Wall};
+use bellwether_base::time::Mono;
 use bellwether_core::store::Impairment;
 
 use crate::effect::{DiskSpace, Effects, Level};
@@ -51,8 +50,6 @@ pub(crate) enum Contact {
 pub(crate) struct Health {
     host: HostStatus,
     space: DiskSpace,
-    /// Since when the disk is full.
-    full_since: Option<Wall>,
     /// When the log has last said that runs start late; `None` while they start on time.
     logged_late: Option<Mono>,
     /// The last report about this node: to the leader of which epoch, of what, and when.
@@ -63,14 +60,6 @@ pub(crate) struct Health {
     turned_away_at: Option<Mono>,
     /// Since when this server has had only a session.
     no_journal_since: Option<Mono>,
-}
-
-/// A change of the free space that a leader acts on.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum DiskEvent {
-    Filled,
-    /// The disk has been full since this time, and has space again.
-    Freed(Wall),
 }
 
 impl Health {
@@ -208,14 +197,9 @@ impl Health {
     }
 
     /// Handles a report of the disk about its free space.
-    pub(crate) fn set_space(
-        &mut self,
-        space: DiskSpace,
-        now: Wall,
-        effects: &mut Effects,
-    ) -> Option<DiskEvent> {
+    pub(crate) fn set_space(&mut self, space: DiskSpace, effects: &mut Effects) {
         if self.space == space {
-            return None;
+            return;
         }
         self.space = space;
         let (level, message, what) = match space {
@@ -230,17 +214,10 @@ impl Health {
             DiskSpace::Full => (
                 Level::Error,
                 "the disk is full",
-                "no job starts and no change is made until there is space; pending records wait",
+                "no job starts, and only changes that stop jobs are made, until there is space",
             ),
         };
         effects.log(level, message, vec![("what", what.to_owned())]);
-        match space {
-            DiskSpace::Full => {
-                self.full_since = Some(now);
-                Some(DiskEvent::Filled)
-            }
-            DiskSpace::Enough | DiskSpace::Low => self.full_since.take().map(DiskEvent::Freed),
-        }
     }
 }
 
@@ -326,6 +303,11 @@ mod tests {
 
     #[test]
     fn the_last_space_is_kept_for_changes_that_stop_work() {
+        check_stopping(DiskSpace::Low);
+        check_stopping(DiskSpace::Full);
+    }
+
+    fn check_stopping(room: DiskSpace) {
         for (method, path, body) in [
             (Method::Post, "/v1/jobs/a/executions/RUN/kill", ""),
             (Method::Patch, "/v1/jobs/a", r#"{"disabled": true}"#),
@@ -337,13 +319,27 @@ mod tests {
             let mut node = leader(&every_second());
             node.handle(Input::Tick, at(1));
             sync(&mut node);
-            space(&mut node, DiskSpace::Low);
+            space(&mut node, room);
             let (run, _) = node.state().open_runs().next().unwrap();
             let id = bellwether_core::run::launch::execution_id(node.state(), run);
             ask(&mut node, method, &path.replace("RUN", &id), body);
             let statuses: Vec<u16> = sync(&mut node).iter().map(|it| it.status).collect();
-            assert!(matches!(statuses[..], [200 | 201]), "{path}: {statuses:?}");
+            assert!(matches!(statuses[..], [200 | 201]), "{path}, {room:?}: {statuses:?}");
         }
+    }
+
+    #[test]
+    fn a_job_that_is_disabled_on_a_full_disk_has_missed_what_was_due() {
+        let mut node = leader(&every_second());
+        space(&mut node, DiskSpace::Full);
+        node.handle(Input::Tick, at(5));
+        let why = get(&mut node, "/v1/jobs/a/why").1;
+        assert!(why.contains("no run starts: n has a full disk"), "{why}");
+        ask(&mut node, Method::Patch, "/v1/jobs/a", r#"{"disabled": true}"#);
+        assert_eq!(sync(&mut node).len(), 1);
+        space(&mut node, DiskSpace::Enough);
+        assert_eq!(spawns(&mut node), 0);
+        assert_eq!(node.state().job_named("a").unwrap().counts().missed_count, 5);
     }
 
     #[test]

@@ -31,9 +31,8 @@ pub(super) fn clock_untrusted() -> Response {
 }
 
 pub(super) fn disk_full() -> Response {
-    let message = "the disk of this node is full, so nothing was changed; free space on it; as \
-                    long as runs can be recorded, jobs continue, and kill, job disable, pause and \
-                    node drain work";
+    let message = "the disk of this node is full, so nothing was changed; free space on it; \
+                    kill, job disable, pause and node drain still work";
     api::unavailable(api::ErrorCode::DiskFull, message)
 }
 

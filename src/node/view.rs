@@ -121,6 +121,23 @@ impl<'a> View<'a> {
             && !self.replica.unapplied().affects_all_jobs(self.state())
     }
 
+    /// Whether there is no majority without the voters whose disks are full. Their last space is
+    /// kept for the commands that stop work.
+    pub(crate) fn lacks_writers(&self) -> bool {
+        let Some(config) = self.replica.consensus().config() else { return false };
+        let cause_of = |node| self.state().condition(node).map(|condition| condition.cause);
+        let is_other = |node| node != self.local.me();
+        let is_full = |node| is_other(node) && cause_of(node) == Some(Impairment::DiskFull);
+        let is_silent = |node| is_other(node) && cause_of(node) == Some(Impairment::NoResponse);
+        config.voters.nodes().iter().any(|&node| is_full(node))
+            && !config.voters.carried(|node| !is_full(node) && !is_silent(node))
+    }
+
+    /// Whether a leader may claim or skip due times.
+    pub(crate) fn may_claim(&self) -> bool {
+        self.may_decide() && !self.lacks_writers()
+    }
+
     /// Whether the registry contains the current start of this node. Until then, the registry may
     /// say that the node has left, or contain its old tags. A due time would be skipped because
     /// there is no node for it, or be assigned to the wrong nodes.
@@ -169,17 +186,12 @@ impl<'a> View<'a> {
         member
     }
 
-    /// Whether this node may greet its leader: only when the leader's epoch is on disk, so that it
-    /// never obeys a former leader after that.
+    /// Whether this node may greet its leader.
     pub(crate) fn may_greet(&self) -> bool {
-        let worker = self.runner.worker();
-        if !worker.is_epoch_durable() {
-            return false;
-        }
         match self.lifecycle.stage() {
             Stage::Running | Stage::Registry { .. } => true,
             // Without a session, it gets no new runs. It greets again to report the ends.
-            Stage::Jobs(_) => !worker.has_processes(),
+            Stage::Jobs(_) => !self.runner.worker().has_processes(),
             Stage::Stopping | Stage::Gone => false,
         }
     }
@@ -234,10 +246,12 @@ impl<'a> View<'a> {
         ]
     }
 
-    /// The leader soon sends no further records to a follower that stores none.
+    /// A follower with a full disk soon stores no further records, and then is sent none.
     fn commits_nothing(&self) -> bool {
         let follows = self.local.settings.server && self.other_leader().is_some() && !self.leads();
-        self.health.is_stalled(self.now.mono) || follows && self.health.space() == DiskSpace::Full
+        self.health.is_stalled(self.now.mono)
+            || self.lacks_writers()
+            || follows && self.health.space() == DiskSpace::Full
     }
 
     /// How long the oldest of the runs has been waiting that this node is to decide on or to start.

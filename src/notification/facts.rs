@@ -515,7 +515,7 @@ fn missed(
     let what = match one.cause {
         InterruptionCause::NoLeader(_) => "no leader",
         InterruptionCause::Pause(_) => "the cluster was paused",
-        InterruptionCause::DiskFull => "the disk of the leader was full",
+        InterruptionCause::DiskFull => "the disk of a server was full",
         InterruptionCause::ClockJump => "the leader slept or its clock was set",
     };
     format!("{what} {}", clock.show_period(one.from, one.until))

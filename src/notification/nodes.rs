@@ -185,10 +185,8 @@ impl NodeFacts {
             let since = clock.show_with_zone(notification.since);
             let cause = cause_of(notification);
             let advice = cause.remedy(&name).unwrap_or_else(|| advice_if_lost(state, node, None));
-            let (label, what) = match cause {
-                Impairment::NoResponse => ("unreachable", "has not responded".to_owned()),
-                _ => ("impaired", cause.predicate().replace("has ", "has had ")),
-            };
+            let label = if cause == Impairment::NoResponse { "unreachable" } else { "impaired" };
+            let what = cause.lasting();
             ("node_failure", label, format!("Node {name} {what} since {since}.{voters} {advice}."))
         } else if is_expected(state, node) {
             let time = spoken(between(notification.since, notification.at));

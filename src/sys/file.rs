@@ -338,14 +338,13 @@ pub fn is_open_once(file: &File) -> bool {
     is_given
 }
 
-/// Reserves disk space for the first `bytes` bytes of a file, and makes the file at least that
-/// long.
+/// Reserves disk space for `bytes` bytes of a file from `offset` on, also beyond its end. The
+/// length of the file does not change.
 ///
 /// # Errors
 /// Those of fallocate(2); `EOPNOTSUPP` where the file system cannot do that.
-pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
-    let how = FallocateFlags::empty();
-    Ok(retry_on_intr(|| rustix::fs::fallocate(file, how, 0, bytes))?)
+pub fn allocate(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
+    Ok(retry_on_intr(|| rustix::fs::fallocate(file, FallocateFlags::KEEP_SIZE, offset, bytes))?)
 }
 
 /// Whether another process has the lock of a file, which need not be open for writing.

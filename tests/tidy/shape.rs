@@ -8,10 +8,13 @@ const FUNCTION_LINES_MAX: usize = 70;
 const FILE_LINES_MAX: usize = 800;
 const MAIN_LINES_MAX: usize = 40;
 
-/// The functions that may sleep, and their files: one of the tests, and one of the client, which no
-/// event tells that a run has ended.
-const SLEEPERS: [(&str, &str); 2] =
-    [("tests/system/common/mod.rs", "wait_until"), ("src/cli/commands/follow.rs", "pause")];
+/// The functions that may sleep, and their files: one of the tests, one of the client, which no
+/// event tells that a run has ended, and one of the disk thread, which none tells of low space.
+const SLEEPERS: [(&str, &str); 3] = [
+    ("tests/system/common/mod.rs", "wait_until"),
+    ("src/cli/commands/follow.rs", "pause"),
+    ("src/agent/disk/mod.rs", "next"),
+];
 
 /// Code that asks whether there is one voter. A cluster of one goes the same way as a cluster of
 /// seven, or the way of seven is never walked in daily use. Compared without white space.

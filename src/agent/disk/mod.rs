@@ -44,6 +44,8 @@ const QUEUE_MAX: usize = 16_384;
 /// How long the thread waits between two checks of the free space, or between two attempts to
 /// write, while disk space is low.
 const ROOM_PAUSE: Duration = Duration::from_secs(1);
+/// How often it checks the free space while there is enough, and nothing is written.
+const IDLE_PAUSE: Duration = Duration::from_secs(60);
 /// For how long the free space counts as known while there is enough. A write that finds none says
 /// so by itself.
 const SPACE_KNOWN: Duration = Duration::from_millis(20);
@@ -148,27 +150,23 @@ impl Drop for Disk {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum DiskWait {
     Nothing,
-    Task,
-    /// A task, but no longer than [`ROOM_PAUSE`].
-    TaskOrPause,
+    /// A task, but no longer than this.
+    Task(Duration),
 }
 
 impl DiskWait {
     /// The next task; `Empty` if none came.
     fn next(self, tasks: &Receiver<DiskTask>) -> Result<DiskTask, TryRecvError> {
-        match self {
-            Self::Nothing => tasks.try_recv(),
-            // The channel's own blocking receive spins and yields before it sleeps. On a busy
-            // machine, the thread would give up the processor just before the next task arrives.
-            Self::Task => loop {
-                match tasks.try_recv() {
-                    Err(TryRecvError::Empty) => thread::park(),
-                    next => return next,
-                }
-            },
-            Self::TaskOrPause => tasks.recv_timeout(ROOM_PAUSE).map_err(|error| {
-                if error.is_timeout() { TryRecvError::Empty } else { TryRecvError::Disconnected }
-            }),
+        let Self::Task(longest) = self else { return tasks.try_recv() };
+        let began = clock::mono();
+        // The channel's own blocking receive spins and yields before it sleeps. On a busy machine,
+        // the thread would give up the processor just before the next task arrives.
+        loop {
+            let left = longest.saturating_sub(clock::mono().since(began));
+            match tasks.try_recv() {
+                Err(TryRecvError::Empty) if !left.is_zero() => thread::park_timeout(left),
+                next => return next,
+            }
         }
     }
 }
@@ -204,6 +202,7 @@ impl Thread {
         // Best effort: on older kernels commits take longer while the machine is busy.
         let _ = process::ask_for_short_slices();
         let mut pulled = VecDeque::new();
+        self.check_space();
         loop {
             let next = self.wait(&pulled).next(tasks);
             let is_open = !matches!(next, Err(TryRecvError::Disconnected));
@@ -223,15 +222,15 @@ impl Thread {
 
     fn wait(&self, pulled: &VecDeque<DiskTask>) -> DiskWait {
         if self.stuck.is_some() {
-            return DiskWait::TaskOrPause;
+            return DiskWait::Task(ROOM_PAUSE);
         }
         let ends = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.ending.is_some());
         if !pulled.is_empty() || ends {
             return DiskWait::Nothing;
         }
         match self.room.space() {
-            DiskSpace::Enough => DiskWait::Task,
-            DiskSpace::Low | DiskSpace::Full => DiskWait::TaskOrPause,
+            DiskSpace::Enough => DiskWait::Task(IDLE_PAUSE),
+            DiskSpace::Low | DiskSpace::Full => DiskWait::Task(ROOM_PAUSE),
         }
     }
 
@@ -248,7 +247,7 @@ impl Thread {
             if !self.commit(group)? {
                 return Ok(());
             }
-        } else if self.room.space() != DiskSpace::Enough {
+        } else if pulled.is_empty() || self.room.space() != DiskSpace::Enough {
             self.check_space();
         }
         match pulled.pop_front() {
@@ -297,7 +296,7 @@ impl Thread {
     }
 
     fn check_space(&mut self) {
-        let change = self.room.look(&mut self.files.storage);
+        let change = self.room.check(&mut self.files.storage, self.files.journal.newest_segment());
         self.report_space(change);
     }
 

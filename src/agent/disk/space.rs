@@ -1,16 +1,22 @@
 //! Monitors the free disk space, and manages the ballast: a file that is deleted to free space when
-//! the disk is full.
+//! the disk is full. Other programs can take that space too. So each log also has a reserve beyond
+//! its end, and the disk counts as full as soon as that can't be refilled.
 //!
 //! The disk thread calls this module to check the free space, which is classified as enough, low or
 //! none. The node decides how to react.
 
 use log::warn;
 
-use bellwether_consensus::journal::{Blocks, StorageError};
+use bellwether_consensus::journal::{Blocks, RUNS_FILE, StorageError};
 use bellwether_node::DiskSpace;
+
+use super::storage::FileStorage;
 
 /// The file's name in the data directory.
 const BALLAST: &str = "ballast";
+/// The reserve of a log is this part of the ballast, up to [`RESERVE_MAX_BYTES`].
+const RESERVE_DIVISOR: u64 = 16;
+const RESERVE_MAX_BYTES: u64 = 1024 * 1024;
 
 /// The free space on the disk of one data directory.
 #[derive(Debug)]
@@ -51,9 +57,19 @@ impl Room {
         self.space
     }
 
-    /// Checks the free space after a successful write. Returns the new classification if it has
-    /// changed.
-    pub(super) fn look(&mut self, disk: &mut dyn Blocks) -> Option<DiskSpace> {
+    /// Refills the reserves of the runs log and of the journal's newest `segment`, and checks the
+    /// free space. Returns the new classification if it has changed.
+    pub(super) fn check(&mut self, storage: &mut FileStorage, segment: &str) -> Option<DiskSpace> {
+        let logs = [segment, RUNS_FILE];
+        let bytes = (self.ballast_bytes / RESERVE_DIVISOR).min(RESERVE_MAX_BYTES);
+        let has_reserve = bytes == 0
+            || storage.keep_reserve(logs, bytes)
+            || self.release(storage) && storage.keep_reserve(logs, bytes);
+        if has_reserve { self.look(storage) } else { self.exhausted() }
+    }
+
+    /// Checks the free space of a disk that is not full.
+    fn look(&mut self, disk: &mut dyn Blocks) -> Option<DiskSpace> {
         // If the free space is unknown, assume that it is enough: a failed write still reports a
         // full disk.
         let mut free = disk.free_bytes().unwrap_or(u64::MAX);

@@ -17,6 +17,9 @@ const WRITE_BYTES: usize = 64 * 1024;
 /// How many bytes of a replaced file are freed in one step, which takes a disk a few milliseconds.
 const FREED_AT_ONCE: u64 = 8 * 1024 * 1024;
 
+/// Disk space is allocated in multiples of this many bytes.
+const BLOCK_BYTES: u64 = 4_096;
+
 /// One data directory.
 #[derive(Debug)]
 pub(crate) struct FileStorage {
@@ -26,6 +29,8 @@ pub(crate) struct FileStorage {
     open: BTreeMap<String, File>,
     /// Large files that were replaced, and how many bytes of each are still to be freed.
     replaced: Vec<(File, u64)>,
+    /// Files that have disk space beyond their end, and the offset at which that space ends.
+    allocated: BTreeMap<String, u64>,
 }
 
 impl FileStorage {
@@ -37,12 +42,43 @@ impl FileStorage {
             Err(error) => return Err(error),
         }
         let segments = top.open_dir(SEGMENTS_DIR)?;
-        Ok(Self { top, segments, open: BTreeMap::new(), replaced: Vec::new() })
+        Ok(Self::new(top, segments))
     }
 
     /// The storage in the directory `top`, which has no directory of segments.
     pub(super) fn flat(top: Dir) -> io::Result<Self> {
-        Ok(Self { segments: top.try_clone()?, top, open: BTreeMap::new(), replaced: Vec::new() })
+        Ok(Self::new(top.try_clone()?, top))
+    }
+
+    fn new(top: Dir, segments: Dir) -> Self {
+        let open = BTreeMap::new();
+        Self { top, segments, open, replaced: Vec::new(), allocated: BTreeMap::new() }
+    }
+
+    /// Allocates `bytes` beyond the end of each of `logs`, so that no other program can take that
+    /// space. Other files give it back. Returns false if the disk is too full for it. On a file
+    /// system that can't do this, the logs just have no reserve.
+    pub(super) fn keep_reserve(&mut self, logs: [&str; 2], bytes: u64) -> bool {
+        let is_former = |file: &&String| !logs.contains(&file.as_str());
+        let former: Vec<String> = self.allocated.keys().filter(is_former).cloned().collect();
+        for file in former {
+            self.allocated.remove(&file);
+            let _ = self.length(&file).and_then(|length| self.truncate(&file, length));
+        }
+        logs.iter().all(|log| self.allocate_beyond(log, bytes) != Err(StorageError::NoSpace))
+    }
+
+    fn allocate_beyond(&mut self, file: &str, bytes: u64) -> Stored<()> {
+        let length = self.length(file)?;
+        let end = length.saturating_add(bytes).next_multiple_of(BLOCK_BYTES);
+        // If tmpfs fails, it frees all of the range, also what was allocated before.
+        let from = self.allocated.get(file).map_or(length, |&known| known.max(length));
+        if from < end {
+            let done = self.writable(file).and_then(|to| allocate(to, from, end - from));
+            done.map_err(|error| failed("reserve", file, &error))?;
+            self.allocated.insert(file.to_owned(), end);
+        }
+        Ok(())
     }
 
     /// The data directory.
@@ -118,6 +154,7 @@ impl Storage for FileStorage {
     }
 
     fn truncate(&mut self, file: &str, length: u64) -> Stored<()> {
+        self.allocated.remove(file);
         let cut = self.writable(file).and_then(|to| to.set_len(length));
         cut.map_err(|error| failed("truncate", file, &error))
     }
@@ -133,6 +170,7 @@ impl Storage for FileStorage {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Stored<()> {
+        self.allocated.remove(to);
         let old = self.open.remove(to);
         let (dir, from_name) = self.place(from);
         let (_, to_name) = self.place(to);
@@ -150,6 +188,7 @@ impl Storage for FileStorage {
     }
 
     fn remove(&mut self, file: &str) -> Stored<()> {
+        self.allocated.remove(file);
         self.open.remove(file);
         let (dir, name) = self.place(file);
         match dir.unlink(name) {
@@ -186,9 +225,8 @@ impl Blocks for FileStorage {
         let (dir, name) = self.place(file);
         let made = dir.file(name, Access::CreateNew).map_err(|e| failed("create", file, &e))?;
         // Some file systems can't reserve blocks, and some claim to have reserved them.
-        let is_reserved =
-            || Ok(allocate(&made, bytes).is_ok() && self.reserved_bytes(file)? == bytes);
-        if is_reserved()? {
+        let allocated = allocate(&made, 0, bytes).and_then(|()| made.set_len(bytes));
+        if allocated.is_ok() && self.reserved_bytes(file)? == bytes {
             return Ok(());
         }
         write_out(&made, bytes).map_err(|error| failed("reserve", file, &error))
@@ -388,6 +426,36 @@ mod tests {
         }
         dir.file("holes", Access::CreateNew).unwrap().set_len(1 << 20).unwrap();
         assert_eq!(disk.reserved_bytes("holes"), Ok(0));
+    }
+
+    #[test]
+    fn only_the_current_logs_have_a_reserve_and_it_follows_their_end() {
+        const MIB: u64 = 1 << 20;
+        let temp = tempfile::tempdir().unwrap();
+        let dir = Dir::open(temp.path()).unwrap();
+        let mut disk = FileStorage::open(dir.try_clone().unwrap()).unwrap();
+        let files = ["old", "new", "runs"];
+        for file in files {
+            disk.create_new(file).unwrap();
+        }
+        for (step, newest, wanted) in [
+            ("append", "old", [true, false, true]),
+            ("append", "old", [true, false, true]),
+            ("truncate", "old", [true, false, true]),
+            ("replace", "old", [true, false, true]),
+            ("append", "new", [false, true, true]),
+        ] {
+            match step {
+                "append" => disk.append(newest, &vec![1; MIB as usize / 2]).unwrap(),
+                "truncate" => disk.truncate(newest, 1).unwrap(),
+                _ => disk.create_new("next").and_then(|()| disk.rename("next", "runs")).unwrap(),
+            }
+            let lengths = files.map(|file| disk.length(file));
+            assert!(disk.keep_reserve([newest, "runs"], MIB));
+            assert_eq!(files.map(|file| disk.length(file)), lengths);
+            let found = files.map(|file| dir.metadata(file).unwrap().unwrap());
+            assert_eq!(found.map(|it| it.taken_bytes >= it.length + MIB), wanted, "{step}");
+        }
     }
 
     /// When a snapshot replaced one of hundreds of megabytes, the disk freed that at once, and

@@ -190,7 +190,7 @@ impl ApiView<'_> {
         let is_reported = |condition: Condition| condition.cause == Impairment::DiskFull;
         match self.leads {
             _ if self.leader.is_some_and(|(leader, _)| leader == node) || node == self.me => true,
-            // A node that cannot write responds neither in the consensus nor in a session.
+            // A voter that cannot write does not respond in the consensus.
             Some(leads) if leads.dispatch.condition(node).is_some_and(is_reported) => true,
             _ if polls_voters && voters.contains(&node) => {
                 self.heard_until.get(&node).is_some_and(|&until| now < until)
@@ -232,7 +232,7 @@ pub(super) fn warnings(view: &ApiView<'_>, has_role: bool) -> Vec<(&'static str,
 }
 
 /// Why no record is committed. Only with `has_role` does it name the voters.
-pub(super) fn why_no_commit(view: &ApiView<'_>, has_role: bool) -> String {
+pub(crate) fn why_no_commit(view: &ApiView<'_>, has_role: bool) -> String {
     let voters = &view.state.servers().voters;
     let mut causes = Vec::new();
     for cause in [Impairment::DiskFull, Impairment::NoResponse] {
@@ -244,7 +244,7 @@ pub(super) fn why_no_commit(view: &ApiView<'_>, has_role: bool) -> String {
     if causes.is_empty() {
         causes.push("no majority of the voters writes the journal".into());
     }
-    format!("nothing can be recorded, so no run starts: {}", causes.join(", and "))
+    format!("no due time can be recorded, so no run starts: {}", causes.join(", and "))
 }
 
 /// How many members have each impairment.

@@ -8,6 +8,7 @@ mod history;
 mod moment;
 pub(crate) mod reply;
 
+use crate::cluster::health::{NO_COMMIT, why_no_commit};
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::runs::render::HistoryEntry;
@@ -20,7 +21,7 @@ use bellwether_core::job::format::canonical::disabled_reason;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::blocked::Blockage;
 use bellwether_core::schedule::replaced_in_a_row;
-use bellwether_core::store::{Job, JobTiming, Paused, Revision};
+use bellwether_core::store::{Impairment, Job, JobTiming, Paused, Revision};
 use bellwether_http::{Body, Response};
 use moment::Subject;
 use reply::Explained;
@@ -72,6 +73,7 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
     question.add_context(&mut explained);
     question.add_awaited_lock(&mut explained);
     question.add_blockage(&mut explained, is_latest);
+    question.add_stall(&mut explained, is_latest);
     question.add_silence(&mut explained, is_latest);
     // Only the leader knows what an open run waits for.
     if matches!(explained.slug, "waiting" | "running") && view.leads.is_none() {
@@ -196,6 +198,17 @@ impl WhyQuestion<'_> {
         if is_latest || is_effect && since.second() < self.until {
             explained.text = format!("The job is blocked: {reason}. {}", explained.text);
             explained.advice = advice;
+        }
+    }
+
+    /// Says why the leader starts nothing, if the question is about the present.
+    fn add_stall(&self, explained: &mut Explained, is_latest: bool) {
+        let view = self.view;
+        let is_full = view.impairment(view.me) == Some(Impairment::DiskFull);
+        let is_stalled = view.not_ready.contains(&NO_COMMIT) || is_full;
+        if is_stalled && (is_latest || explained.slug == "waiting") {
+            let why = why_no_commit(view, !view.scope.is_limited());
+            explained.text = format!("At the moment, {why}. {}", explained.text);
         }
     }
 

@@ -75,7 +75,7 @@ pub(crate) fn node_of(view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> String {
 /// Why an execution has ended so, or what it waits for, as far as that needs no output.
 pub(crate) fn reason_of(view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>) -> String {
     match shown {
-        HistoryEntry::Skip(_, _, skip) => reason::of_skip(skip.reason).to_owned(),
+        HistoryEntry::Skip(_, _, skip) => reason::of_skip(skip.reason).into_owned(),
         HistoryEntry::Run(execution) => match Cause::of_result(job, execution) {
             Some(cause) => cause.describe(Some(&[])) + &late_report(execution),
             None => reason::of_open(view, execution),

@@ -224,7 +224,7 @@ pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> String {
         };
     }
     let cause = view.condition(run.node).map(|condition| condition.cause);
-    if let Some(cause @ (Impairment::DiskFull | Impairment::NoLauncher)) = cause {
+    if let Some(cause) = cause.filter(|cause| cause.is_inability()) {
         return of_node(cause);
     }
     let retried_at = execution.run.not_before.filter(|&at| at > view.now.wall);
@@ -245,8 +245,9 @@ pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> String {
 }
 
 /// Why due times were skipped, as a clause.
-pub fn of_skip(reason: SkipReason) -> &'static str {
-    match reason {
+pub fn of_skip(reason: SkipReason) -> Cow<'static, str> {
+    let fixed = match reason {
+        SkipReason::Unable(cause) => return format!("its node {}", cause.past()).into(),
         SkipReason::WindowPassed => "too late to be caught up",
         SkipReason::NoNode => "no registered node may run it",
         SkipReason::Backlog => "too many runs after its parent_job were waiting already",
@@ -259,7 +260,8 @@ pub fn of_skip(reason: SkipReason) -> &'static str {
         SkipReason::Lock(LockMiss::Timeout) => "its lock was not free within its lock_timeout",
         SkipReason::Lock(LockMiss::QueueFull) => "too many runs were waiting for a lock already",
         SkipReason::Lost => "the records of that time were lost, so it is unknown whether it ran",
-    }
+    };
+    fixed.into()
 }
 
 fn clause(ending: &Ending) -> Cow<'static, str> {
@@ -267,7 +269,8 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         None => outcome(ending),
         Some(Reason::DeadlinePassed) => "the start deadline passed".into(),
         Some(Reason::Overlap) => "another run of the job was open".into(),
-        Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)).into(),
+        Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)),
+        Some(Reason::Unable(cause)) => of_skip(SkipReason::Unable(cause)),
         Some(Reason::LauncherGone) => {
             "the launcher that held the process died, so nobody knows how it ended".into()
         }

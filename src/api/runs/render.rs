@@ -318,7 +318,7 @@ fn skip_object<'a>(job: &'a Job, index: Index, wall: Wall, skip: &'a Skip) -> ty
         ending: None,
         usual: None,
         output: Cow::Borrowed(b""),
-        reason: reason::of_skip(skip.reason).into(),
+        reason: reason::of_skip(skip.reason),
         job_version: None,
         skipped: Some(skip),
         kill_at: None,

@@ -217,7 +217,7 @@ fn a_missed_run_is_explained_by_what_kept_the_cluster_from_deciding() {
             SkipReason::WindowPassed,
             cause(InterruptionCause::DiskFull),
             "disk_full",
-            "The disk of the leader was full from 2026-06-01 12:50",
+            "The disk of a server was full from 2026-06-01 12:50",
         ),
         (SkipReason::WindowPassed, cause(InterruptionCause::ClockJump), "clock", "at once"),
         (SkipReason::WindowPassed, None, "too_late", "decided only at 2026-06-01 13:04"),

@@ -34,7 +34,7 @@ pub use header::DirectoryOwner;
 pub use inspect::{Inspection, Visit, owner_in};
 pub use log_file::{FileSummary, Torn};
 pub use recovery::RecoveryReport;
-pub use runs_log::RunsLog;
+pub use runs_log::{RUNS_FILE, RunsLog};
 pub use snapshot::{CHUNK_MAX_BYTES, SnapshotMeta, SnapshotOrigin, SnapshotReader};
 pub use storage::{Blocks, Storage, StorageError};
 pub use tails::{Extract, Outputs, TAILS_MAX_BYTES};
@@ -319,6 +319,11 @@ impl Journal {
     /// Size of the records that were appended since the last snapshot was started, in bytes.
     pub fn bytes_since_snapshot(&self) -> u64 {
         self.bytes_since_snapshot
+    }
+
+    /// The name of the segment to which records are appended.
+    pub fn newest_segment(&self) -> &str {
+        &self.newest.name
     }
 
     /// All segments, oldest first.

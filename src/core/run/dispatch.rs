@@ -33,7 +33,7 @@ use super::session::{Order, RunReport, SessionBody};
 use crate::job::Spec;
 use crate::schedule::Scheduler;
 use crate::store::{
-    Condition, Ending, FinalState, Finished, Reason, Record, Restored, State, StateChange,
+    Condition, Ending, Feature, FinalState, Finished, Reason, Record, Restored, State, StateChange,
 };
 
 /// If this many tasks are queued, no further runs are ordered in this turn. So thousands of runs
@@ -105,6 +105,14 @@ impl Tracked {
             is_ordered: false,
             has_started: false,
             is_withdrawing: false,
+        }
+    }
+
+    /// Whether its node may have an order for it, and has reported no process.
+    fn may_start_later(&self) -> bool {
+        match self.contact {
+            RunContact::Nothing | RunContact::Ordered | RunContact::Starting => !self.has_started,
+            RunContact::Unsent | RunContact::Running(_) | RunContact::Concluding => false,
         }
     }
 
@@ -418,7 +426,7 @@ impl Dispatch {
             self.note(run, RunContact::Unsent);
             self.checks.arm(not_before.max(now.mono), run);
         } else {
-            self.decide(run, FinalState::Missed, Reason::DeadlinePassed, now);
+            self.miss(state, run, Reason::DeadlinePassed, now);
         }
     }
 
@@ -510,11 +518,22 @@ impl Dispatch {
         } else if !self.sessions.contains(&run.node) {
             self.checks.arm(tracked.waits_until(), run);
         } else if now.mono >= tracked.deadline {
-            self.decide(run, FinalState::Missed, Reason::Unreachable, now);
+            self.miss(state, run, Reason::Unreachable, now);
         } else {
             let spec = state.fire(job, run.group).and_then(launch::claimed_spec);
             self.order(state, job, run, spec.as_ref(), now);
         }
+    }
+
+    /// Ends a run whose deadline has passed. If its node is unable, that is the reason.
+    fn miss(&mut self, state: &State, run: RunId, otherwise: Reason, now: Now) {
+        let why = match self.inability(run.node) {
+            Some(Condition { cause, .. }) if state.supports(Feature::Conditions) => {
+                Reason::Unable(cause)
+            }
+            Some(_) | None => otherwise,
+        };
+        self.decide(run, FinalState::Missed, why, now);
     }
 
     /// Ends a run that has no known process, or whose node can't be reached.

@@ -72,8 +72,8 @@ pub enum SessionBody {
     Withdraw(RunId),
     /// To the node: every server reads [`SessionBody::Condition`].
     ConditionWanted,
-    /// To the leader: what is wrong with the node. This needs no session, because a node that can't
-    /// write gets none.
+    /// To the leader: what is wrong with the node. This needs no session, so that a new leader
+    /// knows it before it gives the node any work.
     Condition(Option<Impairment>),
 }
 

@@ -21,6 +21,7 @@ use super::rules;
 use super::runs_log::RunsRecord;
 use super::session::{Order, RunReport, SessionBody};
 use super::table::{self, Launcher, RunEvent, RunPhase, WorkerTask};
+use crate::store::Ending;
 
 use held::HeldRuns;
 use orphans::Orphan;
@@ -35,13 +36,11 @@ pub const HELD_MAX: usize = 10_000;
 pub struct Worker {
     /// The highest epoch of a leader.
     epoch: Epoch,
-    /// Whether that epoch is on disk.
-    epoch_durable: bool,
     launcher: Option<Instance>,
     running_max: usize,
     /// Whether it starts no further run, because this node is to stop.
     is_retired: bool,
-    /// Whether nothing can be written. An end is then reported before it is on disk.
+    /// Whether the disk is full. No order is accepted then, and no end waits for its record.
     is_disk_full: bool,
     runs: HeldRuns,
     waiting: WaitingOrders,
@@ -49,8 +48,6 @@ pub struct Worker {
     timeouts: BTreeSet<(Mono, RunId)>,
     /// Runs that the leader has asked about.
     questions: BTreeSet<RunId>,
-    /// Runs whose orders the leader wants back, while its epoch is not on disk.
-    withdrawals: Vec<RunId>,
     tasks: VecDeque<WorkerTask>,
 }
 
@@ -78,6 +75,16 @@ impl HeldRun {
     fn is_unrequested(&self) -> bool {
         matches!(self.phase, RunPhase::Accepting(_) | RunPhase::Accepted(_))
     }
+
+    /// Its end and last output, if the leader may know them. A run that has ended must not keep its
+    /// lock until a full disk has space. If the node crashes meanwhile, the run is at worst `lost`.
+    fn reported_end(&self, is_disk_full: bool) -> Option<(&Ending, &Vec<u8>)> {
+        match &self.phase {
+            RunPhase::Ended(ending, tail) => Some((ending, tail)),
+            RunPhase::Ending(ending, tail) if is_disk_full => Some((ending, tail)),
+            _ => None,
+        }
+    }
 }
 
 impl Worker {
@@ -85,7 +92,6 @@ impl Worker {
     pub fn new(running_max: usize) -> Self {
         Self {
             epoch: Epoch(0),
-            epoch_durable: false,
             launcher: None,
             running_max: running_max.clamp(1, HELD_MAX),
             is_retired: false,
@@ -94,7 +100,6 @@ impl Worker {
             waiting: WaitingOrders::default(),
             timeouts: BTreeSet::new(),
             questions: BTreeSet::new(),
-            withdrawals: Vec::new(),
             tasks: VecDeque::new(),
         }
     }
@@ -147,18 +152,19 @@ impl Worker {
         records
     }
 
-    /// Notes that there is a leader of this epoch. The worker accepts its orders once the epoch is
-    /// on disk.
+    /// Notes that there is a leader of this epoch.
+    ///
+    /// Nothing waits for the record of the epoch, so a node with a full disk can work with a new
+    /// leader. If the record is lost in a crash, a former leader still gives no orders: it would
+    /// first have to commit the registration of the next start of this node.
     pub fn leader_began(&mut self, epoch: Epoch) {
-        if epoch <= self.epoch && self.epoch_durable {
-            return;
+        if epoch > self.epoch {
+            self.epoch = epoch;
+            // These orders come from a former leader, and have started nothing yet.
+            self.waiting.drop_before(epoch);
+            self.push(WorkerTask::Append(RunsRecord::Epoch(epoch)));
         }
-        self.epoch = self.epoch.max(epoch);
-        self.epoch_durable = false;
-        // These orders come from a former leader, and have started nothing yet.
-        self.waiting.drop_before(epoch);
-        self.withdrawals.clear();
-        self.push(WorkerTask::Append(RunsRecord::Epoch(self.epoch)));
+        self.report_ends();
     }
 
     /// Handles a message from the leader.
@@ -211,7 +217,7 @@ impl Worker {
         if self.runs.kill(run) {
             self.step(run, RunEvent::Killed, now);
         }
-        if is_withdrawn && self.epoch_durable {
+        if is_withdrawn {
             self.push(WorkerTask::Report(run, RunReport::NeverStarted));
         } else {
             self.question(run);
@@ -229,44 +235,26 @@ impl Worker {
     }
 
     fn respond_to_withdrawal(&mut self, run: RunId, now: Now) {
-        if !self.epoch_durable {
-            return self.withdrawals.push(run);
-        }
         let report = if self.withdraw(run, now) { RunReport::Withdrawn } else { RunReport::Kept };
         self.push(WorkerTask::Report(run, report));
     }
 
     /// Writes the last output of `run` to the logs of this node.
     fn publish(&mut self, run: RunId, logged: Box<LoggedRun>) {
-        let lines = match self.runs.get(run).map(|held| &held.phase) {
-            Some(RunPhase::Ending(..)) if !self.is_disk_full => return,
-            Some(RunPhase::Ending(ending, tail) | RunPhase::Ended(ending, tail)) => {
-                logged_lines(tail, ending.output_bytes)
-            }
-            _ => return,
-        };
+        let Some(held) = self.runs.get(run) else { return };
+        let Some((ending, tail)) = held.reported_end(self.is_disk_full) else { return };
+        let lines = logged_lines(tail, ending.output_bytes);
         self.push(WorkerTask::Publish(logged, lines));
     }
 
     /// Handles the report that `record`, which [`Worker::poll`] has returned, is on disk.
     pub fn durable(&mut self, record: &RunsRecord, now: Now) {
         match record {
-            RunsRecord::Epoch(epoch) => {
-                if *epoch == self.epoch && !self.epoch_durable {
-                    self.epoch_durable = true;
-                    self.report_ends();
-                    for run in std::mem::take(&mut self.withdrawals) {
-                        self.respond_to_withdrawal(run, now);
-                    }
-                }
-                self.respond_to_questions();
-                self.accept_orders(now);
-            }
             RunsRecord::Accepted { run, .. } | RunsRecord::Exited { run, .. } => {
                 let launcher = self.launcher_for(*run, now);
                 self.step(*run, RunEvent::Durable(launcher), now);
             }
-            RunsRecord::Spawned { .. } | RunsRecord::Forgotten { .. } => {}
+            RunsRecord::Epoch(_) | RunsRecord::Spawned { .. } | RunsRecord::Forgotten { .. } => {}
         }
     }
 
@@ -312,13 +300,14 @@ impl Worker {
         self.waiting.longest_wait(now.mono)
     }
 
-    /// Notes whether the disk is full. A run that has ended must not keep its lock and its place
-    /// until there is space. If the node crashes meanwhile, the run is at worst `lost`.
-    pub fn set_disk_full(&mut self, is_full: bool) {
+    /// Notes whether the disk is full.
+    pub fn set_disk_full(&mut self, is_full: bool, now: Now) {
+        let has_filled = is_full && !self.is_disk_full;
         self.is_disk_full = is_full;
-        if is_full {
+        if has_filled {
             self.report_ends();
         }
+        self.accept_orders(now);
     }
 
     /// Starts no further run: orders wait for the next start of the node.
@@ -348,11 +337,6 @@ impl Worker {
     /// Whether the leader has settled the ends of all runs.
     pub fn is_settled(&self) -> bool {
         self.runs.iter().all(|(_, held)| matches!(held.phase, RunPhase::Orphaned(..)))
-    }
-
-    /// Whether the epoch of the last leader is on disk.
-    pub fn is_epoch_durable(&self) -> bool {
-        self.epoch_durable
     }
 
     /// The launcher that is connected.
@@ -415,24 +399,22 @@ impl Worker {
             // A second report could be taken for the response to the next order.
             tasks.retain(|task| !matches!(task, WorkerTask::Report(..)));
         }
-        if let Some(RunPhase::Ending(ending, tail)) = &next
-            && self.is_disk_full
-            && !was_ending
-        {
-            tasks.push(WorkerTask::Report(run, RunReport::Ended(*ending, tail.clone())));
-        }
+        let has_ended = !was_ending && matches!(next, Some(RunPhase::Ending(..)));
         if let Some(phase) = next {
             self.runs.insert(run, HeldRun { phase, ..held });
         }
         for task in tasks {
             self.push(task);
         }
+        if has_ended && self.is_disk_full {
+            self.report(run);
+        }
         self.accept_orders(now);
     }
 
     /// Accepts waiting orders, oldest first, while a launcher is connected and the limits allow it.
     fn accept_orders(&mut self, now: Now) {
-        if !self.epoch_durable || self.is_retired {
+        if self.is_disk_full || self.is_retired {
             return;
         }
         let Some(instance) = self.launcher else { return };
@@ -462,10 +444,9 @@ impl Worker {
         Launcher { instance: self.launcher, late }
     }
 
-    /// Responds to the leader's questions, once the launcher has listed its runs and the leader's
-    /// epoch is on disk.
+    /// Responds to the leader's questions, once the launcher has listed its runs.
     fn respond_to_questions(&mut self) {
-        if self.launcher.is_none() || !self.epoch_durable {
+        if self.launcher.is_none() {
             return;
         }
         for run in std::mem::take(&mut self.questions) {
@@ -480,41 +461,30 @@ impl Worker {
     /// Reports every end that is not settled. A new leader does not ask about runs whose end is
     /// committed already.
     fn report_ends(&mut self) {
-        let is_reported = |phase: &RunPhase| match phase {
-            RunPhase::Ending(..) => self.is_disk_full,
-            phase => matches!(phase, RunPhase::Ended(..)),
-        };
-        let held = self.runs.iter().filter(|(_, held)| is_reported(&held.phase));
-        let ended: Vec<RunId> = held.map(|(run, _)| run).collect();
-        for run in ended {
+        let held = self.runs.iter();
+        let ended = held.filter(|(_, held)| held.reported_end(self.is_disk_full).is_some());
+        for run in ended.map(|(run, _)| run).collect::<Vec<_>>() {
             self.report(run);
         }
     }
 
     fn report(&mut self, run: RunId) {
-        if let Some(held) = self.runs.get(run) {
-            let report = match &held.phase {
-                _ if held.is_withdrawn => RunReport::NeverStarted,
-                RunPhase::Ending(ending, tail) if self.is_disk_full => {
-                    RunReport::Ended(*ending, tail.clone())
-                }
-                phase => phase.report(),
-            };
-            self.push(WorkerTask::Report(run, report));
-        }
+        let Some(held) = self.runs.get(run) else { return };
+        let report = if held.is_withdrawn {
+            RunReport::NeverStarted
+        } else if let Some((ending, tail)) = held.reported_end(self.is_disk_full) {
+            RunReport::Ended(*ending, tail.clone())
+        } else {
+            held.phase.report()
+        };
+        self.push(WorkerTask::Report(run, report));
     }
 
-    /// Queues a task. Reports are dropped until the epoch of the leader is on disk, because the
-    /// leader may act on them permanently. A new leader asks about its runs, and gets all ends.
     fn push(&mut self, task: WorkerTask) {
-        if let WorkerTask::Report(run, RunReport::NeverStarted | RunReport::Withdrawn) = &task
-            && self.epoch_durable
-        {
+        if let WorkerTask::Report(run, RunReport::NeverStarted | RunReport::Withdrawn) = &task {
             self.questions.remove(run);
         }
-        if self.epoch_durable || !matches!(task, WorkerTask::Report(..)) {
-            self.tasks.push_back(task);
-        }
+        self.tasks.push_back(task);
     }
 }
 

@@ -6,7 +6,7 @@ use bellwether_base::time::Now;
 use super::fire::{FireCause, NodeWait, Reach};
 use super::targets::without_node_since;
 use super::{Decision, Scheduler, Timeline, owed, rules, whole_seconds};
-use crate::store::{Job, Record, Skip, State};
+use crate::store::{Job, Record, Skip, SkipReason, State};
 
 impl Scheduler {
     /// Decides the due times of `job` up to now, except those that may wait for nodes.
@@ -25,7 +25,9 @@ impl Scheduler {
         // changed, there is usually none.
         let Some(spec) = self.read_spec(job) else { return Decision::default() };
         let count = self.claims_in_turn(second).min(reach.room);
-        let mut claimed = if has_waited {
+        let mut claimed = if !reach.may_claim {
+            Vec::new()
+        } else if has_waited {
             // These due times were not missed in an outage: they are late because no node was
             // reachable.
             undecided.first(count + 1, timeline)
@@ -47,6 +49,7 @@ impl Scheduler {
         if let Some(skipped) = skipped
             && rules::skip_needs_record(&claimed)
         {
+            let too_old = self.why_too_old(state, skipped.last);
             records.push(Record::Skip(Skip {
                 job: job.id,
                 clock_era: state.clock_era(),
@@ -55,7 +58,7 @@ impl Scheduler {
                 first: skipped.first,
                 count: skipped.count,
                 more: skipped.more,
-                reason: self.why_too_old(state, skipped.last),
+                reason: if reach.may_claim { too_old } else { SkipReason::Withdrawn },
                 parent: None,
             }));
             after = skipped.last;

@@ -21,11 +21,12 @@ pub(super) enum FireCause {
     End(Index),
 }
 
-/// Which nodes are reachable, whether a fire may wait for others, and for how many runs there is
-/// room.
+/// Which nodes are reachable, whether a fire may be claimed or wait for other nodes, and for how
+/// many runs there is room.
 #[derive(Clone, Copy)]
 pub(super) struct Reach<'a> {
     pub(super) is_reachable: NodeReach<'a>,
+    pub(super) may_claim: bool,
     pub(super) may_wait: bool,
     pub(super) room: usize,
 }
@@ -51,6 +52,9 @@ impl Scheduler {
         cause: FireCause,
         reach: Reach<'_>,
     ) -> Result<Record, NodeWait> {
+        if !reach.may_claim {
+            return Ok(skip(state, job.id, cause, SkipReason::Withdrawn, now));
+        }
         let (salt, since) = match cause {
             FireCause::Due(due, _) => (due.0, due.max(self.live_since)),
             FireCause::End(end) => {

@@ -226,7 +226,8 @@ impl Scheduler {
             self.backlog = None;
         }
         let room = room.unwrap_or(usize::MAX);
-        let reach = |runs| Reach { is_reachable, may_wait: true, room: room - runs };
+        let reach =
+            |runs| Reach { is_reachable, may_claim: true, may_wait: true, room: room - runs };
         let second = now.wall.second();
         let (mut looks, mut decided) = self.poll_chained(state, unapplied, reach(0), now);
         let mut runs = runs_in(&decided);
@@ -264,7 +265,16 @@ impl Scheduler {
         is_reachable: NodeReach<'_>,
         now: Now,
     ) -> Decision {
-        self.look(state, id, Reach { is_reachable, may_wait: false, room: usize::MAX }, now)
+        let reach = Reach { is_reachable, may_claim: true, may_wait: false, room: usize::MAX };
+        self.look(state, id, reach, now)
+    }
+
+    /// Like [`Scheduler::settle`], but skips the due times: the job is about to be disabled while
+    /// nothing can start.
+    pub fn withdraw(&mut self, state: &State, id: JobId, now: Now) -> Decision {
+        let is_reachable = &|_| false;
+        let reach = Reach { is_reachable, may_claim: false, may_wait: false, room: usize::MAX };
+        self.look(state, id, reach, now)
     }
 
     /// Decides the due times of the job up to now, except those that may wait for a node.

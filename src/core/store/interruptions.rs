@@ -37,7 +37,7 @@ pub enum InterruptionCause {
     NoLeader(NodeId),
     /// The cluster was paused, with this note.
     Pause(String),
-    /// The disk of the leader was full.
+    /// The disk of the leader was full, or that of a voter which the majority needed.
     DiskFull,
     /// The clock of the leader went forward at once: its machine slept, or the clock was set.
     ClockJump,

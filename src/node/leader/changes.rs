@@ -100,7 +100,8 @@ impl Leader {
                 .reply_when_certain(client.id, response)
                 .confirm(cx.replica, cx.now);
         }
-        if change.settle.is_some_and(|job| !self.decide_due_times(cx, job)) {
+        let disables = change.record.job_put().is_some_and(|put| put.facts.disabled);
+        if change.settle.is_some_and(|job| !self.decide_due_times(cx, job, disables)) {
             return self.let_wait(cx, change.lock, client);
         }
         keep_decided_due_times(cx.view(), &mut change.record);
@@ -173,8 +174,10 @@ impl Leader {
 
     /// Decides all due times of a job up to now, because its schedule is about to change. False if
     /// there are more than can be decided at once.
-    fn decide_due_times(&self, cx: &mut Context<'_>, job: JobId) -> bool {
-        if !cx.view().may_decide() {
+    fn decide_due_times(&self, cx: &mut Context<'_>, job: JobId, disables: bool) -> bool {
+        // What has become due on a full disk must not start later because the job was disabled.
+        let withdraws = disables && self.full_since.is_some();
+        if !withdraws && !cx.view().may_decide() {
             return true;
         }
         // A restored job may not have been read yet.
@@ -182,7 +185,11 @@ impl Leader {
             cx.scheduler.job_put(cx.replica.state(), job, &*cx.local.zones);
         }
         let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
-        let decision = cx.scheduler.settle(cx.replica.state(), job, &is_reachable, cx.now);
+        let decision = if withdraws {
+            cx.scheduler.withdraw(cx.replica.state(), job, cx.now)
+        } else {
+            cx.scheduler.settle(cx.replica.state(), job, &is_reachable, cx.now)
+        };
         for record in decision.records {
             cx.append(record, BY_SCHEDULER);
         }

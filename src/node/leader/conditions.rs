@@ -91,6 +91,9 @@ impl Leader {
         if now < due && own == self.conditions.own {
             return;
         }
+        if own != self.conditions.own && own == Some(Impairment::DiskFull) {
+            self.conditions.next_handover = now;
+        }
         self.conditions.own = own;
         self.conditions.examine_at = now + EXAMINE_EVERY;
         // If this node has been standing still, all others seem to have been silent.
@@ -109,24 +112,29 @@ impl Leader {
         self.hand_over_if_impaired(cx);
     }
 
-    /// A leader without a launcher delivers no notifications, and one whose disk is nearly full
-    /// refuses changes.
+    /// A leader without a launcher delivers no notifications, one whose disk is nearly full refuses
+    /// changes, and one whose disk is full starts nothing.
     fn hand_over_if_impaired(&mut self, cx: &mut Context<'_>) {
-        let own = self.dispatch.condition(cx.local.me());
-        let has_lasted = own.is_some_and(|it| it.since + HAND_OVER_AFTER <= cx.now.wall);
+        let Some(own) = self.dispatch.condition(cx.local.me()) else { return };
+        let is_full = own.cause == Impairment::DiskFull;
+        // A server of an older version reports nothing, and may be as impaired.
+        let has_lasted = own.since + HAND_OVER_AFTER <= cx.now.wall
+            && cx.replica.state().supports(Feature::Conditions);
         let is_free = !cx.lifecycle.is_leaving() && !cx.lifecycle.is_handing_over();
-        if !has_lasted || !is_free || cx.now.mono < self.conditions.next_handover {
+        if !(is_full || has_lasted) || !is_free || cx.now.mono < self.conditions.next_handover {
             return;
         }
-        let state = cx.replica.state();
-        // An older version reports nothing, and may be as impaired.
-        let is_sound = |node: &&NodeId| {
-            self.dispatch.condition(**node).is_none()
-                && self.sessions.is_responsive(**node, cx.now.mono)
-                && cx.replica.consensus().is_heard(**node)
-                && state.supports(Feature::Conditions)
+        let consensus = cx.replica.consensus();
+        let does_better = |node: &NodeId| {
+            let is_fit = match self.dispatch.condition(*node).map(|condition| condition.cause) {
+                None => true,
+                Some(Impairment::DiskLow | Impairment::NoLauncher) => is_full,
+                Some(Impairment::DiskFull | Impairment::NoResponse) => false,
+            };
+            is_fit && self.sessions.is_responsive(*node, cx.now.mono) && consensus.is_heard(*node)
         };
-        if let Some(&to) = state.servers().voters.iter().find(is_sound) {
+        let voters = cx.replica.state().servers().voters.iter().copied();
+        if let Some(to) = consensus.transfer_target().into_iter().chain(voters).find(does_better) {
             self.conditions.next_handover = cx.now.mono + HAND_OVER_AGAIN;
             self.hand_over(cx, Some(to), None);
         }

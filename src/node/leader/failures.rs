@@ -55,7 +55,7 @@ fn skip_line(
     is_reachable: NodeReach<'_>,
 ) -> Option<LogRecord> {
     let job = state.job(skip.job)?;
-    let mut reason = api::why_skipped(skip.reason).to_owned();
+    let mut reason = api::why_skipped(skip.reason).into_owned();
     if matches!(skip.reason, SkipReason::NoNode | SkipReason::Unreachable) {
         let tags = Spec::from_bytes(&job.spec).unwrap_or_default().tags;
         reason = format!("{reason}: {}", why_no_node(state, &tags, is_reachable));

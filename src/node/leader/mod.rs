@@ -60,6 +60,8 @@ pub(crate) struct Leader {
     /// The sessions with the nodes that run jobs.
     sessions: Sessions,
     conditions: ConditionWatch,
+    /// Since when a full disk keeps this leader from starting runs.
+    full_since: Option<Wall>,
     /// The nodes to which this leader has not announced itself yet, and the time of the next
     /// announcements.
     unaware: Vec<NodeId>,
@@ -96,6 +98,7 @@ impl Leader {
             dispatch: Dispatch::new(epoch, cx.replica.state(), cx.scheduler, now),
             sessions: Sessions::new(epoch, now.mono),
             conditions: ConditionWatch::new(cx.view()),
+            full_since: None,
             unaware: others.map(|member| member.id).collect(),
             announce_at: now.mono,
             servers: servers(cx.view()),
@@ -110,9 +113,7 @@ impl Leader {
         for (from, message) in early_messages {
             leader.receive(cx, from, message);
         }
-        if cx.health.space() == DiskSpace::Full {
-            leader.pause_for_full_disk(cx);
-        }
+        leader.follow_space(cx);
         if cx.lifecycle.is_leaving() {
             // The registration at the beginning of this epoch records that this node has left.
             leader.try_handover(cx);
@@ -147,6 +148,7 @@ impl Leader {
 
     /// Decides what is due, apart from restores and notifications.
     pub(crate) fn decide(&mut self, cx: &mut Context<'_>) {
+        self.follow_space(cx);
         // During a handover to another leader, this node decides nothing new.
         self.continue_handover(cx);
         self.change_voters(cx);
@@ -164,7 +166,8 @@ impl Leader {
             return None;
         }
         // When there is room again, this node has got an input and is asked again.
-        let due = if self.room(view) == Some(0) { None } else { view.scheduler.next_alarm() };
+        let has_room = view.may_claim() && self.room(view) != Some(0);
+        let due = if has_room { view.scheduler.next_alarm() } else { None };
         [due, self.notifications_alarm(), self.expiry_alarm(view)].into_iter().flatten().min()
     }
 
@@ -206,7 +209,7 @@ impl Leader {
             self.continue_after_set_back(cx);
         }
         // The records about jobs that were set back may not be applied yet.
-        if !cx.view().may_decide() {
+        if !cx.view().may_claim() {
             return;
         }
         let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
@@ -287,20 +290,21 @@ impl Leader {
         }
     }
 
-    /// Refuses the waiting changes, because the disk is full, and hands over if another voter can
-    /// lead.
-    pub(crate) fn pause_for_full_disk(&mut self, cx: &mut Context<'_>) {
-        self.dispatch.pause_for_full_disk();
-        self.refuse_waiting(cx);
-        // If another voter with free space leads, jobs don't have to wait for this disk.
-        self.try_handover(cx);
-    }
-
-    /// Continues after the disk has been full `since` that time.
-    pub(crate) fn resume_after_full_disk(&mut self, cx: &mut Context<'_>, since: Wall) {
-        self.note_interruption(cx, since, InterruptionCause::DiskFull);
-        let appended = cx.replica.consensus().log().last().index;
-        self.dispatch.resume(cx.replica.state(), cx.scheduler, appended, cx.now);
+    /// Pauses while the disk of this node is full, or that of a voter which the majority needs.
+    fn follow_space(&mut self, cx: &mut Context<'_>) {
+        let is_own_full = cx.health.space() == DiskSpace::Full;
+        let is_full = is_own_full || cx.view().lacks_writers();
+        if is_full && self.full_since.is_none() {
+            self.full_since = Some(cx.now.wall);
+            self.dispatch.pause_for_full_disk();
+            if is_own_full {
+                self.refuse_waiting(cx);
+            }
+        } else if !is_full && let Some(since) = self.full_since.take() {
+            self.note_interruption(cx, since, InterruptionCause::DiskFull);
+            let appended = cx.replica.consensus().log().last().index;
+            self.dispatch.resume(cx.replica.state(), cx.scheduler, appended, cx.now);
+        }
     }
 
     /// Appends a checkpoint, unless the last one is not applied yet.
@@ -357,13 +361,17 @@ impl Leader {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_base::exec::order::{LauncherCommand, LauncherEvent};
+    use bellwether_base::exec::order::{
+        LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage,
+    };
     use bellwether_base::ident::{Instance, RunId, StoreId};
+    use bellwether_core::run::runs_log::RunsRecord;
     use bellwether_core::store::{Claim, FinalState, FireTrigger, JobPut, Record, RunState};
 
     use super::*;
+    use crate::runner::Runner;
     use crate::testing::{at, every_second, node_id, node_of_store, records_of};
-    use crate::{Durable, Effect, Input};
+    use crate::{Durable, Effect, Input, Node};
 
     #[test]
     fn the_log_names_jobs_whose_time_zone_is_missing() {
@@ -391,13 +399,27 @@ mod tests {
         assert_eq!(lines[UNPLANNED_MAX], [("jobs", "1".to_owned())]);
     }
 
-    /// A new data directory has an empty runs log. The node would report that a run was never
-    /// started, although it was started with the old directory.
+    /// The launcher reports an end before this node leads. A dispatch that did not know the claim
+    /// would settle the run, and the leader would then start it again.
     #[test]
-    fn open_runs_of_another_directory_end_lost_and_are_not_ordered() {
+    fn a_run_that_has_ended_while_no_agent_was_running_is_not_started_again() {
+        let run = RunId { group: Index(5), node: node_id(), attempt: 1 };
+        let instance = Instance(5);
+        let mut node = node_of_store(StoreId(1), records_with_a_claim(), 1);
+        node.runner = Runner::new(10, vec![RunsRecord::Accepted { run, instance }], 1);
+        let failure = StartFailure { stage: StartStage::Exec, errno: 2, at: at(0).wall };
+        let table = vec![(run, ListedRun::Failed(failure))];
+        node.handle(Input::Launcher(LauncherEvent::Welcome { instance, table }), at(1));
+        assert!(!node.leads());
+        assert_eq!(spawns(&mut node), 0);
+        assert_eq!(node.state().job(JobId(4)).expect("it is kept").counts().error_count, 1);
+    }
+
+    fn records_with_a_claim() -> Vec<Record> {
         let mut spec = every_second();
         spec.schedule = "@manually".into();
-        let claim = Record::Claim(Claim {
+        let mut records = records_of(&spec);
+        records.push(Record::Claim(Claim {
             job: JobId(4),
             version: 4,
             due: None,
@@ -405,25 +427,35 @@ mod tests {
             trigger: FireTrigger::Manual,
             targets: vec![node_id()],
             parent: None,
-        });
+        }));
+        records
+    }
+
+    /// Makes all batches durable. Returns how many processes the node has requested.
+    fn spawns(node: &mut Node) -> usize {
+        let mut spawns = 0;
+        while let Some(effect) = node.poll_effect() {
+            match effect {
+                Effect::Commit(batch) => {
+                    let durable = Durable { ticket: batch.ticket, ..Durable::default() };
+                    node.handle(Input::Durable(durable), at(1));
+                }
+                Effect::Launcher(LauncherCommand::Spawn(_)) => spawns += 1,
+                _ => {}
+            }
+        }
+        spawns
+    }
+
+    /// A new data directory has an empty runs log. The node would report that a run was never
+    /// started, although it was started with the old directory.
+    #[test]
+    fn open_runs_of_another_directory_end_lost_and_are_not_ordered() {
         for (store, spawns_wanted, end) in [(1, 1, None), (2, 0, Some(FinalState::Lost))] {
-            let records = records_of(&spec).into_iter().chain([claim.clone()]).collect();
-            let mut node = node_of_store(StoreId(store), records, 1);
+            let mut node = node_of_store(StoreId(store), records_with_a_claim(), 1);
             let welcome = LauncherEvent::Welcome { instance: Instance(5), table: Vec::new() };
             node.handle(Input::Launcher(welcome), at(1));
-            let mut spawns = 0;
-            while let Some(effect) = node.poll_effect() {
-                match effect {
-                    Effect::Commit(batch) => {
-                        let ticket = batch.ticket;
-                        let durable = Durable { ticket, ..Durable::default() };
-                        node.handle(Input::Durable(durable), at(1));
-                    }
-                    Effect::Launcher(LauncherCommand::Spawn(_)) => spawns += 1,
-                    _ => {}
-                }
-            }
-            assert_eq!(spawns, spawns_wanted, "store {store}");
+            assert_eq!(spawns(&mut node), spawns_wanted, "store {store}");
             let run = RunId { group: Index(5), node: node_id(), attempt: 1 };
             let job = node.state().job(JobId(4)).expect("it is kept");
             let found = match job.executions().next().expect("it has one").run.state {

@@ -135,6 +135,7 @@ impl Leader {
             return self.end_session(cx, node, Some(why));
         }
         self.dispatch.greeted(node, cx.now);
+        // Each start of a node needs a commit, which a leader that has a successor can't get.
         if cx.replica.state().member(node) == Some(&member) {
             self.welcome(cx, node);
         } else if !cx.lifecycle.is_handing_over() {
@@ -351,6 +352,23 @@ mod tests {
                 PeerMessage::Session(SessionMessage { body: SessionBody::Question(_), .. })
             )
         )
+    }
+
+    /// So a former leader can't give orders to a node that has forgotten the next one in a crash.
+    #[test]
+    fn a_new_start_of_a_node_is_welcomed_only_when_its_registration_is_committed() {
+        let known = Member { state: MemberState::Registered, ..member(100) };
+        let mut records = records_of(&every_second());
+        records.push(Record::Node(known.clone()));
+        let mut leader = node_after(records, 0);
+        sync(&mut leader);
+        let restarted = Member { boot: Boot(2), ..known.clone() };
+        assert!(matches!(greet_as(&mut leader, known)[..], [SessionBody::Welcome(..), ..]));
+        for _ in 0..2 {
+            assert_eq!(greet_as(&mut leader, restarted.clone()), []);
+        }
+        sync(&mut leader);
+        assert!(leader.leader.as_ref().expect("it leads").sessions.is_open(restarted.id));
     }
 
     /// A registration counts as soon as it is in the journal, even if it is not committed.

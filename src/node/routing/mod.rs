@@ -21,7 +21,6 @@ use bellwether_core::store::Record;
 
 use crate::audit::Auditor;
 use crate::effect::{DiskSpace, Effects, Input, PeerMessage};
-use crate::health::DiskEvent;
 use crate::leader::{Context, Leader};
 use crate::requests::{ClientRequest, Requests, Responder};
 use crate::view::View;
@@ -141,7 +140,9 @@ impl Node {
         if self.leads() && !rules::claims_wait_for_commit() {
             self.apply_up_to(Index(u64::MAX));
         }
-        self.health.log_lateness(self.view().behind(), self.now.mono, &mut self.effects);
+        if self.health.space() != DiskSpace::Full && !self.view().lacks_writers() {
+            self.health.log_lateness(self.view().behind(), self.now.mono, &mut self.effects);
+        }
         self.health.note_contact(self.view().contact(), self.now.mono);
         // All decisions of this turn go to the disk as one batch.
         self.end_turn();
@@ -216,16 +217,8 @@ impl Node {
     }
 
     fn space_changed(&mut self, space: DiskSpace) {
-        let event = self.health.set_space(space, self.now.wall, &mut self.effects);
-        if let Some(event) = event {
-            self.runner.set_disk_full(event == DiskEvent::Filled);
-        }
-        let Some((leader, mut cx)) = self.leading() else { return };
-        match event {
-            Some(DiskEvent::Filled) => leader.pause_for_full_disk(&mut cx),
-            Some(DiskEvent::Freed(since)) => leader.resume_after_full_disk(&mut cx, since),
-            None => {}
-        }
+        self.health.set_space(space, &mut self.effects);
+        self.runner.set_disk_full(space == DiskSpace::Full, self.now);
     }
 
     /// Handles a report of the archive of the audit log.

@@ -53,11 +53,8 @@ impl Node {
             ApiAction::Restore(_) => self.leads(),
             _ => false,
         };
-        let has_space = match (self.health.space(), action) {
-            (DiskSpace::Enough, _) => true,
-            (DiskSpace::Low, ApiAction::Change(change)) => stops_work(&change.record, self.state()),
-            (DiskSpace::Low | DiskSpace::Full, _) => false,
-        };
+        let has_space = self.health.space() == DiskSpace::Enough
+            || matches!(action, ApiAction::Change(it) if stops_work(&it.record, self.state()));
         let is_leave = matches!(action, ApiAction::Leave);
         let is_transfer = matches!(action, ApiAction::Transfer(_));
         if (is_change || is_leave || is_transfer) && self.lifecycle.is_leaving() {

@@ -97,8 +97,8 @@ impl Runner {
         }
     }
 
-    pub(crate) fn set_disk_full(&mut self, is_full: bool) {
-        self.worker.set_disk_full(is_full);
+    pub(crate) fn set_disk_full(&mut self, is_full: bool, now: Now) {
+        self.worker.set_disk_full(is_full, now);
     }
 
     /// Starts no further run.

@@ -17,6 +17,7 @@ mod injected_faults;
 mod machine;
 mod network;
 mod plan;
+mod readiness;
 mod recoveries;
 mod restores;
 mod scenarios;

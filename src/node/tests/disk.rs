@@ -60,6 +60,9 @@ pub(super) struct Disk {
     /// The free space according to the reports to the node, including those that it has not
     /// received yet.
     told_space: DiskSpace,
+    /// How many groups are still written after the disk has become full, and how many were.
+    pub(super) reserve: u64,
+    reserve_used: u64,
     /// A group for which there was no space, and how many of its steps are done.
     stuck: Option<(Vec<Batch>, usize)>,
 }
@@ -111,6 +114,8 @@ impl Disk {
             told_later: VecDeque::new(),
             space: DiskSpace::Enough,
             told_space: DiskSpace::Enough,
+            reserve: 0,
+            reserve_used: 0,
             stuck: None,
         }
     }
@@ -152,6 +157,8 @@ impl Disk {
             told_later: VecDeque::new(),
             space: self.space,
             told_space: DiskSpace::Enough,
+            reserve: self.reserve,
+            reserve_used: self.reserve_used,
             stuck: None,
         }
     }
@@ -170,6 +177,14 @@ impl Disk {
     /// Sets the free space, as if another program had written or deleted files.
     pub(super) fn set_space(&mut self, space: DiskSpace) {
         self.space = space;
+        if space != DiskSpace::Full {
+            self.reserve_used = 0;
+        }
+    }
+
+    /// Whether the disk is full, and a write has shown that.
+    pub(super) fn is_found_full(&self) -> bool {
+        self.is_full() && self.told_space == DiskSpace::Full
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -201,6 +216,10 @@ impl Disk {
     pub(super) fn work(&mut self, rng: &mut Rng) {
         let (group, done) = match self.stuck.take() {
             Some(stuck) => stuck,
+            None if self.is_full() && self.reserve_used < self.reserve => {
+                self.reserve_used += 1;
+                return self.work_with_room(rng);
+            }
             None if self.is_full() => (self.next_group(rng), 0),
             None => return self.work_with_room(rng),
         };

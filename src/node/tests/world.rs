@@ -16,7 +16,7 @@ use bellwether_consensus::journal::RawRecord;
 use bellwether_core::cron::{Zone, Zones};
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::settings::Settings;
-use bellwether_core::store::{Record, SCHEMA, Servers};
+use bellwether_core::store::{FireTrigger, Record, SCHEMA, Servers};
 use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
 
 use super::disk::{self, Disk, Work};
@@ -246,6 +246,7 @@ impl World {
     fn act(&mut self) {
         if self.faults.full_disk && self.rng.chance(1, 25) {
             let spaces = [DiskSpace::Enough, DiskSpace::Low, DiskSpace::Full];
+            self.disk.reserve = self.step % 3 * 4;
             self.disk.set_space(spaces[self.rng.below(3) as usize]);
         }
         match self.rng.below(100) {
@@ -724,14 +725,16 @@ impl World {
         }
     }
 
-    /// Checks that a node with a full disk claims and skips nothing, and changes no job.
+    /// Checks that a node with a full disk claims no due time, and changes a job only to stop it.
     fn check_decides_nothing_when_full(&self, batch: &Batch) {
         for raw in batch.records.iter().filter(|_| self.told_full) {
             let record = disk::decode(raw).record;
-            let decides = matches!(
-                record,
-                Record::Claim(_) | Record::Skip(_) | Record::JobPut(_) | Record::JobDelete { .. }
-            );
+            let decides = match &record {
+                // A job that was stored just before may have asked for a first run.
+                Record::Claim(claim) => claim.trigger != FireTrigger::Manual,
+                Record::JobPut(put) => !put.facts.disabled,
+                _ => false,
+            };
             assert!(!decides, "{record:?} is decided while the disk is full");
         }
     }

@@ -210,6 +210,42 @@ fn a_job_that_fills_the_disk_stops_the_other_jobs_only_while_it_runs() {
 }
 
 #[test]
+fn a_job_that_takes_every_free_byte_can_be_stopped() {
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let mut agent = disk.agent().flag("--ballast", BALLAST).start();
+    let loud = json!({"name": "loud", "schedule": "@every 1s", "shell": true,
+                      "command": "head -c 4096 /dev/zero | tr '\\0' x"});
+    agent.post("/v1/jobs", loud).expect(201);
+    let file = agent.data_dir().join("hog");
+    let command = format!("while :; do printf %4096s >>{}; done 2>/dev/null", file.display());
+    let job = json!({"name": "hog", "schedule": "@manually", "shell": true, "command": command});
+    agent.post("/v1/jobs?runoncreate", job).expect(201);
+    agent.wait_for_log(FULL);
+    refused_for_room(agent.post("/v1/jobs", OTHER));
+    // Together these records are too long for the rest of a page.
+    for letter in ["a", "b", "c"] {
+        let silence = json!({"for": "1h", "note": letter.repeat(4_000)});
+        agent.post("/v1/jobs/loud/silence", silence).expect(200);
+    }
+    agent.patch("/v1/jobs/loud", json!({"disabled": true})).expect(201);
+    agent.post("/v1/pause", "").expect(200);
+    let first = |path: &str, key: &str| {
+        agent.get(path).json()[0][key].as_str().expect("there is one").to_owned()
+    };
+    agent.post(&format!("/v1/members/{}/drain", first("/v1/members", "Name")), "").expect(200);
+    let run = first("/v1/jobs/hog/executions", "id");
+    agent.post(&format!("/v1/jobs/hog/executions/{run}/kill"), "").expect(200);
+    wait_until(DEADLINE, "the job is killed", || {
+        (agent.get("/v1/jobs/hog/executions").json()[0]["state"] == "killed").then_some(())
+    });
+    assert!(!agent.log().contains(ROOM_AGAIN));
+    agent.kill9();
+    fs::remove_file(disk.inside("hog")).expect("it is there");
+    agent.restart();
+    assert_eq!(agent.get("/v1/jobs/loud").json()["disabled"], true);
+}
+
+#[test]
 fn a_change_on_a_full_disk_has_an_unknown_outcome_and_is_made_when_there_is_space() {
     let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
     let mut agent = disk.agent().flag("--ballast", "0").start();

@@ -3,7 +3,6 @@
 use bellwether_sys::file::{Access, Dir};
 
 use super::*;
-use crate::agent::disk::storage::FileStorage;
 use crate::cli::tests::logged;
 
 const MIB: u64 = 1024 * 1024;

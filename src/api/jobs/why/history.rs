@@ -284,9 +284,10 @@ impl<'a> WhyQuestion<'a> {
                 ("lock", format!("It was not started: {clause}{}.", self.former_holder(wall)))
             }
             SkipReason::Lost => ("lost", format!("It may have run: {clause}.")),
-            SkipReason::DeadlinePassed | SkipReason::Backlog | SkipReason::Withdrawn => {
-                ("too_late", format!("It was not started: {clause}."))
-            }
+            SkipReason::DeadlinePassed
+            | SkipReason::Unable(_)
+            | SkipReason::Backlog
+            | SkipReason::Withdrawn => ("too_late", format!("It was not started: {clause}.")),
         };
         let advice = match skip.reason {
             SkipReason::WindowPassed => self.catchup_advice(due, wall),
@@ -323,7 +324,7 @@ impl<'a> WhyQuestion<'a> {
                 ("no_leader", text)
             }
             InterruptionCause::DiskFull => {
-                ("disk_full", format!("The disk of the leader was full from {from} to {until}."))
+                ("disk_full", format!("The disk of a server was full from {from} to {until}."))
             }
             InterruptionCause::ClockJump | InterruptionCause::Pause(_) => {
                 let text = format!(

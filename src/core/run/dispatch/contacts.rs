@@ -144,6 +144,17 @@ impl Dispatch {
             && self.condition(node).is_none_or(|condition| !condition.cause.stops_runs())
     }
 
+    /// Why `node` starts no runs although it responds.
+    pub(super) fn inability(&self, node: NodeId) -> Option<Condition> {
+        self.condition(node).filter(|condition| condition.cause.is_inability())
+    }
+
+    /// How long `node` has been unable.
+    pub(super) fn unable_for(&self, node: NodeId, now: Now) -> Duration {
+        let since = self.inability(node).map_or(now.wall, |condition| condition.since);
+        Duration::from_millis(u64::try_from(now.wall.ms_since(since)).unwrap_or(0))
+    }
+
     /// Whether `node` has an open run that is not queued.
     pub fn has_open_runs(&self, state: &State, node: NodeId) -> bool {
         self.runs_of(node).into_iter().any(|run| state.open_run(run).is_some())
@@ -151,12 +162,7 @@ impl Dispatch {
 
     /// Whether the node of `run` may have an order for it, and has reported no process.
     pub fn may_start_later(&self, run: RunId) -> bool {
-        self.runs.get(&(run.node, run)).is_some_and(|tracked| match tracked.contact {
-            RunContact::Nothing | RunContact::Ordered | RunContact::Starting => {
-                !tracked.has_started
-            }
-            RunContact::Unsent | RunContact::Running(_) | RunContact::Concluding => false,
-        })
+        self.runs.get(&(run.node, run)).is_some_and(Tracked::may_start_later)
     }
 
     /// How long `node` has had no session, as far as this leader knows.

@@ -139,16 +139,10 @@ impl Dispatch {
 
     /// Whether a run has no order, or its node can be asked to give the order back.
     fn may_be_taken_back(&self, state: &State, node: NodeId, tracked: &Tracked) -> bool {
-        match tracked.contact {
-            RunContact::Unsent => true,
-            RunContact::Nothing | RunContact::Ordered | RunContact::Starting => {
-                self.sessions.contains(&node)
-                    && Feature::Conditions.is_in(launch::schema_of(state, node))
-                    && !tracked.has_started
-                    && !tracked.is_withdrawing
-            }
-            RunContact::Running(_) | RunContact::Concluding => false,
-        }
+        let may_be_asked = self.sessions.contains(&node)
+            && Feature::Conditions.is_in(launch::schema_of(state, node))
+            && !tracked.is_withdrawing;
+        tracked.contact == RunContact::Unsent || tracked.may_start_later() && may_be_asked
     }
 
     /// Decides the move of `run` to `node`, or first withdraws its order.

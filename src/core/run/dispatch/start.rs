@@ -86,8 +86,10 @@ impl Dispatch {
                 kept.not_before.is_some() && spec.as_ref().is_some_and(|it| !it.lock.is_empty());
             let not_before = now.mono + launch::wait_left(kept, now.wall);
             let mut tracked = Tracked::new(RunContact::Unsent, manual, not_before, now.mono + left);
-            // Each waiter on a failed node would otherwise keep the lock for its start deadline.
+            // Each waiter on a failed or unable node would otherwise keep the lock for its start
+            // deadline.
             if has_waited_for_lock {
+                tracked.deadline = now.mono + left.saturating_sub(self.unable_for(run.node, now));
                 let left = left.saturating_sub(self.silent_for(run.node, now));
                 tracked.session_deadline = Some(now.mono + left);
             }

@@ -117,7 +117,7 @@ impl LeaderSession {
     }
 
     /// Returns the message to send now: a greeting that registers the node as `me`, or a beat. It
-    /// greets only if `may_greet`, which says whether the leader's epoch is on this node's disk.
+    /// greets only if `may_greet`.
     pub fn tick(
         &mut self,
         me: &Member,

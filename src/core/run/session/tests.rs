@@ -34,7 +34,7 @@ fn session() -> (Sessions, LeaderSession) {
     let mut leader = Sessions::new(Epoch(2), Mono(0));
     let mut leader_session = LeaderSession::new(3);
     assert!(leader_session.leader_is(Some((node(1), Epoch(2))), Mono(6 * SECOND)));
-    assert_eq!(leader_session.tick(&member(2), false, Mono(6 * SECOND)), None, "its epoch first");
+    assert_eq!(leader_session.tick(&member(2), false, Mono(6 * SECOND)), None, "it may not greet");
     let (to, greeting) = leader_session.tick(&member(2), true, Mono(6 * SECOND)).unwrap();
     assert_eq!(to, node(1));
     let received = leader.receive(node(2), greeting, Mono(SECOND));

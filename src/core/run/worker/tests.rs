@@ -200,7 +200,7 @@ fn the_output_of_an_ended_run_is_published_until_its_end_is_settled() {
 }
 
 #[test]
-fn orders_wait_for_a_free_place_a_launcher_and_a_durable_epoch_until_their_deadline() {
+fn orders_wait_for_a_free_place_a_launcher_and_disk_space_until_their_deadline() {
     let mut node = Told::ready(1);
     assert_eq!(node.order(order(7, 1, 99)), "+accepted 7 1");
     assert_eq!(node.order(order(8, 1, 50)), "");
@@ -220,12 +220,11 @@ fn orders_wait_for_a_free_place_a_launcher_and_a_durable_epoch_until_their_deadl
     );
     assert_eq!(node.write(), "spawn 9 2, 9 starting");
 
-    let mut node = Told::new(1);
-    node.welcome(A);
-    assert_eq!(node.order(order(7, 1, 99)), "", "its leader was not greeted");
-    node.worker.leader_began(Epoch(1));
-    assert_eq!(node.said(), "+epoch 1");
-    assert_eq!(node.write(), "+accepted 7 1");
+    let mut node = Told::ready(1);
+    node.worker.set_disk_full(true, node.now);
+    assert_eq!(node.order(order(7, 1, 99)), "");
+    node.worker.set_disk_full(false, node.now);
+    assert_eq!(node.said(), "+accepted 7 1");
     node.now = now(99);
     assert_eq!(node.write(), "+forgotten 7, 7 never", "the disk was too slow");
 }
@@ -247,7 +246,7 @@ fn an_order_is_given_back_without_the_disk_unless_its_process_was_requested() {
         ],
         // The question gets no second response, which could cross the next order.
         &[("gone", ""), ("order", ""), ("ask", ""), ("withdraw", "7 withdrawn"), ("back", "")],
-        &[("epoch", "+epoch 2"), ("withdraw", ""), ("write", "7 withdrawn")],
+        &[("epoch", "+epoch 2"), ("withdraw", "7 withdrawn"), ("write", "")],
     ] {
         let mut node = Told::ready(1);
         for (step, wanted) in steps {
@@ -330,18 +329,12 @@ fn each_run_continues_correctly_after_a_restart() {
         let mut again = node.restart(kept);
         again.worker.question(run(7));
         assert_eq!(again.said(), "", "nothing is answered before the launcher has listed its runs");
-        let tasks = again.launcher(LauncherEvent::Welcome { instance, table });
-        let tasks: Vec<&str> = tasks
-            .split(", ")
-            .filter(|piece| !piece.starts_with('7') && !piece.is_empty())
-            .collect();
+        let said = again.launcher(LauncherEvent::Welcome { instance, table });
+        let (reports, tasks): (Vec<&str>, Vec<&str>) =
+            said.split(", ").partition(|piece| piece.starts_with('7'));
         assert_eq!(tasks.join(", "), follows, "{kept} records");
-        again.unwritten.clear();
-        again.worker.leader_began(Epoch(2));
-        again.said();
-        let tasks = again.write();
-        assert!(tasks.split(", ").any(|piece| piece == answer), "{kept} records: {tasks}");
-        assert!(!tasks.contains("spawn"), "{kept} records: {tasks}");
+        assert!(!reports.is_empty() && reports.iter().all(|it| *it == answer), "{kept}: {said}");
+        assert!(!again.write().contains("spawn"), "{kept} records");
     }
 }
 
@@ -472,8 +465,7 @@ fn an_end_that_is_not_settled_is_reported_to_the_next_leader() {
     let ending = Ending::decided(FinalState::Lost, Reason::LauncherGone, Wall(1));
     node.worker.restore(RunsRecord::Exited { run: run(7), ending, tail: Vec::new() });
     node.worker.leader_began(Epoch(2));
-    node.said();
-    assert_eq!(node.write(), "7 ended");
+    assert_eq!(node.said(), "+epoch 2, 7 ended");
 }
 
 #[test]
@@ -519,30 +511,19 @@ mod ends {
     const NOW: Now = Now { mono: Mono(0), wall: Wall(0) };
     const LAUNCHER: Instance = Instance(5);
 
-    /// A run ended while no agent was running. The launcher reported this to the next agent before
-    /// that agent became leader. The agent passed the report to its own dispatch, which did not
-    /// know the claim yet and treated the run as settled. The worker forgot the run. A moment
-    /// later, the leader found it open in the state, and started it again.
     #[test]
-    fn an_end_is_reported_only_to_a_known_leader() {
-        let mut worker = after([RunsRecord::Accepted { run: run(), instance: LAUNCHER }]);
-        let table = vec![(run(), ListedRun::Ended(exit()))];
-        worker.launcher(LauncherEvent::Welcome { instance: LAUNCHER, table }, NOW);
-        let records = appended(&mut worker);
-        assert!(matches!(records[..], [RunsRecord::Exited { .. }]), "{records:?}");
-        worker.durable(&records[0], NOW);
-        assert_eq!(reports(&mut worker), []);
-        worker.question(run());
-        assert_eq!(reports(&mut worker), []);
-        worker.leader_began(Epoch(2));
-        assert_eq!(reports(&mut worker), [], "the leadership is not on the disk");
-        worker.durable(&RunsRecord::Epoch(Epoch(2)), NOW);
-        let reported = reports(&mut worker);
-        assert!(!reported.is_empty());
-        assert!(
-            reported.iter().all(|report| matches!(report, RunReport::Ended(..))),
-            "{reported:?}"
-        );
+    fn an_end_waits_for_its_record_unless_the_disk_is_full() {
+        for is_full in [false, true] {
+            let mut worker = after([RunsRecord::Accepted { run: run(), instance: LAUNCHER }]);
+            worker.set_disk_full(is_full, NOW);
+            let table = vec![(run(), ListedRun::Ended(exit()))];
+            worker.launcher(LauncherEvent::Welcome { instance: LAUNCHER, table }, NOW);
+            assert_eq!(reports(&mut worker).len(), usize::from(is_full));
+            worker.leader_began(Epoch(2));
+            assert_eq!(reports(&mut worker).len(), usize::from(is_full));
+            worker.set_disk_full(true, NOW);
+            assert_eq!(reports(&mut worker).len(), usize::from(!is_full));
+        }
     }
 
     /// The end of a run was committed, but the agent was killed before it had forgotten the run.
@@ -553,7 +534,6 @@ mod ends {
         let mut worker = after([RunsRecord::Exited { run: run(), ending, tail: b"out".to_vec() }]);
         for epoch in [2, 3].map(Epoch) {
             worker.leader_began(epoch);
-            worker.durable(&RunsRecord::Epoch(epoch), NOW);
             assert_eq!(reports(&mut worker), [RunReport::Ended(ending, b"out".to_vec())]);
         }
         worker.receive(SessionBody::Settle(run()), NOW);

@@ -121,7 +121,12 @@ impl Record {
             ) => Feature::Controls.schema(),
             Self::Operation(Operation::KillLeftovers(..)) => Feature::Leftovers.schema(),
             Self::Operation(Operation::PlanSilence(..)) => Feature::Outcomes.schema(),
-            Self::Move { .. } | Self::Condition { .. } => Feature::Conditions.schema(),
+            Self::Move { .. }
+            | Self::Condition { .. }
+            | Self::Finished(Finished {
+                ending: Ending { reason: Some(Reason::Unable(_)), .. },
+                ..
+            }) => Feature::Conditions.schema(),
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,
             Self::Interruption(_) => Feature::Past.schema(),
@@ -333,6 +338,7 @@ variants!(Reason "reason" {
     OutOfMemory = 14 "out_of_memory",
     Lock = 15 "lock" (miss as "lock"),
     Drained = 16 "drained",
+    Unable = 17 "unable" (cause as "unable"),
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
@@ -351,6 +357,7 @@ variants!(SkipReason "reason of a skip" {
     Overlap = 6 "overlap",
     DeadlinePassed = 7 "deadline_passed",
     Lock = 8 "lock" (miss as "lock"),
+    Unable = 9 "unable" (cause as "unable"),
 });
 
 fields!(RestorePart { restore, put as .., counts as _, created, updated });

@@ -13,7 +13,7 @@ pub enum Impairment {
     NoResponse,
     /// Its disk is nearly full. It still works.
     DiskLow,
-    /// It can write nothing, so it neither starts runs nor stores records.
+    /// Its disk is full, so it starts no runs, and stores only a few more records.
     DiskFull,
     /// It has no launcher, so it starts no runs.
     NoLauncher,
@@ -57,20 +57,42 @@ impl Impairment {
         self != Self::DiskLow
     }
 
+    /// Whether the node responds, but starts no runs.
+    pub fn is_inability(self) -> bool {
+        matches!(self, Self::DiskFull | Self::NoLauncher)
+    }
+
     /// What is wrong, as the words after the name of the node.
-    pub fn predicate(self) -> &'static str {
-        match self {
-            Self::NoResponse => "does not respond",
-            Self::DiskLow => "has a nearly full disk",
-            Self::DiskFull => "has a full disk",
-            Self::NoLauncher => "has no launcher",
-        }
+    pub fn predicate(self) -> String {
+        self.said_of(1)
     }
 
     /// The same after the names of `count` nodes.
     pub fn said_of(self, count: usize) -> String {
-        let one = self.predicate();
-        if count == 1 { one.into() } else { one.replace("does ", "do ").replace("has ", "have ") }
+        if count == 1 {
+            self.phrase("has", "does not respond")
+        } else {
+            self.phrase("have", "do not respond")
+        }
+    }
+
+    /// The same about a time in the past.
+    pub fn past(self) -> String {
+        self.phrase("had", "did not respond")
+    }
+
+    /// The same before the word "since".
+    pub fn lasting(self) -> String {
+        self.phrase("has had", "has not responded")
+    }
+
+    fn phrase(self, has: &str, is_silent: &str) -> String {
+        match self {
+            Self::NoResponse => is_silent.to_owned(),
+            Self::DiskLow => format!("{has} a nearly full disk"),
+            Self::DiskFull => format!("{has} a full disk"),
+            Self::NoLauncher => format!("{has} no launcher"),
+        }
     }
 
     /// What an operator can do on the node `name`, as a sentence; `None` if it does not respond.
@@ -80,7 +102,10 @@ impl Impairment {
             Self::DiskLow | Self::DiskFull => {
                 Some(format!("Free space on the disk with the data directory of {name}"))
             }
-            Self::NoLauncher => Some(format!("On {name}: systemctl start bellwether-launcher")),
+            Self::NoLauncher => Some(format!(
+                "On {name}, continue the launcher if it is suspended, or else: systemctl start \
+                 bellwether-launcher"
+            )),
         }
     }
 }

@@ -20,7 +20,7 @@ use super::interruptions::Interruption;
 use super::jobs::facts::{Facts, JobTiming};
 use super::notifications::NotificationChanges;
 use crate::job::Counts;
-use condition::Condition;
+use condition::{Condition, Impairment};
 
 /// Maximum number of nodes that one claim targets.
 pub const TARGETS_MAX: usize = 1_024;
@@ -458,6 +458,8 @@ pub enum Reason {
     Lock(LockMiss),
     /// A rerun was wanted on a node that is drained. Only the state has this reason.
     Drained,
+    /// The start deadline passed while the node was unable to start runs.
+    Unable(Impairment),
 }
 
 /// Why a run did not get its lock.
@@ -523,6 +525,8 @@ pub enum SkipReason {
     DeadlinePassed,
     /// The runs did not get their lock. Only the state has such skips, not the journal.
     Lock(LockMiss),
+    /// A node was unable to start its run in time. Only the state has such skips.
+    Unable(Impairment),
 }
 
 impl SkipReason {
@@ -534,6 +538,7 @@ impl SkipReason {
             Self::WindowPassed
             | Self::NoNode
             | Self::Backlog
+            | Self::Unable(_)
             | Self::Withdrawn
             | Self::Unreachable
             | Self::DeadlinePassed

@@ -279,14 +279,15 @@ impl Fire {
             RunState::Open | RunState::Queued(_) | RunState::Ended(_) => None,
         };
         let reasons: Vec<Reason> = self.runs.iter().map(reason).collect::<Option<_>>()?;
-        let of_lock = reasons.iter().find_map(|reason| match reason {
+        let specific = reasons.iter().find_map(|reason| match reason {
             Reason::Lock(miss) => Some(SkipReason::Lock(*miss)),
+            Reason::Unable(cause) => Some(SkipReason::Unable(*cause)),
             _ => None,
         });
         if reasons.contains(&Reason::Killed) {
             None
-        } else if of_lock.is_some() {
-            of_lock
+        } else if specific.is_some() {
+            specific
         } else if reasons.contains(&Reason::Unreachable) {
             Some(SkipReason::Unreachable)
         } else if reasons.contains(&Reason::DeadlinePassed) {

@@ -58,6 +58,7 @@ impl Summary {
         let (kind, stage, number) = match (ending.reason, ending.signal, ending.exit_code) {
             (Some(Reason::StartFailed(stage, errno)), ..) => (0, stage, errno),
             (Some(Reason::Lock(miss)), ..) => (0, miss.kind(), 0),
+            (Some(Reason::Unable(cause)), ..) => (0, cause.kind(), 0),
             (_, Some(signal), _) => (SIGNAL, 0, signal),
             (_, None, Some(code)) => (EXIT_CODE, 0, code),
             (_, None, None) => (0, 0, 0),
@@ -249,7 +250,7 @@ impl Reader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::LockMiss;
+    use crate::store::{Impairment, LockMiss};
 
     fn execution(ending: Ending) -> Execution {
         let node = NodeId::new(u32::MAX).unwrap();
@@ -289,6 +290,7 @@ mod tests {
             Ending::decided(FinalState::Lost, Reason::StoreReplaced, Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Unreachable, Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Drained, Wall(9)),
+            Ending::decided(FinalState::Missed, Reason::Unable(Impairment::NoLauncher), Wall(9)),
             Ending::decided(FinalState::Skipped, Reason::JobDeleted, Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::Timeout), Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::QueueFull), Wall(9)),

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::ident::RunId;
 use bellwether_base::rng::Rng;
+use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::{NotificationKind, NotificationRule};
-use bellwether_core::store::{FinalState, Impairment};
+use bellwether_core::store::{FinalState, Impairment, SkipReason};
 use bellwether_http::Method;
 
 use super::health::told;
@@ -138,8 +139,8 @@ fn live_through_troubles(seed: u64) -> i64 {
     for _ in 0..4 {
         let at = rng.below(5) as usize;
         let trouble = TROUBLES[rng.below(3) as usize];
-        if trouble == Trouble::FullDisk {
-            // The space falls below the limit before the ballast is used up.
+        world.machines[at].disk.reserve = [0, 10, 1_000][rng.below(3) as usize];
+        if trouble == Trouble::FullDisk && rng.chance(1, 3) {
             world.fault(Fault::Room(at, DiskSpace::Low));
             world.pass(10 * SECOND);
         }
@@ -209,6 +210,10 @@ fn a_run_that_waits_for_its_lock_leaves_a_node_that_cannot_start_it() {
 /// The worker has accepted the order, and its disk has not confirmed that yet.
 fn move_an_ordered_run(trouble: Trouble) -> bool {
     let mut world = with_two_workers(2);
+    for machine in &mut world.machines {
+        // Otherwise a launcher refuses some runs at random.
+        machine.launcher.lasts = Some(Duration::from_secs(1));
+    }
     add(&mut world, "a", json!({ "run_on": "any" }));
     let stall = |world: &mut World| world.fault(Fault::StuckDisk(WORKER, 15 * SECOND));
     let first = start_on_worker(&mut world, "a", stall);
@@ -246,7 +251,116 @@ fn a_run_that_is_bound_to_a_full_disk_is_missed_at_its_deadline() {
     assert!(why.to_string().contains("n4 has a full disk"), "{why}");
     world.pass(5 * SECOND);
     assert_eq!(world.watch.oracle.ending(run).map(|it| it.end), Some(FinalState::Missed));
+    let (_, why) = read(&mut world, leader, "/v1/jobs/a/why");
+    assert!(why.to_string().contains("did not start: its node had a full disk"), "{why}");
     world.heal();
+}
+
+#[test]
+fn a_missed_due_time_names_what_its_node_lacked() {
+    let mut world = with_two_workers(3);
+    begin(&mut world, WORKER, Trouble::NoLauncher);
+    let job = json!({ "schedule": "*/5 * * * * *", "tags": { "node": "n4" },
+        "start_deadline": "2s" });
+    add(&mut world, "a", job);
+    world.pass(20 * SECOND);
+    let job = world.watch.oracle.state.job_named("a").expect("it exists");
+    let reasons: Vec<SkipReason> = job.skips().map(|(.., skip)| skip.reason).collect();
+    assert_eq!(reasons, [SkipReason::Unable(Impairment::NoLauncher)]);
+    world.heal();
+}
+
+#[test]
+fn runs_on_an_unable_node_do_not_hold_their_lock_in_turn() {
+    let mut world = with_two_workers(3);
+    begin(&mut world, WORKER, Trouble::NoLauncher);
+    for (name, node) in [("a", "n4"), ("b", "n4"), ("c", "n4"), ("d", "n5")] {
+        add(
+            &mut world,
+            name,
+            json!({ "lock": "db", "tags": { "node": node },
+            "start_deadline": "20s" }),
+        );
+        start(&mut world, name);
+    }
+    world.pass(22 * SECOND);
+    assert!(world.watch.started.contains(&newest_run(&world, "d")));
+    world.heal();
+}
+
+/// Starts a job of an hour on the node `at`.
+fn start_long_run(world: &mut World, at: usize) -> RunId {
+    add(world, "hog", json!({ "tags": { "node": format!("n{}", at + 1) } }));
+    world.machines[at].launcher.lasts = Some(Duration::from_secs(3_600));
+    let run = start(world, "hog");
+    world.machines[at].launcher.lasts = None;
+    assert!(world.machines[at].launcher.running().any(|other| other == run));
+    run
+}
+
+fn kill(world: &mut World, run: RunId) {
+    let path = format!("/v1/jobs/hog/executions/{}-n{}-1/kill", run.group, run.node.get());
+    assert_eq!(request(world, Method::Post, &path, &Value::Null), 200);
+    world.pass(10 * SECOND);
+    assert_eq!(world.watch.oracle.ending(run).map(|it| it.end), Some(FinalState::Killed));
+}
+
+#[test]
+fn a_new_leader_kills_a_run_on_a_node_that_writes_nothing() {
+    for is_former_leader in [false, true] {
+        let mut world = with_two_workers(11);
+        let leader = world.leader().expect("there is a leader");
+        let at = if is_former_leader { leader } else { WORKER };
+        let run = start_long_run(&mut world, at);
+        begin(&mut world, at, Trouble::FullDisk);
+        if is_former_leader {
+            // A disk is found to be full when something is written.
+            let job = r#"{"name":"other","schedule":"@manually","command":"true"}"#;
+            world.intent(leader, (Method::Post, "/v1/jobs"), job);
+        } else {
+            world.fault(Fault::Agent(leader, SECOND));
+        }
+        world.pass(10 * SECOND);
+        kill(&mut world, run);
+        assert!(world.machines[at].disk.is_found_full());
+        world.heal();
+    }
+}
+
+#[test]
+fn work_is_stopped_and_none_begins_while_the_majority_needs_a_full_disk() {
+    for (voters, full) in [(1, 1), (3, 2), (3, 3), (5, 3)] {
+        let mut world = calm(voters, 12);
+        world.machines.iter_mut().for_each(|machine| machine.disk.reserve = 100);
+        let leader = world.leader().expect("there is a leader");
+        let run = start_long_run(&mut world, leader);
+        add(
+            &mut world,
+            "a",
+            json!({ "schedule": "* * * * * *", "catchup": "skip",
+            "run_on": "any", "start_deadline": "2s" }),
+        );
+        for number in 1..=full {
+            begin(&mut world, (leader + number) % voters, Trouble::FullDisk);
+        }
+        world.pass(5 * SECOND);
+        let before = (world.watch.spawns, world.watch.leaderships);
+        let due = world.now(leader).wall.second().plus(2);
+        world.pass(200 * SECOND);
+        assert_eq!((world.watch.spawns, world.watch.leaderships), before, "{full} of {voters}");
+        kill(&mut world, run);
+        assert_eq!(request(&mut world, Method::Post, "/v1/members/n1/drain", &Value::Null), 200);
+        for at in 0..voters {
+            end(&mut world, at, Trouble::FullDisk);
+        }
+        world.pass(5 * SECOND);
+        let leader = world.leader().expect("there is a leader");
+        let (_, why) =
+            read(&mut world, leader, &format!("/v1/jobs/a/why?at={}", format_utc(due.wall())));
+        assert!(why.to_string().contains("disk of a server was full"), "{full} of {voters}: {why}");
+        set_drained(&mut world, 0, false);
+        world.heal();
+    }
 }
 
 /// The order waits in the socket of an agent that stands still.

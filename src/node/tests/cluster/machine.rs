@@ -14,6 +14,7 @@ use super::super::disk::Disk;
 use super::super::launcher::{Launcher, Launchers};
 use super::super::world::BEGIN;
 use super::audit::AuditLog;
+use super::readiness::Stall;
 use crate::{DirectoryIdentity, Node};
 
 pub(super) const MS: u64 = 1_000_000;
@@ -109,6 +110,7 @@ pub(super) struct Machine {
     pub(super) leads: bool,
     /// The number of starts of the agent.
     pub(super) life: u64,
+    pub(super) stall: Option<Stall>,
 }
 
 impl Machine {
@@ -150,6 +152,7 @@ impl Machine {
             led: None,
             leads: false,
             life: 0,
+            stall: None,
         }
     }
 

@@ -266,8 +266,8 @@ impl Watch {
             }
             // An operator need not wait for the deadline.
             (FinalState::Missed, Some(Reason::Forgotten | Reason::NodeRemoved)) => {}
-            // The time for which the node was unreachable before counts towards the deadline.
-            (FinalState::Missed, Some(Reason::Unreachable))
+            // The time for which the node was unreachable or unable counts towards the deadline.
+            (FinalState::Missed, Some(Reason::Unreachable | Reason::Unable(_)))
                 if claimed.has_lock && since != claimed.wall => {}
             (FinalState::Missed, _) if !self.steps => {
                 let waited = entry.wall.ms_since(since);

@@ -125,6 +125,9 @@ impl World {
         let may_lose = seed % 4 != 3 && crew.voters > 2;
         let plan = plan.with_disks(&mut Rng::new(mix(seed ^ 0xd15c)), crew.count(), may_lose);
         let mut world = Self::of(crew, plan, rng);
+        for machine in &mut world.machines {
+            machine.disk.reserve = [0, 10, 1_000][(mix(seed) % 3) as usize];
+        }
         if seed % 3 == 2 {
             (world.clients.uses_controls, world.clients.operator_at) = (true, 5 * SECOND);
         }
@@ -276,6 +279,7 @@ impl World {
             Event::Node(at) => {
                 self.machines[at].turn_at = self.t + TURN;
                 self.input(at, Input::Tick);
+                self.check_readiness(at);
             }
             Event::Disk(at) => self.serve_disk(at),
             Event::Launcher(at) => self.serve_launcher(at),
