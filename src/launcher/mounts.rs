@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 /// The tables of what should be mounted, and the column with the mount point in each.
 const TABLES: [(&str, usize); 2] = [("/etc/fstab", 1), ("/etc/auto.master", 0)];
+/// The mount units of the administrator. Each is named after its mount point.
+const UNITS: &str = "/etc/systemd/system";
 
 /// Checks that `home` is not below an empty mount point.
 ///
@@ -23,6 +25,12 @@ fn missing(home: &Path, read: &dyn Fn(&str) -> Option<String>) -> Option<(PathBu
     let mut wanted = Vec::new();
     for (table, column) in TABLES {
         wanted.extend(points(&read(table).unwrap_or_default(), column).map(|it| (it, table)));
+    }
+    for point in home.ancestors() {
+        let name = point.to_string_lossy().replace('-', "\\x2d").replace('/', "-");
+        // A masked unit is empty.
+        let unit = read(&format!("{UNITS}/{}.mount", name.trim_matches('-')));
+        wanted.extend(unit.filter(|it| !it.is_empty()).map(|_| (point.into(), UNITS)));
     }
     wanted.retain(|(point, _)| home.starts_with(point) && point.parent().is_some());
     let (point, table) = wanted.into_iter().max()?;
@@ -68,12 +76,18 @@ mod tests {
             ("/my h/ann", Some("f /my\\040h ext4"), None),
             ("/auto/ann", Some(""), Some("/auto")),
             ("/auto/ann", Some("auto.home /auto autofs"), None),
+            ("/srv/my-h/ann", Some(""), Some("/srv/my-h")),
+            ("/srv/my-h/ann", Some("x /srv/my-h nfs"), None),
+            ("/masked/ann", Some(""), None),
             (&format!("{link}/ann"), Some("g /proc proc"), None),
         ] {
             let read = |path: &str| match path {
                 "/etc/fstab" => Some(fstab.clone()),
                 "/etc/auto.master" => Some("+auto.master\n/- direct\n/auto auto.home".into()),
-                _ => mounted.map(|more| format!("a / ext4\n{more}")),
+                "/etc/systemd/system/srv-my\\x2dh.mount" => Some("[Mount]".into()),
+                "/etc/systemd/system/masked.mount" => Some(String::new()),
+                "/proc/self/mounts" => mounted.map(|more| format!("a / ext4\n{more}")),
+                _ => None,
             };
             let found = missing(Path::new(home), &read).map(|(point, _)| point);
             assert_eq!(found, wanted.map(PathBuf::from), "{home} with {mounted:?}");
