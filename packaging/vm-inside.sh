@@ -123,6 +123,9 @@ check_config() {
         install -m 640 -g bellwether /dev/null $dir/tokens
         rejected "$dir/tokens: cannot be read" "token-file = $dir/tokens"
     done
+    chown root /var/lib/bellwether/hard
+    rejected 'hard: it must belong to the user of the agent' ''
+    chown bellwether /var/lib/bellwether/hard
     rejected 'is for an agent with own-launcher' 'spool-dir = /var/spool/bellwether'
     rejected 'cannot listen on 127.0.0.1:443' 'http-addr = 127.0.0.1:443'
     printf '%s\n' '[Service]' {CapabilityBoundingSet,AmbientCapabilities}=CAP_NET_BIND_SERVICE >$drop_in

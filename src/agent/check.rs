@@ -13,10 +13,12 @@ use std::path::Path;
 use log::warn;
 use mio::net::TcpListener;
 
+use bellwether_consensus::journal::{HARD_FILE, RUNS_FILE};
 use bellwether_sys::file::{self, Access, Dir};
 use bellwether_sys::{clock, service, user};
 
 use super::disk::datadir::{AGREED, Birth, BootError, LOCK};
+use super::disk::storage::SEGMENTS_DIR;
 use super::net::peers::Port;
 use super::secrets::{self, Reader};
 use super::{AgentSettings, FileZones, startup};
@@ -53,6 +55,7 @@ pub(crate) fn host(settings: &AgentSettings) -> Vec<String> {
         errors.push(startup::unusable(settings, &error).why);
         false
     });
+    errors.extend(contents(&values.data_dir));
     if let Some(path) = &values.spool_dir
         && let Err(error) = try_to_create(path)
     {
@@ -82,6 +85,25 @@ fn data_directory(settings: &AgentSettings) -> Result<bool, BootError> {
         return Err(BootError::Agreed);
     }
     file::is_locked(&lock).map_err(failed("lock"))
+}
+
+/// What in the data directory `dir` belongs to another user, as after a copy by root.
+fn contents(dir: &Path) -> Vec<String> {
+    let segments = dir.join(SEGMENTS_DIR);
+    let mut files = vec![dir.join(HARD_FILE), dir.join(RUNS_FILE)];
+    files.extend(fs::read_dir(&segments).into_iter().flatten().flatten().map(|it| it.path()));
+    let mut attempts = vec![(try_to_write(&segments), segments)];
+    for path in files {
+        attempts.push((fs::File::options().append(true).open(&path).map(drop), path));
+    }
+    let mut errors = Vec::new();
+    for (attempt, path) in attempts {
+        if attempt.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
+            let remedy = "it must belong to the user of the agent, see chown(1)";
+            errors.push(format!("cannot write to {}: {remedy}", path.display()));
+        }
+    }
+    errors
 }
 
 /// Tries to write to the directory `path`, or to the one in which it would be created.

@@ -11,7 +11,7 @@ use bellwether_consensus::journal::storage::{Blocks, Storage, StorageError, Stor
 use bellwether_sys::file::{Access, Dir, allocate, is_open_once};
 
 /// The directory of segments in a data directory.
-const SEGMENTS_DIR: &str = "journal";
+pub(in crate::agent) const SEGMENTS_DIR: &str = "journal";
 /// Size of one write, in bytes, on file systems where only writing reserves space.
 const WRITE_BYTES: usize = 64 * 1024;
 /// How many bytes of a replaced file are freed in one step, which takes a disk a few milliseconds.

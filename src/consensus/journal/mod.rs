@@ -29,7 +29,7 @@ mod tests;
 
 pub use error::{Damage, OpenError, WriteError};
 pub use frame::{GROUP_MAX_BYTES, INDEX_MAX, LogPosition, PAYLOAD_MAX_BYTES, RawRecord, in_groups};
-pub use hard::{Hard, HardCopy, HardFile};
+pub use hard::{HARD_FILE, Hard, HardCopy, HardFile};
 pub use header::DirectoryOwner;
 pub use inspect::{Inspection, Visit, owner_in};
 pub use log_file::{FileSummary, Torn};

@@ -40,7 +40,8 @@ chown nobody /run/data
 printf 'agent-user = nobody\ndefault-user = daemon\n' >/etc/bellwether/launcher.conf
 printf '[Service]\nUser=65534\nExecStart=%s agent %s\n' $program \
     '--data-dir /run/data --own-launcher=false --socket /run/data/a.sock' >$agent
-echo '[Service]' >$launcher
+printf '[Service]\nExecStart=%s-launcher --data-dir /run/data --policy %s\n' $program \
+    /etc/bellwether/launcher.conf >$launcher
 secret() { install -D -m 640 -g 65534 /dev/null $1; }
 other='setpriv --reuid 65534 --regid 65534 --clear-groups'
 eval "$1"
@@ -108,6 +109,8 @@ fn check_config_checks_as_the_services_would_run_or_says_that_it_has_not() {
     let home = tempfile::tempdir().unwrap();
     fs::set_permissions(home.path(), Permissions::from_mode(0o755)).unwrap();
     copy_program(program(), &home.path().join("bellwether"));
+    let launcher = "bellwether-launcher";
+    copy_program(program().with_file_name(launcher), &home.path().join(launcher));
     write_program(&home.path().join("systemctl"), SYSTEMCTL);
     let tokens = "secret d/t; echo token-file = $PWD/d/t >$conf";
     let credential = "secret t; echo LoadCredential=t:$PWD/t >>$agent; \
@@ -121,6 +124,10 @@ fn check_config_checks_as_the_services_would_run_or_says_that_it_has_not() {
         ("echo http-addr = 127.0.0.1:443 >$conf", 2, "127.0.0.1:443: Permission denied"),
         ("echo http-addr = 192.0.2.1:8443 >$conf; echo anonymous = read >>$conf", 2, "assign"),
         ("chown 0 /run/data", 2, "/run/data cannot be used: cannot write to it"),
+        ("touch /run/data/hard", 2, "/run/data/hard: it must belong to the user of the agent"),
+        ("mkdir /run/data/journal", 2, "/run/data/journal: it must belong to the user"),
+        ("sed -i s/--policy/--polcy/ $launcher", 2, "Unrecognized option: 'polcy'"),
+        ("sed -i s/=\\ nobody/=\\ bin/ /etc/bellwether/l*", 2, "agent-user: is not the User of"),
         ("echo ui = true >$conf", 0, "bellwether: warning: /etc/bellwether/bellwether.conf:1:6"),
         (&format!("{credential}/t >$conf"), 0, "bellwether.service: OK"),
         (&format!("{credential}/u >$conf"), 2, "/bellwether.service/u: cannot be read"),

@@ -25,7 +25,7 @@ use crate::cli::{UsageError, print};
 use crate::config::credentials::AGENT_UNIT;
 use crate::config::given::GivenSetting;
 use crate::config::{World, load};
-use unit::{Unchecked, Unit};
+use unit::{Trial, Unchecked, Unit};
 
 /// The policy file of the packaged launcher.
 pub(in crate::cli) const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
@@ -129,22 +129,17 @@ impl Report {
         let unit = Unit::read(AGENT_UNIT, world)?;
         let why = || format!("the ExecStart of {AGENT_UNIT} is not bellwether agent");
         let command = unit.agent_check().ok_or_else(|| Unchecked::Impossible(why()))?;
-        self.try_out(&unit, &command, (AGENT_UNIT, "agent"))
+        let trial = unit.try_out(&command)?;
+        self.valid += &trial.out;
+        self.add_trial(AGENT_UNIT, trial, "agent");
+        Ok(())
     }
 
-    fn try_out(
-        &mut self,
-        unit: &Unit,
-        command: &str,
-        (name, help): (&str, &'static str),
-    ) -> Result<(), Unchecked> {
-        let trial = unit.try_out(command)?;
+    fn add_trial(&mut self, name: &str, trial: Trial, help: &'static str) {
         for warning in &trial.warnings {
             warn!("{warning}");
         }
-        self.valid += &trial.out;
         self.add(name, trial.errors, help);
-        Ok(())
     }
 
     /// Checks a configuration file by itself, because its service is `unchecked`.
@@ -161,12 +156,15 @@ impl Report {
     /// Checks the policy of the service `launcher`, and whether systemd can start its process.
     fn policy(&mut self, path: &Path, launcher: Result<Unit, Unchecked>, world: &World) {
         let name = shown(path);
-        let errors = check_policy(path, world);
+        let mut errors = check_policy(path, world);
+        if launcher.as_ref().is_ok_and(|unit| unit.policy().is_some_and(|it| it == path)) {
+            errors.extend(other_agent_user(path, world));
+        }
         let trial = |unit: Unit| {
-            if !errors.is_empty() {
-                return Ok(());
+            if errors.is_empty() {
+                self.add_trial(LAUNCHER_UNIT, unit.try_out(&unit.launcher_check())?, "launcher");
             }
-            self.try_out(&unit, "/bin/true", (LAUNCHER_UNIT, "launcher"))
+            Ok(())
         };
         match launcher.and_then(trial) {
             Ok(()) => self.add(&name, errors, "launcher"),
@@ -282,6 +280,14 @@ fn check_settings(
     let mut errors: Vec<String> = unknown.map(|error| format!("{name}: {error}")).collect();
     errors.extend(check::files(settings, reader));
     errors
+}
+
+/// An error if the service of the agent does not run as the `agent-user` of the policy at `path`.
+fn other_agent_user(path: &Path, world: &World) -> Option<String> {
+    let file = PolicyFile { path: path.into() };
+    let (wanted, _) = file.agent(&file.read()).ok()?;
+    let uid = Unit::read(AGENT_UNIT, world).ok()?.uid(world)?;
+    (uid != wanted).then(|| format!("{}: agent-user: is not the User of {AGENT_UNIT}", shown(path)))
 }
 
 /// The errors in a policy file, and the users in it as whom no job could run.

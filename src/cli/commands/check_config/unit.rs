@@ -132,6 +132,24 @@ impl Unit {
         is_agent.then(|| format!("{program} agent --check{options}"))
     }
 
+    /// A command that only reads the options of the launcher. For another program, it does nothing.
+    pub(super) fn launcher_check(&self) -> String {
+        let line = self.values("ExecStart").pop().unwrap_or_default();
+        match line.trim_start_matches('-').split_once(char::is_whitespace) {
+            Some((program, options)) if Path::new(program).ends_with("bellwether-launcher") => {
+                format!("{program} --version {options}")
+            }
+            Some(_) | None => "/bin/true".into(),
+        }
+    }
+
+    /// The user of the service; `None` if there is no such user.
+    pub(super) fn uid(&self, world: &World) -> Option<u32> {
+        let name = self.values("User").pop().unwrap_or("0");
+        let look_up = || (world.find_account)(&Account::User(name.into())).ok().flatten();
+        name.parse().ok().or_else(look_up)
+    }
+
     /// The file that the command line names with `--policy`, if that is a plain path.
     pub(super) fn policy(&self) -> Option<PathBuf> {
         let line = self.values("ExecStart").pop()?;
@@ -227,9 +245,7 @@ impl Unit {
 
     /// Whether systemd would give the data of the service to another user at the start of a copy.
     fn would_take_over(&self, world: &World) -> bool {
-        let name = self.values("User").pop().unwrap_or("0");
-        let look_up = || (world.find_account)(&Account::User(name.into())).ok().flatten();
-        let uid = name.parse().ok().or_else(look_up);
+        let uid = self.uid(world);
         let dirs = self.values("StateDirectory").into_iter().flat_map(str::split_whitespace);
         let mut found = dirs.filter_map(|dir| Path::new("/var/lib").join(dir).metadata().ok());
         found.any(|dir| uid.is_some_and(|uid| uid != dir.uid()))
