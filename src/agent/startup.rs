@@ -13,6 +13,7 @@ use bellwether_base::time::Now;
 use bellwether_consensus::mesh::gossip::Meta;
 use bellwether_consensus::mesh::seal::NodeIdentity;
 use bellwether_consensus::mesh::{LocalNode, Mesh, Randoms};
+use bellwether_core::store::AuditAction;
 use bellwether_launcher as launcher;
 use bellwether_node::{self as node, Level, LogRecord};
 use bellwether_notification::NotificationSettings;
@@ -148,11 +149,13 @@ pub(super) fn join_problem(settings: &AgentSettings, opened: &OpenDirectory) -> 
     if lone::past(&opened.found) != Past::Jobs || !is_to_join(settings) {
         return None;
     }
-    // No record tells a recovered cluster from a node that has always been alone.
-    let why = "this node is a cluster of its own that has or had jobs, so it joins no other; after \
-               cluster recover, it has the only copy of them: reset each other node, and let it \
-               join this one; otherwise let the other nodes join it, or give up its jobs with: \
-               bellwether cluster join ADDRESS --reset";
+    let why = if opened.found.state.audit().any(|entry| entry.action == AuditAction::Recover) {
+        "this server was recovered and has the only copy of the jobs, so it joins no other \
+         cluster; reset each other node, and let it join this one"
+    } else {
+        "this node is a cluster of its own that has or had jobs, so it joins no other; let the \
+         other nodes join it, or give up its jobs with: bellwether cluster join ADDRESS --reset"
+    };
     log::warn!(why; "the setting join has no effect");
     Some(why.to_owned())
 }

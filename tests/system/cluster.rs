@@ -468,6 +468,8 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     });
     let agents = &mut cluster.agents;
     agents[0].post("/v1/jobs", job).expect(201);
+    let failing = json!({"name": "b", "schedule": "* * * * * *", "command": "false", "keep": 500});
+    agents[0].post("/v1/jobs", failing).expect(201);
     let starts = || -> Vec<String> {
         fs::read_to_string(&witness).unwrap_or_default().lines().map(str::to_owned).collect()
     };
@@ -489,7 +491,7 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     });
     agents[0].kill9();
     check(&agents[0], "journal recover DIR", 0, &["help cluster recover"]);
-    check(&agents[0], "cluster recover DIR", 2, &["the last record", "1 job", "n2, n3", "--yes"]);
+    check(&agents[0], "cluster recover DIR", 2, &["the last record", "2 jobs", "n2, n3", "--yes"]);
     // A recovery that fails leaves the old files in force.
     let in_the_way = agents[0].data_dir().join("recovery.tmp");
     fs::write(&in_the_way, "").expect("room");
@@ -502,6 +504,8 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     wait_for_starts(2);
     agents[0].get(&format!("/v1/jobs/a/executions/{}", text(&known))).expect(200);
     check(&agents[0], "runs a", 0, &["lost"]);
+    let status = wait_for_text(&agents[0], "status", "b  failed");
+    assert!(status.contains("was recovered and has") && !status.contains("at least"), "{status}");
     let preview = agents[0].get("/v1/jobs/a/rerun?since=1h").expect(200).text();
     assert!(!preview.contains("complete_since\":\""), "{preview}");
 

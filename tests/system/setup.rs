@@ -177,7 +177,6 @@ fn a_single_node_joins_by_its_settings_only_if_it_has_never_had_a_job() {
         assert_eq!(warnings.to_string().contains("not_joined"), !is_joined, "{warnings}");
     }
     hosts[2].run("status", 0, "bellwether cluster join");
-    hosts[2].run("status", 0, "reset each other node");
     assert_eq!(hosts[2].nodes_of("own"), ["n3"]);
 }
 

@@ -14,7 +14,8 @@ use super::{Scheduler, rules, timeline, whole_seconds};
 
 use crate::job::SpecReader;
 use crate::store::{
-    DueTime, Ending, Execution, FinalState, Fire, FireTrigger, Job, Overlap, Role, RunState, Status,
+    DueTime, Ending, Execution, FinalState, Fire, FireTrigger, Job, Overlap, Role, RunState,
+    SkipReason, Status,
 };
 
 /// How many of the last successful runs say how long a run takes.
@@ -101,7 +102,10 @@ impl RecentRuns {
             }
         }
         let counts = job.counts();
-        let is_cut = counts.success_count + counts.error_count > counted as u64;
+        // The due times that a recovery has given up count as errors, but have no runs.
+        let lost = job.skips().filter(|(.., skip)| skip.reason == SkipReason::Lost);
+        let lost: u64 = lost.map(|(.., skip)| u64::from(skip.count)).sum();
+        let is_cut = counts.success_count + counts.error_count > counted as u64 + lost;
         if recent.last_success.is_none() && is_cut {
             let ran = unsettled.iter().filter(|due| due.skip.is_none() && !due.is_open());
             recent.add_dropped(job, ran.map(|due| due.at.wall()).min());
