@@ -127,6 +127,10 @@ impl Leader {
         self.end_tests(cx);
         self.end_changes(cx);
         self.end_restore(cx);
+        // A worker would otherwise name this leader, and be ready, until its session times out.
+        for node in self.sessions.open().collect::<Vec<_>>() {
+            cx.effects.send_session(node, self.sessions.end(node, None));
+        }
         if cx.lifecycle.awaits_registry() {
             // The greeting asks the next leader to record that this node has left.
             cx.runner.greet_again(cx.now.mono);

@@ -432,6 +432,19 @@ fn no_server_is_ready_while_nothing_can_be_committed() {
 }
 
 #[test]
+fn a_worker_is_not_ready_soon_after_its_leader_has_stepped_down() {
+    let mut world = calm_with(Crew { voters: 2, spares: 0, workers: 1 }, 13);
+    assert_eq!(read(&mut world, 2, "/ready").0, 200);
+    let leader = world.leader().expect("there is a leader");
+    begin(&mut world, 1 - leader, Trouble::Dead);
+    world.pass(8 * SECOND);
+    assert_eq!(read(&mut world, 2, "/ready").0, 503);
+    world.pass(8 * SECOND);
+    assert_eq!(read(&mut world, 2, "/ready").1["reasons"], json!(["no_leader"]));
+    world.heal();
+}
+
+#[test]
 fn a_condition_is_shown_and_told_once_and_keeps_its_beginning_whoever_leads() {
     for (trouble, cause, told_after) in [
         (Trouble::FullDisk, Impairment::DiskFull, 1),

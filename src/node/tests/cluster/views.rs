@@ -27,7 +27,7 @@ pub(super) use live::NO_PROCESS_IS_NOT_LONG;
 use trial::Trial;
 
 /// Number of simulations in an ordinary test run.
-const SEEDS: u64 = 4;
+const SEEDS: u64 = 8;
 
 const STAGES: [fn(&mut Trial); 9] = [
     Trial::create_jobs,
