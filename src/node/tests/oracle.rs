@@ -46,6 +46,9 @@ pub(super) struct Oracle {
     owed: BTreeMap<RunId, (JobId, Wall)>,
     /// The targets of each fire, with its job, while it may still succeed.
     fires: BTreeMap<Index, (JobId, Vec<NodeId>)>,
+    /// The targets of all fires for each due time, and the reruns that leave some of them out.
+    due_targets: BTreeMap<(JobId, Second), BTreeSet<NodeId>>,
+    partial_reruns: BTreeSet<Index>,
     /// Fires that must follow because another job has succeeded, and since when.
     chained: BTreeMap<(JobId, Index), Wall>,
     schedules: BTreeMap<String, Schedule>,
@@ -69,6 +72,8 @@ impl Oracle {
             moved: BTreeSet::new(),
             owed: BTreeMap::new(),
             fires: BTreeMap::new(),
+            due_targets: BTreeMap::new(),
+            partial_reruns: BTreeSet::new(),
             chained: BTreeMap::new(),
             schedules: BTreeMap::new(),
             killed: BTreeSet::new(),
@@ -173,6 +178,7 @@ impl Oracle {
             (Record::Claim(claim), Some(job)) => {
                 self.claimed.insert(index, Spec::from_bytes(&job.spec).unwrap());
                 self.fires.insert(index, (job.id, claim.targets.clone()));
+                self.note_targets(claim, (index, wall));
                 self.claim(claim, &job, wall);
                 self.admit(claim, (index, wall));
             }
@@ -197,7 +203,7 @@ impl Oracle {
                     assert!(!is_deleted || self.state.job(job).is_none(), "{run}: {what}");
                     self.counts.completed += u64::from(is_completed);
                     if has_succeeded {
-                        self.succeeded(job, (index, wall));
+                        self.succeeded(job, run.group, (index, wall));
                         self.fires.remove(&finished.run.group);
                     }
                 }

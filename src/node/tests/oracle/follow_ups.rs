@@ -4,7 +4,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_core::job::Spec;
 use bellwether_core::job::spec::RETRY_WAIT_MAX;
-use bellwether_core::store::{CHAINED_MAX, FinalState, Job, Retry};
+use bellwether_core::store::{CHAINED_MAX, Claim, FinalState, FireTrigger, Job, Retry};
 
 use super::Oracle;
 
@@ -62,8 +62,25 @@ impl Oracle {
         targets.iter().all(last)
     }
 
-    /// Handles the success of `job`. Each job that runs after it must get a fire, if it may run.
-    pub(super) fn succeeded(&mut self, job: JobId, (index, wall): (Index, Wall)) {
+    /// Notes whether `claim` is a rerun that leaves out nodes of its due time.
+    pub(super) fn note_targets(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
+        let due = claim.due.unwrap_or(wall.second());
+        let earlier = self.due_targets.entry((claim.job, due)).or_default();
+        let is_partial = earlier.iter().any(|node| !claim.targets.contains(node));
+        if claim.trigger == FireTrigger::Rerun && is_partial {
+            self.partial_reruns.insert(index);
+        }
+        earlier.extend(&claim.targets);
+    }
+
+    /// Handles the success of the fire `group` of `job`. Each job that runs after it must get a
+    /// fire, if it may run.
+    pub(super) fn succeeded(&mut self, job: JobId, group: Index, (index, wall): (Index, Wall)) {
+        // The other nodes then decide the outcome, which the simulation of views checks.
+        let is_partial = self.partial_reruns.remove(&group);
+        if is_partial && self.state.chained().all(|(_, end)| end != index) {
+            return;
+        }
         let Some(parent) = self.state.job(job) else { return };
         let now = wall.second();
         // With many jobs, it would take long to read each definition for each success.
