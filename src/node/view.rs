@@ -222,7 +222,7 @@ impl<'a> View<'a> {
     /// All codes of [`Self::not_ready`], each with whether it holds.
     pub(crate) fn readiness(&self) -> [(bool, &'static str); 15] {
         let problem = |kind: ProblemKind| (self.health.has_problem(kind), kind.code());
-        let knows_leader = self.known_leader().is_some();
+        let knows_leader = self.known_leader().is_some() && !self.is_leader_hearsay();
         let is_starting = self.local.settings.server && self.replica.is_starting();
         // Such a node cannot know whether there is a leader.
         let is_turned_away = self.health.has_problem(ProblemKind::TurnedAway);
@@ -244,6 +244,15 @@ impl<'a> View<'a> {
             (self.lifecycle.is_leaving(), "leaving"),
             problem(ProblemKind::Superseded),
         ]
+    }
+
+    /// Whether this server has only been told of its leader. The others may not have noticed yet
+    /// that it is gone.
+    fn is_leader_hearsay(&self) -> bool {
+        self.local.settings.server
+            && !self.leads()
+            && self.replica.consensus().election().leader().is_none()
+            && !self.runner.session().is_answered()
     }
 
     /// A follower with a full disk soon stores no further records, and then is sent none.

@@ -3,12 +3,13 @@
 use super::machine::{Machine, SECOND};
 use super::world::World;
 
-/// How long a server may take to find out that it has no majority that writes.
-const UNREADY_WITHIN: u64 = 10 * SECOND;
+/// How long a server may take to find out that it has no majority that writes. A new leader
+/// waits ten seconds for a voter, and two more until it records the silence.
+const UNREADY_WITHIN: u64 = 15 * SECOND;
 /// A server that has had no turn for this time was stopped or paused, and begins anew.
 const TURNS_WITHIN: u64 = 3 * SECOND;
 
-/// A time in which a server had no majority of voters that write.
+/// A time in which a server was ready, and had no majority of voters that write.
 #[derive(Clone, Copy)]
 pub(super) struct Stall {
     since: u64,
@@ -28,11 +29,13 @@ impl World {
         if config.voters.carried(|id| self.machines.iter().any(|it| it.id == id && writes(it))) {
             return;
         }
+        if !node.view().not_ready().is_empty() {
+            return;
+        }
         let before = before.filter(|stall| t - stall.last_turn < TURNS_WITHIN);
         let since = before.map_or(t, |stall| stall.since);
-        let is_ready = node.view().not_ready().is_empty();
         let name = &self.machines[at].name;
-        assert!(!is_ready || t - since < UNREADY_WITHIN, "{name} is ready, and nothing commits");
+        assert!(t - since < UNREADY_WITHIN, "{name} is ready, and nothing commits");
         self.machines[at].stall = Some(Stall { since, last_turn: t });
     }
 }
