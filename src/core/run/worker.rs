@@ -46,8 +46,6 @@ pub struct Worker {
     waiting: WaitingOrders,
     /// When the processes of orphaned runs must end.
     timeouts: BTreeSet<(Mono, RunId)>,
-    /// Runs that the leader has asked about.
-    questions: BTreeSet<RunId>,
     tasks: VecDeque<WorkerTask>,
 }
 
@@ -99,7 +97,6 @@ impl Worker {
             runs: HeldRuns::default(),
             waiting: WaitingOrders::default(),
             timeouts: BTreeSet::new(),
-            questions: BTreeSet::new(),
             tasks: VecDeque::new(),
         }
     }
@@ -162,7 +159,7 @@ impl Worker {
             self.epoch = epoch;
             // These orders come from a former leader, and have started nothing yet.
             self.waiting.drop_before(epoch);
-            self.push(WorkerTask::Append(RunsRecord::Epoch(epoch)));
+            self.tasks.push_back(WorkerTask::Append(RunsRecord::Epoch(epoch)));
         }
         self.report_ends();
     }
@@ -204,24 +201,22 @@ impl Worker {
         self.accept_orders(now);
     }
 
-    /// Reports `run` as soon as the launcher has listed its runs.
+    /// Reports `run`. This needs no launcher, because none starts a run that was not accepted.
     fn question(&mut self, run: RunId) {
-        self.questions.insert(run);
-        self.respond_to_questions();
+        if self.runs.contains(run) {
+            self.report(run);
+        } else if !self.waiting.contains(run) {
+            self.tasks.push_back(WorkerTask::Report(run, RunReport::NeverStarted));
+        }
     }
 
     /// Ends `run`, or does not start it, and reports it.
     fn kill(&mut self, run: RunId, now: Now) {
-        let is_withdrawn = self.runs.contains(run) && self.withdraw(run, now);
-        self.waiting.remove(run);
+        self.withdraw(run, now);
         if self.runs.kill(run) {
             self.step(run, RunEvent::Killed, now);
         }
-        if is_withdrawn {
-            self.push(WorkerTask::Report(run, RunReport::NeverStarted));
-        } else {
-            self.question(run);
-        }
+        self.question(run);
     }
 
     /// Gives up the order for `run`, unless it may have a process. Returns whether it has none.
@@ -236,7 +231,7 @@ impl Worker {
 
     fn respond_to_withdrawal(&mut self, run: RunId, now: Now) {
         let report = if self.withdraw(run, now) { RunReport::Withdrawn } else { RunReport::Kept };
-        self.push(WorkerTask::Report(run, report));
+        self.tasks.push_back(WorkerTask::Report(run, report));
     }
 
     /// Writes the last output of `run` to the logs of this node.
@@ -244,7 +239,7 @@ impl Worker {
         let Some(held) = self.runs.get(run) else { return };
         let Some((ending, tail)) = held.reported_end(self.is_disk_full) else { return };
         let lines = logged_lines(tail, ending.output_bytes);
-        self.push(WorkerTask::Publish(logged, lines));
+        self.tasks.push_back(WorkerTask::Publish(logged, lines));
     }
 
     /// Handles the report that `record`, which [`Worker::poll`] has returned, is on disk.
@@ -275,11 +270,11 @@ impl Worker {
     pub fn tick(&mut self, now: Now) {
         self.end_late_orphans(now);
         while let Some(run) = self.waiting.take_late(now.mono) {
-            self.push(WorkerTask::Report(run, RunReport::NeverStarted));
+            self.tasks.push_back(WorkerTask::Report(run, RunReport::NeverStarted));
         }
         while let Some((_, run)) = self.runs.next_deadline().filter(|(at, _)| *at <= now.mono) {
             self.withdraw(run, now);
-            self.push(WorkerTask::Report(run, RunReport::NeverStarted));
+            self.tasks.push_back(WorkerTask::Report(run, RunReport::NeverStarted));
         }
     }
 
@@ -370,7 +365,6 @@ impl Worker {
         for (run, entry) in known {
             self.run_listed(run, entry, now);
         }
-        self.respond_to_questions();
         self.accept_orders(now);
     }
 
@@ -385,7 +379,7 @@ impl Worker {
             | ListedRun::Failed(_)
             | ListedRun::Explained(..)
             | ListedRun::EndedAbnormally(..) => {
-                self.push(WorkerTask::Launcher(LauncherCommand::Ack(run)));
+                self.tasks.push_back(WorkerTask::Launcher(LauncherCommand::Ack(run)));
             }
             ListedRun::Running(..) => {}
         }
@@ -403,9 +397,7 @@ impl Worker {
         if let Some(phase) = next {
             self.runs.insert(run, HeldRun { phase, ..held });
         }
-        for task in tasks {
-            self.push(task);
-        }
+        self.tasks.extend(tasks);
         if has_ended && self.is_disk_full {
             self.report(run);
         }
@@ -422,14 +414,14 @@ impl Worker {
             let Some(mut order) = self.waiting.take_next() else { return };
             let run = order.spawn.run;
             if order.deadline <= now.mono {
-                self.push(WorkerTask::Report(run, RunReport::NeverStarted));
+                self.tasks.push_back(WorkerTask::Report(run, RunReport::NeverStarted));
                 continue;
             }
             order.spawn.instance = instance;
             let timeout = order.spawn.timeout();
             let phase = RunPhase::Accepting(Box::new(order.spawn));
             self.runs.insert(run, HeldRun { timeout, ..HeldRun::new(phase, order.deadline) });
-            self.push(WorkerTask::Append(RunsRecord::Accepted { run, instance }));
+            self.tasks.push_back(WorkerTask::Append(RunsRecord::Accepted { run, instance }));
             if !rules::acceptance_is_durable_first() {
                 let launcher = self.launcher_for(run, now);
                 self.step(run, RunEvent::Durable(launcher), now);
@@ -442,20 +434,6 @@ impl Worker {
             |held: &HeldRun| held.killed || held.is_withdrawn || held.deadline <= now.mono;
         let late = self.is_retired || self.runs.get(run).is_some_and(is_late);
         Launcher { instance: self.launcher, late }
-    }
-
-    /// Responds to the leader's questions, once the launcher has listed its runs.
-    fn respond_to_questions(&mut self) {
-        if self.launcher.is_none() {
-            return;
-        }
-        for run in std::mem::take(&mut self.questions) {
-            if self.runs.contains(run) {
-                self.report(run);
-            } else if !self.waiting.contains(run) {
-                self.push(WorkerTask::Report(run, RunReport::NeverStarted));
-            }
-        }
     }
 
     /// Reports every end that is not settled. A new leader does not ask about runs whose end is
@@ -477,14 +455,7 @@ impl Worker {
         } else {
             held.phase.report()
         };
-        self.push(WorkerTask::Report(run, report));
-    }
-
-    fn push(&mut self, task: WorkerTask) {
-        if let WorkerTask::Report(run, RunReport::NeverStarted | RunReport::Withdrawn) = &task {
-            self.questions.remove(run);
-        }
-        self.tasks.push_back(task);
+        self.tasks.push_back(WorkerTask::Report(run, report));
     }
 }
 

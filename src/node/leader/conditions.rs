@@ -13,7 +13,7 @@ use bellwether_core::store::{Condition, Feature, Impairment, Member, MemberState
 
 use super::{Context, Leader};
 use crate::BY_NODE;
-use crate::effect::{DiskSpace, Level};
+use crate::effect::Level;
 use crate::health::REPORT_EVERY;
 use crate::view::View;
 
@@ -218,7 +218,6 @@ fn may_record(view: View<'_>) -> bool {
         || state.conditions().next().is_some();
     has_reader
         && state.supports(Feature::Conditions)
-        && view.health.space() != DiskSpace::Full
         && view.clock.is_trusted()
         && !view.lifecycle.is_leaving()
         && !view.lifecycle.is_handing_over()

@@ -51,9 +51,7 @@ fn a_cluster_keeps_its_promises_whatever_dies() {
     let has_usual_seeds = seeds.start == 0 && seeds.end >= SEEDS;
     let mut seen = Seen::default();
     for seed in seeds {
-        let mut world = World::new(seed);
-        let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
-        world.notifications.rules = vec![rule];
+        let mut world = with_recipient(seed);
         world.told = std::env::var_os("CLUSTER_TELL").is_some();
         world.watch.told = world.told;
         world.words = std::env::var("CLUSTER_TELL").is_ok_and(|what| what == "words");
@@ -84,6 +82,14 @@ fn a_seed_repeats_the_same_cluster() {
     }
 }
 
+/// The random simulation of a seed, in which somebody is notified.
+fn with_recipient(seed: u64) -> World {
+    let mut world = World::new(seed);
+    let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
+    world.notifications.rules = vec![rule];
+    world
+}
+
 fn live(world: &mut World) -> std::thread::Result<()> {
     catch_unwind(AssertUnwindSafe(|| {
         world.live();
@@ -99,7 +105,7 @@ fn less(seed: u64) -> Vec<(u64, plan::Fault)> {
         at -= 1;
         let mut fewer = plan.clone();
         fewer.items.remove(at);
-        let mut world = World::new(seed);
+        let mut world = with_recipient(seed);
         world.plan = fewer.clone();
         if live(&mut world).is_err() {
             plan = fewer;

@@ -328,12 +328,13 @@ fn each_run_continues_correctly_after_a_restart() {
     ] {
         let mut again = node.restart(kept);
         again.worker.question(run(7));
-        assert_eq!(again.said(), "", "nothing is answered before the launcher has listed its runs");
+        let logged = ["7 never", "7 never", "7 starting", "7 running", "7 ended"];
+        assert_eq!(again.said(), logged[kept], "the log responds without a launcher");
         let said = again.launcher(LauncherEvent::Welcome { instance, table });
-        let (reports, tasks): (Vec<&str>, Vec<&str>) =
-            said.split(", ").partition(|piece| piece.starts_with('7'));
+        let tasks: Vec<&str> = said.split(", ").filter(|piece| !piece.starts_with('7')).collect();
         assert_eq!(tasks.join(", "), follows, "{kept} records");
-        assert!(!reports.is_empty() && reports.iter().all(|it| *it == answer), "{kept}: {said}");
+        again.worker.question(run(7));
+        assert_eq!(again.said(), answer, "{kept} records");
         assert!(!again.write().contains("spawn"), "{kept} records");
     }
 }

@@ -12,7 +12,7 @@ use bellwether_base::ident::RunId;
 use bellwether_base::rng::Rng;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::{NotificationKind, NotificationRule};
-use bellwether_core::store::{FinalState, Impairment, SkipReason};
+use bellwether_core::store::{FinalState, Impairment, Reason, SkipReason};
 use bellwether_http::Method;
 
 use super::health::told;
@@ -328,6 +328,24 @@ fn a_new_leader_kills_a_run_on_a_node_that_writes_nothing() {
 }
 
 #[test]
+fn a_new_leader_learns_of_the_runs_on_a_node_without_a_launcher() {
+    let mut world = with_two_workers(14);
+    let run = start_long_run(&mut world, WORKER);
+    begin(&mut world, WORKER, Trouble::NoLauncher);
+    add(&mut world, "a", json!({ "tags": { "node": "n4" }, "start_deadline": "10s" }));
+    let waiting = start(&mut world, "a");
+    let leader = world.leader().expect("there is a leader");
+    world.fault(Fault::Agent(leader, SECOND));
+    world.pass(15 * SECOND);
+    let leader = world.leader().expect("there is a leader");
+    let node = world.machines[leader].node.as_ref().expect("it runs");
+    assert!(node.leader.as_ref().expect("it leads").dispatch().has_started(run));
+    let reason = world.watch.oracle.ending(waiting).and_then(|ending| ending.reason);
+    assert_eq!(reason, Some(Reason::Unable(Impairment::NoLauncher)));
+    world.heal();
+}
+
+#[test]
 fn work_is_stopped_and_none_begins_while_the_majority_needs_a_full_disk() {
     for (voters, full) in [(1, 1), (3, 2), (3, 3), (5, 3)] {
         let mut world = calm(voters, 12);
@@ -429,6 +447,22 @@ fn no_server_is_ready_while_nothing_can_be_committed() {
         assert!(ready.to_string().contains(&cause), "{ready}");
         world.heal();
     }
+}
+
+#[test]
+fn a_server_that_is_ready_without_a_majority_that_writes_is_detected() {
+    let _injection = Injection::new(Some(InjectedFault::ImpairmentIsHidden));
+    let live = || {
+        let mut world = calm(3, 5);
+        add(&mut world, "a", json!({ "schedule": "* * * * * *" }));
+        let leader = world.leader().expect("there is a leader");
+        for at in [(leader + 1) % 3, (leader + 2) % 3] {
+            world.machines[at].disk.reserve = 1_000;
+            begin(&mut world, at, Trouble::FullDisk);
+        }
+        world.pass(20 * SECOND);
+    };
+    assert!(is_detection(catch_unwind(live).err(), "is ready, and nothing commits"));
 }
 
 #[test]

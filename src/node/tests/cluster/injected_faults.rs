@@ -7,7 +7,7 @@ use std::panic::catch_unwind;
 use bellwether_base::fault::{InjectedFault, Injection};
 
 use super::world::World;
-use super::{live, views};
+use super::{live, views, with_recipient};
 
 /// The faults, the first seed with which each one is tested, and what its check says.
 const FAULTS: [(InjectedFault, u64, &str); 10] = [
@@ -94,7 +94,7 @@ fn only_the_expected_complaint_or_an_invariant_is_a_detection() {
 fn each_fault_is_detected_in_a_cluster() {
     for (fault, first, complaint) in FAULTS {
         let _injection = Injection::new(Some(fault));
-        let fails = |seed: &u64| is_detection(live(&mut World::new(*seed)).err(), complaint);
+        let fails = |seed: &u64| is_detection(live(&mut with_recipient(*seed)).err(), complaint);
         let found = (first..first + WORLDS_MAX).find(fails);
         assert!(found.is_some(), "{fault:?} is not caught");
         println!("{fault:?} is caught with seed {found:?}");
