@@ -67,8 +67,8 @@ impl fmt::Display for BootError {
             Self::Open(error) => error.fmt(f),
             Self::Write(error) => error.fmt(f),
             Self::Full => f.write_str(
-                "its disk is full, and there is no ballast to delete; free at least 16 MiB and \
-                 start again",
+                "its disk is full, and there is no ballast to delete; if a job is filling it, end \
+                 its process; free at least 16 MiB and start again",
             ),
             Self::NoIdentity => f.write_str(
                 "the file \"hard\" is missing beside a journal; restore it from a backup of the \

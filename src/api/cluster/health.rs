@@ -84,7 +84,7 @@ impl Quorum {
         let count = format!("{working} of {} {verb}", counted(voters, "voter"));
         match (self.tolerates(), working == voters) {
             _ if !has_leader => format!("{count}; there is no leader, so nothing is started"),
-            _ if full > 0 && working <= voters / 2 => format!("{count}, so nothing is started"),
+            _ if full > 0 && working <= voters / 2 => format!("{count}, so no due time starts"),
             (0, true) => "if one of the voters fails, nothing is started".into(),
             (1, true) => "one of the voters may fail".into(),
             (more, true) => format!("{more} of the voters may fail at the same time"),

@@ -42,7 +42,7 @@ const REASONS: [(&str, &str); 11] = [
     ("clock", "its clock is wrong"),
     ("zone_missing", "the system lacks the time zone of a job; see the log"),
     ("overdue", "jobs are more than five seconds late"),
-    ("disk_full", "the disk of the data directory is full"),
+    ("disk_full", "the disk of the data directory is full or nearly full"),
     ("leaving", "the agent is stopping"),
     ("clock_set_back", "the clock was set back; jobs at fixed times wait until it has caught up"),
     ("anonymous", "callers without a token have a role; see the setting anonymous"),
