@@ -43,6 +43,10 @@ const ORDERS_PER_TURN: usize = 4_096;
 /// How long a new leader waits for the session of a node before it gives its runs to others.
 pub const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
 
+/// How long before the deadline of a run its node must have been unable to be the cause of a miss.
+/// Each agent lacks its launcher for a moment after its start.
+const UNABLE_BEFORE: Duration = Duration::from_secs(1);
+
 /// Why a node does not get an order that it could not read.
 const TOO_OLD: &str = "the node has an older version of bellwether, which can't start a process \
                        with all that the job requires: upgrade the node";
@@ -525,10 +529,12 @@ impl Dispatch {
         }
     }
 
-    /// Ends a run whose deadline has passed. If its node is unable, that is the reason.
+    /// Ends a run whose deadline has passed. If its node was unable before, that is the reason.
     fn miss(&mut self, state: &State, run: RunId, otherwise: Reason, now: Now) {
+        let deadline = self.runs.get(&(run.node, run)).map_or(now.mono, |it| it.deadline);
+        let is_cause = self.unable_for(run.node, now) >= now.mono.since(deadline) + UNABLE_BEFORE;
         let why = match self.inability(run.node) {
-            Some(Condition { cause, .. }) if state.supports(Feature::Conditions) => {
+            Some(Condition { cause, .. }) if is_cause && state.supports(Feature::Conditions) => {
                 Reason::Unable(cause)
             }
             Some(_) | None => otherwise,
