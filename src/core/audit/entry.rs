@@ -3,7 +3,6 @@
 //! Servers of different versions must write the same bytes for the same change, or their hashes
 //! differ. Therefore a new key may appear only in entries of a new record schema.
 
-use core::net::IpAddr;
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
@@ -11,6 +10,7 @@ use serde_json::{Map, Value};
 use bellwether_base::time::{Second, Wall};
 
 use super::LogName;
+use super::actor::Actor;
 use crate::job::fields::value::MASK;
 use crate::job::{FIELDS, Spec};
 use crate::json::object::{is_default, json_struct};
@@ -117,32 +117,6 @@ pub struct AuditedChange {
     pub after: Vec<u8>,
     /// The other values of the request.
     pub details: AuditDetails,
-}
-
-/// The parts of the author of a record: `uid 1000 (ann) from 192.0.2.7`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Actor<'a> {
-    /// The name of a token, `uid 1000`, or the address of an anonymous client.
-    pub who: &'a str,
-    /// The name of the local user or of the token; `who` if the user has no name, and empty for an
-    /// anonymous client.
-    pub user: &'a str,
-    /// The address after the caller's name; empty if there is none.
-    pub from: &'a str,
-}
-
-impl<'a> Actor<'a> {
-    /// Splits the author of a record.
-    pub fn of(actor: &'a str) -> Self {
-        let (caller, from) = actor.rsplit_once(" from ").unwrap_or((actor, ""));
-        match caller.strip_suffix(')').and_then(|caller| caller.split_once(" (")) {
-            Some((who, user)) if who.starts_with("uid ") => Self { who, user, from },
-            _ if from.is_empty() && caller.parse::<IpAddr>().is_ok() => {
-                Self { who: caller, user: "", from }
-            }
-            _ => Self { who: caller, user: caller, from },
-        }
-    }
 }
 
 impl From<AuditEvent> for AuditedChange {

@@ -7,6 +7,7 @@
 //! `entry` defines a line, and `chain` its hash. `archive`, `files` and `read` write and search the
 //! files. `refusals` limits the entries of refused requests, and `verify` checks a chain.
 
+mod actor;
 mod archive;
 mod chain;
 mod entry;
@@ -16,8 +17,9 @@ mod read;
 mod refusals;
 mod verify;
 
+pub use actor::Actor;
 pub use archive::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Excerpt, Gap, Reader};
-pub use entry::{Actor, AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes};
+pub use entry::{AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes};
 pub use files::Retention;
 pub use positions::{Position, Positions, PositionsKind};
 pub use read::{AuditFilter, AuditPage, AuditQuery, Bound, PAGE_BYTES};

@@ -9,7 +9,8 @@ use bellwether_base::time::Wall;
 use bellwether_consensus::journal::storage::{Storage, Stored};
 
 use super::LogName;
-use super::entry::{Actor, DAMAGED, EXPIRED, LogEntry};
+use super::actor::Actor;
+use super::entry::{DAMAGED, EXPIRED, LogEntry};
 use super::files::{Log, lines, parse};
 use crate::json::object::ToJson;
 
