@@ -1,0 +1,82 @@
+//! What a child is to become, and why it may fail to.
+
+use std::ffi::{CStr, CString};
+
+use crate::limits::{self, Resource};
+use crate::signal;
+use crate::user::Identity;
+
+/// A program to execute, and its environment.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Image {
+    /// Files to try, in this order, as execvp(3) tries the directories in `PATH`. A script without
+    /// a `#!` line runs under [`SHELL`].
+    pub paths: Vec<CString>,
+    /// The arguments, beginning with the name of the program.
+    pub words: Vec<CString>,
+    /// The whole environment, `NAME=value` each.
+    pub env: Vec<CString>,
+    /// The working directory.
+    pub directory: CString,
+    /// When to use `/` because that directory cannot be entered.
+    pub or_root: OrRoot,
+    /// Permission bits that new files do not get, umask(2).
+    pub umask: u32,
+    /// The limit on open descriptors.
+    pub descriptors: limits::Limit,
+    /// Lower limits of the program.
+    pub limits: Vec<(Resource, u64)>,
+    /// The niceness; that of this process if `None`.
+    pub nice: Option<u8>,
+    /// The user; that of this process if `None`.
+    pub user: Option<Identity>,
+    /// The signals whose default actions must be restored.
+    pub signals: signal::Changed,
+}
+
+/// When a child starts in `/` instead of its working directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OrRoot {
+    /// The start fails instead.
+    Never,
+    /// If there is no such directory, and neither a broken link nor autofs stands for it.
+    IfAbsent,
+    /// After any error.
+    Always,
+}
+
+/// The step that failed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SpawnStep {
+    /// Making the pipe for the report.
+    Pipe,
+    /// Making the child, clone(2).
+    Fork,
+    /// setsid(2).
+    Session,
+    /// Setting up standard input, output and error, and closing all other descriptors.
+    Descriptors,
+    /// setrlimit(2) and setpriority(2).
+    Limits,
+    /// setgroups(2), setresgid(2) and setresuid(2).
+    User,
+    /// chdir(2).
+    Directory,
+    /// execve(2), and the signal mask right before it.
+    Exec,
+}
+
+/// Why a program did not start.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StartError {
+    /// The step.
+    pub step: SpawnStep,
+    /// Its errno(3).
+    pub errno: i32,
+}
+
+/// The shell that runs scripts without a `#!` line.
+pub const SHELL: &CStr = c"/bin/sh";
+
+/// Exit code of a child that could not execute its program, the same as in a shell.
+pub const FAILED_CODE: i32 = 127;

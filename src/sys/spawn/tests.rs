@@ -1,0 +1,185 @@
+use std::ffi::{CString, c_int};
+use std::mem::MaybeUninit;
+use std::os::unix::ffi::OsStrExt;
+
+use super::child::{STACK_BYTES, STEPS, StackLine, encode_report};
+use super::*;
+use crate::limits;
+use crate::user::Identity;
+
+#[test]
+fn a_report_is_read_as_it_was_written() {
+    for step in STEPS {
+        let error = StartError { step, errno: 13 };
+        assert_eq!(decode_report(encode_report(error)), error);
+    }
+}
+
+fn image(words: &[&str], paths: &[&str]) -> Image {
+    let texts = |list: &[&str]| list.iter().map(|text| CString::new(*text).unwrap()).collect();
+    Image {
+        paths: texts(paths),
+        words: texts(words),
+        env: texts(&["A=1"]),
+        directory: c"/".into(),
+        or_root: OrRoot::Never,
+        umask: 0o022,
+        descriptors: limits::original_descriptors().unwrap(),
+        limits: Vec::new(),
+        nice: None,
+        user: None,
+        signals: signal::Changed::now(),
+    }
+}
+
+fn run(image: &Image) -> Result<String, StartError> {
+    let (mut reader, writer) = file::pipe().unwrap();
+    let null = File::open("/dev/null").unwrap();
+    let spawned = spawn(image.clone(), null.as_fd(), writer.as_fd())?;
+    drop(writer);
+    let started = spawned.report.wait();
+    let mut text = Vec::new();
+    loop {
+        file::wait_readable(reader.as_fd(), std::time::Duration::from_secs(10)).unwrap();
+        match reader.read_to_end(&mut text) {
+            Ok(_) => break,
+            Err(error) => assert_eq!(error.kind(), io::ErrorKind::WouldBlock),
+        }
+    }
+    reap(spawned.pid);
+    started.map(|()| String::from_utf8(text).unwrap())
+}
+
+#[test]
+fn steps_that_fail_are_told_apart() {
+    let env = image(&["env"], &["/nowhere/env", "/bin/env", "/usr/bin/env"]);
+    assert_eq!(run(&env), Ok("A=1\n".into()), "the next directory is tried");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let plain = file.path().to_str().unwrap();
+    for (paths, directory, wanted) in [
+        (&["/nowhere/env"][..], c"/", (SpawnStep::Exec, libc::ENOENT)),
+        (&[plain, "/nowhere/x"][..], c"/", (SpawnStep::Exec, libc::EACCES)),
+        (&["/bin/env"][..], c"/nowhere", (SpawnStep::Directory, libc::ENOENT)),
+        (&["/bin/env"][..], c"/dev/null", (SpawnStep::Directory, libc::ENOTDIR)),
+    ] {
+        let image = Image { directory: directory.into(), ..image(&["env"], paths) };
+        let (step, errno) = wanted;
+        assert_eq!(run(&image), Err(StartError { step, errno }), "{paths:?} {directory:?}");
+    }
+}
+
+#[test]
+fn a_directory_is_absent_only_if_nothing_stands_for_it() {
+    let temp = tempfile::tempdir().unwrap();
+    std::os::unix::fs::symlink("/nowhere", temp.path().join("broken")).unwrap();
+    std::os::unix::fs::symlink("loop", temp.path().join("loop")).unwrap();
+    std::os::unix::fs::symlink(".", temp.path().join("link")).unwrap();
+    for (name, errno) in [
+        ("none", None),
+        ("none/a/b", None),
+        ("link/none", None),
+        ("/dev/null", None),
+        ("/dev/null/a", None),
+        ("broken", Some(libc::ENOENT)),
+        ("broken/", Some(libc::ENOENT)),
+        ("broken/a/b", Some(libc::ENOENT)),
+        ("loop", Some(libc::ELOOP)),
+    ] {
+        let directory = CString::new(temp.path().join(name).as_os_str().as_bytes()).unwrap();
+        let image = Image { directory, ..image(&["pwd"], &["/bin/pwd"]) };
+        let always = Image { or_root: OrRoot::Always, ..image.clone() };
+        assert_eq!(run(&always), Ok("/\n".into()), "{name}");
+        let error = errno.map(|errno| StartError { step: SpawnStep::Directory, errno });
+        let wanted = error.map_or(Ok("/\n".into()), Err);
+        assert_eq!(run(&Image { or_root: OrRoot::IfAbsent, ..image }), wanted, "{name}");
+    }
+}
+
+#[test]
+fn a_child_has_only_the_rights_of_its_user() {
+    let identity = Identity { uid: 65_533, gid: 65_532, groups: vec![65_530, 65_531] };
+    let script = "id -u; id -g; id -G; grep -cE 'Cap(Prm|Eff|Amb):.0*$' /proc/self/status";
+    let paths = ["/bin/sh"];
+    let image = Image { user: Some(identity), ..image(&["sh", "-c", script], &paths) };
+    let wanted = match crate::user::uid() {
+        0 => Ok("65533\n65532\n65532 65530 65531\n3\n".into()),
+        _ => Err(StartError { step: SpawnStep::User, errno: libc::EPERM }),
+    };
+    assert_eq!(run(&image), wanted);
+}
+
+fn reap(pid: Pid) {
+    let mut status = 0;
+    // SAFETY: the kernel writes one number into `status`.
+    let found = unsafe { libc::waitpid(pid.raw(), &raw mut status, 0) };
+    assert_eq!(found, pid.raw());
+}
+
+/// It has no page behind it that would catch one that takes more.
+#[test]
+fn a_child_leaves_a_quarter_of_its_stack_and_can_do_with_a_copy_of_it() {
+    const UNTOUCHED: StackLine = StackLine([0xa5; 16]);
+    let missing = Err(StartError { step: SpawnStep::Exec, errno: libc::ENOENT });
+    for (path, shares_memory, wanted) in [
+        ("/bin/true", true, Ok(())),
+        ("/nowhere/true", true, missing),
+        ("/bin/true", false, Ok(())),
+        ("/nowhere/true", false, missing),
+    ] {
+        let (pipe, writer) = file::pipe().unwrap();
+        let null = File::open("/dev/null").unwrap();
+        let descriptors = [null.as_fd(), writer.as_fd(), writer.as_fd()];
+        let mut plan = Box::new(ChildPlan::new(image(&["true"], &[path]), descriptors));
+        plan.stack.fill(MaybeUninit::new(UNTOUCHED));
+        let plan = NonNull::from(Box::leak(plan));
+        let pid = start(plan, shares_memory).unwrap();
+        drop(writer);
+        let report = SpawnReport { pipe, said: None, image: None, plan: None };
+        assert_eq!(report.wait(), wanted, "{path} {shares_memory}");
+        reap(pid);
+        // SAFETY: it was leaked above, and its child is gone.
+        let plan = unsafe { Box::from_raw(plan.as_ptr()) };
+        // SAFETY: all of it was filled above.
+        let is_untouched = |line: &&MaybeUninit<_>| unsafe { line.assume_init() } == UNTOUCHED;
+        let left = plan.stack.iter().take_while(is_untouched).count() * size_of::<StackLine>();
+        // Where to begin, and with what, is written there before the child is made.
+        let has_run_here = left < STACK_BYTES - 64;
+        assert_eq!(has_run_here, shares_memory, "{path} {shares_memory}: {left} bytes left");
+        assert!(left > STACK_BYTES / 4, "{path} {shares_memory}: {left} bytes left");
+    }
+}
+
+/// As on a file system whose server is gone. Here it is a lease on the program, which must be
+/// given back before anybody else may open it.
+#[test]
+fn a_child_that_does_not_come_to_its_program_holds_up_nobody() {
+    /// Of asm-generic/fcntl.h.
+    const F_SETSIG: c_int = 10;
+    let temp = tempfile::tempdir().unwrap();
+    let program = temp.path().join("true");
+    // In a process of its own: a lease is refused while anybody else has the file open, as a
+    // child has that another thread makes at that moment.
+    let code = in_fork(|| {
+        std::fs::copy("/bin/true", &program).unwrap();
+        let leased = File::open(&program).unwrap();
+        let set = |what, value: c_int| {
+            // SAFETY: all arguments are numbers.
+            check(unsafe { libc::fcntl(leased.as_raw_fd(), what, value) }).unwrap();
+        };
+        // Who asks for the lease is told of by a signal that nobody minds.
+        set(F_SETSIG, libc::SIGURG);
+        set(libc::F_SETLEASE, libc::F_WRLCK);
+        let null = File::open("/dev/null").unwrap();
+        let held = image(&["true"], &[program.to_str().unwrap()]);
+        let mut held = spawn(held, null.as_fd(), null.as_fd()).unwrap();
+        let free = image(&["true"], &["/bin/true"]);
+        let free = spawn(free, null.as_fd(), null.as_fd()).unwrap();
+        assert_eq!(free.report.wait(), Ok(()), "another one starts meanwhile");
+        reap(free.pid);
+        assert_eq!(held.report.read(), SpawnProgress::Pending);
+        set(libc::F_SETLEASE, libc::F_UNLCK);
+        assert_eq!(held.report.wait(), Ok(()));
+        reap(held.pid);
+    });
+    assert_eq!(code, 0);
+}
