@@ -98,6 +98,8 @@ export const GROUPS = [
     about: "User, directory, variables, secrets",
     fields: [
       field("run_as_user", "User", text, { empty: "The default of the node" }),
+      field("run_as_uid", "User ID", number,
+        { empty: "Any", when: (job) => job.run_as_user, hint: "The ID that this user must have." }),
       field("cwd", "Working directory", code, { empty: "The home of the user" }),
       field("shell", "Shell", shellPath,
         { name: "shell_path", empty: "/bin/sh", when: (job) => isCommand(job) && job.shell }),

@@ -8,6 +8,7 @@ pub(crate) mod certificates;
 pub(crate) mod check;
 mod disk;
 mod event_loop;
+pub mod journald;
 mod metrics;
 mod net;
 mod processes;
@@ -149,6 +150,7 @@ pub fn run(settings: &AgentSettings, changed: ChangedSettings<'_>) -> ExitCode {
     }
     let ended = run_until_the_end(settings.clone(), changed);
     log::logger().flush();
+    journald::flush();
     ended.unwrap_or_else(|StartupError { why, is_lasting }| {
         error!(why; "cannot start");
         // Best effort: the log has the same text.
@@ -186,7 +188,9 @@ fn run_until_the_end(
 ) -> Result<ExitCode, StartupError> {
     let mut opened = None;
     loop {
-        match event_loop::Agent::start(&mut settings, opened, changed)?.run() {
+        let agent = event_loop::Agent::start(&mut settings, opened, changed)?;
+        journald::start(&settings.node_name);
+        match agent.run() {
             AgentExit::Exit(code) => return Ok(code),
             AgentExit::Begin(dir, lock, beginning) => {
                 let (what, cluster) = match &beginning {

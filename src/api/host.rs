@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
+use bellwether_core::job::Spec;
 
 /// The code in `/ready` of a node that cannot read the stored definition of a job.
 pub const DEFINITION_UNREADABLE: &str = "definition_unreadable";
@@ -56,6 +57,27 @@ impl HostStatus {
             return None;
         }
         self.policy.as_ref()?.refusal(user)
+    }
+
+    /// Why the launcher of this node would not give a job one of its secrets. `None` if it would,
+    /// and if that is not known.
+    pub fn secret_refusal(&self, spec: &Spec) -> Option<String> {
+        let policy = self.policy.as_ref()?;
+        let granted = policy.secrets.as_ref()?;
+        let path = policy.path.as_ref()?;
+        let user = match &spec.run_as_user {
+            user if user.is_empty() => policy.default_user.as_ref()?,
+            user => user,
+        };
+        let is_granted = |name: &String| {
+            let mut lines = granted.iter().filter(|(secret, _)| secret == name);
+            lines.any(|(_, users)| users.contains(user) || may_be_in_group(user, users.iter()))
+        };
+        let name = spec.secrets.requests().into_iter().find(|it| !is_granted(&it.name))?.name;
+        Some(format!(
+            "secrets.{name}: the policy of this node does not grant it to the user {user:?}; add \
+             \"secret = {name} FILE {user}\" to {path}"
+        ))
     }
 
     /// The state of the launcher's policy, if it is known.

@@ -104,6 +104,7 @@ impl Surroundings {
             limits: limits_of(&order.extras.limits),
             nice: order.extras.limits.nice.map(|nice| nice.min(NICE_MAX) as u8),
             user: user.identity.clone(),
+            new_file: None,
             signals: self.signals,
         })
     }
@@ -143,8 +144,8 @@ impl Surroundings {
         };
         let file = order.variable(OUTPUT_FILE);
         // Nothing is masked in this file.
-        let umask = if order.extras.secrets.is_empty() { JOB_UMASK } else { 0o077 };
-        let copied = file.map(|file| self.copy_output(&image, file, umask, writer.as_fd()));
+        let mode = if order.extras.secrets.is_empty() { 0o666 } else { 0o600 };
+        let copied = file.map(|file| self.copy_output(&image, file, mode, writer.as_fd()));
         let (copier, writer) = match copied.transpose().map_err(refused)? {
             Some((copier, end)) => (Some(copier), end),
             None => (None, writer),
@@ -161,24 +162,25 @@ impl Surroundings {
         Ok(Some(Child { run: order.run, pid, output: Some(output), report: Some(report), copier }))
     }
 
-    /// Starts a process of the job's user that writes all output into `file` and passes it on to
-    /// `output`. Returns the pipe for the output. A slow disk delays only this job.
+    /// Starts a process of the job's user that writes all output into the new `file` and passes it
+    /// on to `output`. Returns the pipe for the output. A slow disk delays only this job.
     fn copy_output(
         &self,
         job: &Image,
         file: &str,
-        umask: u32,
+        mode: u32,
         output: BorrowedFd<'_>,
     ) -> Result<(SpawnReport, OwnedFd), StartError> {
         let at = |step| {
             move |error: io::Error| StartError { step, errno: error.raw_os_error().unwrap_or(0) }
         };
-        let words = texts(["sh", "-c", COPY, file]).map_err(at(SpawnStep::Exec))?;
+        let words = texts(["sh", "-c", COPY, "sh", file]).map_err(at(SpawnStep::Exec))?;
+        let new_file = words.last().map(|path| (path.clone(), mode));
         let env = texts([format!("PATH={DEFAULT_PATH}")]).map_err(at(SpawnStep::Exec))?;
         let directory = c"/".into();
         let paths = vec![spawn::SHELL.into()];
         let image =
-            Image { paths, words, env, directory, umask, limits: Vec::new(), ..job.clone() };
+            Image { paths, words, env, directory, new_file, limits: Vec::new(), ..job.clone() };
         let pipe = self.policy.rights().as_job(job.user.as_ref(), io::pipe);
         let (reader, writer) = pipe.and_then(|made| made).map_err(at(SpawnStep::Pipe))?;
         let Spawned { report, .. } = spawn::spawn(image, reader.as_fd(), output)?;
@@ -187,7 +189,12 @@ impl Surroundings {
 }
 
 /// Copies the output of a job into the file. It goes on if nobody reads the output any more.
-const COPY: &str = "trap '' PIPE; exec tee -- \"$0\"";
+/// Nothing is written by name, because others may write to the directory. Without the file, the
+/// shell finds out why.
+const COPY: &str = r#"trap '' PIPE; [ -f /proc/self/fd/4 ] && exec tee /proc/self/fd/4
+if [ -e "$1" ]; then echo "sh: cannot create $1: File exists"
+elif ls -d -- "${1%/*}/." > /dev/null; then set -C; true > "$1"; fi
+exec cat"#;
 
 /// The limits that a process gets with setrlimit(2).
 fn limits_of(limits: &ProcessLimits) -> Vec<(Resource, u64)> {

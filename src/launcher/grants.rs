@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::io::Read;
 
 use bellwether_base::codec::{Codec, fields};
+use bellwether_base::exec::policy::GROUP_PREFIX;
 use bellwether_sys::file::{Access, Dir};
 
 use super::secret_source::SecretGrant;
@@ -36,14 +37,15 @@ pub struct Grants {
 fields!(Grants { default_user, users, any_writer, spool_dir, secrets });
 
 impl Grants {
-    /// All users that jobs may run as.
+    /// All users and groups that jobs may run as.
     pub fn names(&self) -> BTreeSet<&String> {
         self.all().collect()
     }
 
-    /// Whether jobs may run as `name`.
-    pub(super) fn has(&self, name: &str) -> bool {
-        self.all().any(|granted| granted == name)
+    /// The groups in all lines.
+    pub(super) fn groups(&self) -> impl Iterator<Item = &String> {
+        let of_secrets = self.secrets.iter().flat_map(|secret| &secret.users);
+        self.all().chain(of_secrets).filter(|name| name.starts_with(GROUP_PREFIX))
     }
 
     /// What both `self` and `limit` grant.
@@ -76,7 +78,8 @@ impl Grants {
         }
     }
 
-    fn all(&self) -> impl Iterator<Item = &String> {
+    /// Like [`Grants::names`], with repetitions.
+    pub(super) fn all(&self) -> impl Iterator<Item = &String> {
         self.default_user.iter().chain(&self.users).chain(&self.any_writer)
     }
 }

@@ -10,6 +10,7 @@
 //! `bellwether-launcher` is [`command::main`].
 #![forbid(unsafe_code)]
 
+mod account;
 mod cgroups;
 mod child;
 pub mod command;
@@ -214,6 +215,7 @@ pub fn start(exe: &Path, dir: &Path) -> Result<Pid, StartError> {
         limits: Vec::new(),
         nice: None,
         user: None,
+        new_file: None,
         signals: signal::Changed::now(),
     };
     let spawned = spawn::spawn(image, null.as_fd(), log.as_fd())?;

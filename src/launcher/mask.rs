@@ -8,6 +8,11 @@ use bellwether_base::codec::fields;
 /// What stands for a copy.
 const MASK: &[u8] = b"********";
 
+/// A line of a value is also masked by itself if it has at least this many bytes.
+const LINE_MIN_BYTES: usize = 16;
+/// How many such lines of one value are masked. Each makes the search slower.
+const LINES_MAX: usize = 128;
+
 /// The filter for the output of one run. It has no `Debug`, so that no log can show it.
 #[derive(Default)]
 pub(super) struct OutputMask {
@@ -30,10 +35,23 @@ fields!(OutputMask { needles, held, copies });
 fields!(Needle { bytes, borders, matched });
 
 impl OutputMask {
-    /// Masks `value` from now on, with or without the white space around it.
+    /// Masks `value` from now on, with or without the white space around it. Also masks its long
+    /// lines, and its words as a shell prints them if the variable has no quotes.
     pub(super) fn add(&mut self, value: &[u8]) {
-        let bytes = value.trim_ascii();
+        self.add_needle(value.trim_ascii());
+        let words = value.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+        self.add_needle(&words.collect::<Vec<_>>().join(&b' '));
+        let lines = value.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+        for line in lines.filter(|line| line.len() >= LINE_MIN_BYTES).take(LINES_MAX) {
+            self.add_needle(line);
+        }
+    }
+
+    fn add_needle(&mut self, bytes: &[u8]) {
         let Some((_, rest)) = bytes.split_first() else { return };
+        if self.needles.iter().any(|needle| needle.bytes == bytes) {
+            return;
+        }
         let mut needle = Needle { bytes: bytes.to_vec(), borders: vec![0], matched: 0 };
         for &byte in rest {
             needle.step(byte);
@@ -133,6 +151,9 @@ mod tests {
             (&["abc", "b"], &["ab", "c ab", "d"], "|* |a*d|"),
             (&["abc", "cde"], &["abcde abc", "de"], "* *|*|"),
             (&[" \n"], &[" \n"], " \n|"),
+            (&["one\n\ttwo  three\n"], &["one two three\n"], "*\n|"),
+            (&["{\r\n  0123456789abcdef\r\n}"], &["> {x\n> 0123456789abcdef\n"], "> {x\n> *\n|"),
+            (&["a\n0123456789abcde"], &["> 0123456789abcde\n"], "> 0123456789abcde\n|"),
         ] {
             let mut mask = mask_of(values);
             let mut passed: Vec<_> = pieces.iter().map(|it| mask.push(it.as_bytes())).collect();
@@ -140,6 +161,12 @@ mod tests {
             let passed = String::from_utf8(passed.join(&b'|')).unwrap();
             assert_eq!(passed.replace("********", "*"), wanted, "{values:?} in {pieces:?}");
         }
+    }
+
+    #[test]
+    fn a_limited_number_of_lines_is_masked() {
+        let lines: String = (0..2 * LINES_MAX).map(|line| format!("{line:020}\n")).collect();
+        assert_eq!(mask_of(&[&lines]).needles.len(), 2 + LINES_MAX);
     }
 
     /// The launcher is upgraded after each piece.

@@ -2,19 +2,25 @@
 //!
 //! A launcher that runs as root reads its policy file whenever it has changed. An error in the file
 //! narrows the [`Grants`]. A user that cannot be looked up fails only the jobs of that user.
+//! Directory services need not list the members of a group, so a user whom only a group may admit
+//! is looked up when an order names it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bellwether_base::codec::Codec;
 use bellwether_base::exec::is_delivery;
 use bellwether_base::exec::order::SpawnOrder;
-use bellwether_base::exec::policy::{PolicyStatus, UserState};
+use bellwether_base::exec::policy::{PolicyStatus, UserState, may_be_in_group};
 use bellwether_base::time::Mono;
 use bellwether_sys::file::{Dir, FileVersion};
 use bellwether_sys::process::Pid;
 use bellwether_sys::user::{self, Identity};
+use bellwether_sys::{clock, procfs};
 
+use super::account;
 use super::grants::Grants;
 use super::policy_file::{ParsedPolicy, PolicyFile, invalid};
 use super::rights::FileRights;
@@ -22,11 +28,19 @@ use super::spool::directories::prepare_of_root;
 use super::users::{JobUser, Lookup, Users};
 
 /// After a change of these files, all users are looked up before their next run.
-const USER_FILES: [&str; 2] = ["/etc/passwd", "/etc/group"];
+const USER_FILES: [&str; 3] = ["/etc/passwd", "/etc/group", "/etc/shadow"];
 /// How often the files and the lookups are checked while no run starts.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of errors in the file that are reported.
 const ERRORS_MAX: usize = 10;
+/// Most users that are known only because orders have named them.
+const ORDERED_MAX: usize = 2_048;
+/// How long such a user is known after its last order.
+const ORDERED_KEPT: Duration = Duration::from_secs(90);
+/// Most members of the groups in `any-writer` that are reported.
+const MEMBERS_MAX: usize = 2_048;
+/// The grants of secrets are not reported if they take more bytes.
+const REPORTED_SECRETS_MAX_BYTES: usize = 256 * 1024;
 /// The user and group ID of notifications while there is no default user. Neither Debian nor
 /// systemd assigns it, so unlike `nobody` it owns no file and no process.
 const UNASSIGNED_ID: u32 = 65_530;
@@ -55,6 +69,8 @@ pub(super) struct WatchedPolicy {
     last_valid: Grants,
     spool_error: Option<String>,
     users: Users,
+    /// The users that may be members of a group, and when an order has last named each.
+    ordered: BTreeMap<String, Mono>,
 }
 
 impl Policy {
@@ -87,6 +103,7 @@ impl Policy {
             current: ParsedPolicy::default(),
             spool_error: None,
             users: Users::new(rights),
+            ordered: BTreeMap::new(),
         };
         policy.refresh();
         if let Some(dir) = &policy.current.grants.spool_dir
@@ -110,6 +127,11 @@ impl Policy {
         let is_due = policy.check_at <= now;
         if is_due {
             policy.refresh();
+            let count = policy.ordered.len();
+            policy.ordered.retain(|_, at| now.since(*at) < ORDERED_KEPT);
+            if policy.ordered.len() < count {
+                policy.track_names();
+            }
             policy.users.step(now);
             policy.check_at = now + CHECK_INTERVAL;
         }
@@ -140,9 +162,14 @@ impl Policy {
     /// Whether `order` must wait for a lookup before [`Policy::user`] can decide.
     pub(super) fn must_wait(&mut self, order: &SpawnOrder, now: Mono) -> bool {
         let Self::File(policy) = self else { return false };
+        let needs_groups = policy.note_order(&order.extras.user, now);
         let WatchedPolicy { current, users, .. } = &mut **policy;
-        let names = [current.name_for(order), current.agent_user.as_ref()];
-        names.map(|name| name.is_some_and(|name| users.must_wait(name, now))).contains(&true)
+        let mut names = Vec::from_iter(current.name_for(order));
+        names.extend(&current.agent_user);
+        if needs_groups || !order.extras.secrets.is_empty() {
+            names.extend(current.grants.groups());
+        }
+        names.into_iter().filter(|name| users.must_wait(name, now)).count() > 0
     }
 
     /// Whether all users have been looked up.
@@ -160,10 +187,13 @@ impl Policy {
             Self::Own(user) => (name.is_empty() || *name == user.name).then(|| user.clone()),
             Self::File(policy) => policy.user(order),
         };
-        user.ok_or_else(|| {
-            let refusal = self.status().refusal(name);
+        let user = user.ok_or_else(|| {
+            let refusal = self.status().refusal(name).or_else(|| self.watched()?.refusal(name));
             refusal.unwrap_or_else(|| "the user of the job has not been looked up yet".into())
-        })
+        })?;
+        let uid = user.identity.as_ref().map_or_else(user::uid, |identity| identity.uid);
+        let expiry_day = self.watched().and_then(|policy| policy.users.get(name)?.expiry_day);
+        account::check(&order.extras, uid, expiry_day, clock::now().wall).map(|()| user)
     }
 
     /// The file with the secret `name` for a job of `user`, or why the job does not get it. `None`
@@ -173,10 +203,11 @@ impl Policy {
         name: &str,
         user: &JobUser,
     ) -> Option<Result<PathBuf, String>> {
-        let WatchedPolicy { current, file, .. } = self.watched()?;
+        let policy = self.watched()?;
+        let WatchedPolicy { current, file, .. } = policy;
         let mut secrets = current.grants.secrets.iter();
         let user = &user.name;
-        let secret = secrets.find(|secret| secret.name == name && secret.users.contains(user));
+        let secret = secrets.find(|it| it.name == name && policy.is_among(user, it.users.iter()));
         Some(match (secret, current.errors.first()) {
             (Some(secret), _) => secret.path(),
             (None, Some(error)) => {
@@ -220,23 +251,32 @@ impl Policy {
         }
     }
 
-    /// Whether a process of the user `uid` may be one of a job.
-    pub(super) fn may_be_job(&self, uid: u32) -> bool {
+    /// Whether the process `pid` of the user `uid` may be one of a job.
+    pub(super) fn may_be_job(&self, pid: Pid, uid: u32) -> bool {
         // Without a policy, the kernel refuses what this process may not do.
         self.watched().is_none_or(|policy| {
             let mut names = policy.current.grants.names().into_iter();
-            names.any(|name| policy.allowed(name).and_then(Lookup::uid) == Some(uid))
+            names.any(|name| match policy.group(name) {
+                Some(_) if uid == 0 || uid == policy.agent_uid => false,
+                Some((gid, _)) => procfs::has_group(pid, *gid),
+                None => policy.allowed(name).and_then(Lookup::uid) == Some(uid),
+            })
         })
     }
 
-    /// Whether jobs are started as the user `uid`.
-    pub(super) fn is_job_user(&self, uid: u32) -> bool {
-        self.watched().map_or(uid == user::uid(), |_| self.may_be_job(uid))
+    /// Whether jobs are started as the user `uid` of the process `pid`.
+    pub(super) fn is_job_user(&self, pid: Pid, uid: u32) -> bool {
+        self.watched().map_or(uid == user::uid(), |_| self.may_be_job(pid, uid))
     }
 
     /// The users that everyone may choose who may change jobs.
-    pub(super) fn any_writer(&self) -> &[String] {
-        self.watched().map_or(&[], |policy| &policy.current.grants.any_writer)
+    pub(super) fn any_writer(&self) -> Vec<String> {
+        let Some(policy) = self.watched() else { return Vec::new() };
+        let names = &policy.current.grants.any_writer;
+        let members = names.iter().filter_map(|name| policy.group(name)).flat_map(|it| &it.1);
+        // The launcher refuses the agent's user, and root under any other name.
+        let members = members.filter(|name| *name != "root").take(MEMBERS_MAX);
+        names.iter().chain(members).cloned().collect()
     }
 
     fn watched(&self) -> Option<&WatchedPolicy> {
@@ -276,10 +316,55 @@ impl WatchedPolicy {
             parsed.grants.save(&self.data_dir);
             self.last_valid = parsed.grants.clone();
         }
-        let mut names = parsed.grants.names();
-        names.extend(&parsed.agent_user);
-        self.users.set_names(&names);
         self.current = parsed;
+        self.track_names();
+    }
+
+    fn track_names(&mut self) {
+        let ParsedPolicy { agent_user, grants, .. } = &self.current;
+        let mut names = grants.names();
+        names.extend(agent_user.iter().chain(grants.groups()).chain(self.ordered.keys()));
+        self.users.set_names(&names);
+    }
+
+    /// Notes that an order names the user `name`. Returns whether only a group can admit it.
+    fn note_order(&mut self, name: &String, now: Mono) -> bool {
+        let grants = &self.current.grants;
+        if grants.all().any(|granted| granted == name) || !may_be_in_group(name, grants.all()) {
+            return false;
+        }
+        if let Some(at) = self.ordered.get_mut(name) {
+            *at = now;
+        } else if self.ordered.len() < ORDERED_MAX {
+            self.ordered.insert(name.clone(), now);
+            self.track_names();
+        }
+        true
+    }
+
+    /// The ID and the listed members of `name`, if it is a group that was found.
+    fn group(&self, name: &str) -> Option<&(u32, Vec<String>)> {
+        self.users.get(name)?.group.as_ref()
+    }
+
+    /// Whether `names` has the user `name`, or one of its groups. No group stands for root.
+    fn is_among<'a>(&self, name: &str, mut names: impl Iterator<Item = &'a String>) -> bool {
+        let identity = self.users.get(name).and_then(|it| it.user.as_ref()?.identity.as_ref());
+        let is_member = |gid| identity.is_some_and(|it| it.uid != 0 && it.groups.contains(gid));
+        names.any(|it| it == name || self.group(it).is_some_and(|(gid, _)| is_member(gid)))
+    }
+
+    /// Why no group of the policy admits the user `name`.
+    fn refusal(&self, name: &str) -> Option<String> {
+        let path = self.file.name();
+        match self.state(name) {
+            UserState::Found => Some(format!(
+                "run_as_user: the policy file of this node does not name {name:?} or one of its \
+                 groups; add it to users in {path}"
+            )),
+            UserState::Unconfirmed => UserState::TimedOut.error(name, &path),
+            state => state.error(name, &path),
+        }
     }
 
     fn user(&self, order: &SpawnOrder) -> Option<JobUser> {
@@ -295,7 +380,7 @@ impl WatchedPolicy {
     /// The account of `name`, if jobs may run as this user.
     fn allowed(&self, name: &str) -> Option<&Lookup> {
         let is_usable = matches!(self.state(name), UserState::Found | UserState::Unconfirmed);
-        let is_granted = self.current.grants.has(name) && !self.has_other_agent();
+        let is_granted = self.is_among(name, self.current.grants.all()) && !self.has_other_agent();
         if is_usable && is_granted { self.users.get(name) } else { None }
     }
 
@@ -323,8 +408,11 @@ impl WatchedPolicy {
         errors.extend(unknown.map(|name| self.file.unknown_agent(name)));
         errors.extend(self.spool_error.clone());
         let users = grants.names().into_iter().map(|name| (name.clone(), self.state(name)));
+        let secrets = grants.secrets.iter().map(|it| (it.name.clone(), it.users.clone()));
+        let secrets = Some(secrets.collect::<Vec<_>>());
+        let secrets = secrets.filter(|it| it.to_bytes().len() <= REPORTED_SECRETS_MAX_BYTES);
         let default_user = grants.default_user.clone();
-        PolicyStatus { path: Some(path), errors, default_user, users: users.collect() }
+        PolicyStatus { path: Some(path), errors, default_user, users: users.collect(), secrets }
     }
 }
 

@@ -6,6 +6,7 @@ use std::io;
 use std::path::PathBuf;
 
 use bellwether_base::english::did_you_mean;
+use bellwether_base::exec::policy::GROUP_PREFIX;
 use bellwether_base::key_value::{self, Entry, Key};
 use bellwether_base::text::{escape_control, nearest, quoted};
 use bellwether_sys::file::read_of_root;
@@ -39,14 +40,16 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         name: "users",
         placeholder: "USER",
         values_max: USERS_MAX,
-        help: "The users that jobs may name. root is only allowed if it is written here.",
+        help: "The users that jobs may name. group:NAME stands for the members of a group. root \
+               is only allowed if it is written here, and not as a member.",
     },
     PolicyKey {
         name: "any-writer",
         placeholder: "USER",
         values_max: USERS_MAX,
         help: "Users that jobs may also name, and for which the role write is enough. \
-               Other users need the role admin.",
+               Other users need the role admin. For group:NAME, that role is enough for the \
+               members that getent(1) lists.",
     },
     PolicyKey {
         name: "secret",
@@ -54,7 +57,8 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values_max: SECRET_LINES_MAX,
         help: "Gives the content of FILE to the jobs of these users that have NAME in their key \
                secrets. FILE is an absolute path that only root can read and change, or \
-               credential:ID for a credential of the launcher's service. Each line has one secret.",
+               credential:ID for a credential of the launcher's service. Each line has one secret. \
+               A user may be group:NAME.",
     },
     PolicyKey {
         name: "spool-dir",
@@ -190,6 +194,7 @@ fn users_of(key: &str, entries: &[Entry<'_, PolicyKey>]) -> Result<Vec<String>, 
     match (names.len(), find(key)?.values_max) {
         (0, 1) => Err(format!("is missing; write {key} = USER")),
         (2.., 1) => Err("must be one user".into()),
+        (1, 1) if names[0].starts_with(GROUP_PREFIX) => Err("must be a user, not a group".into()),
         (count, max) if count > max => Err(format!("has {count} users, at most {max}")),
         _ if names.iter().any(|name| name.len() > NAME_MAX_BYTES) => {
             Err(format!("a name is longer than {NAME_MAX_BYTES} bytes"))
@@ -238,6 +243,10 @@ mod tests {
         for (text, wanted) in [
             ("default-user = a", "f: agent-user: is missing; write agent-user = USER"),
             ("agent-user = a\ndefault-user = a, b", "f: default-user: must be one user"),
+            (
+                "agent-user = a\ndefault-user = group:a",
+                "f: default-user: must be a user, not a group",
+            ),
             (
                 &format!("{good}user = x"),
                 "f:7:1: \"user\" is not a key of a policy file; did you mean users?",

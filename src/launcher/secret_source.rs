@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use bellwether_base::codec::fields;
 use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, is_name};
+use bellwether_base::text::BYTE_ORDER_MARK;
 use bellwether_sys::user;
 
 /// Largest value of a secret, in bytes.
@@ -25,7 +26,7 @@ pub struct SecretGrant {
     pub name: String,
     /// An absolute path, or `credential:` and the name of a credential.
     pub source: String,
-    /// The users whose jobs get it.
+    /// The users and groups whose jobs get it.
     pub users: Vec<String>,
 }
 
@@ -86,14 +87,18 @@ fn read(path: &Path, is_of_root: bool) -> io::Result<Vec<u8>> {
     if !found.is_file() {
         return Err(io::Error::other("is not a regular file"));
     } else if found.mode() & forbidden != 0 {
-        return Err(io::Error::other("other users have access to it; correct that with chmod 600"));
+        return Err(io::Error::other(
+            "other users have access to it; correct that with chmod 600, or in a volume with \
+             defaultMode: 0400 (Kubernetes) or mode: 0400 (Docker)",
+        ));
     }
     let mut value = Vec::new();
     File::open(path)?.take(VALUE_MAX_BYTES as u64 + 1).read_to_end(&mut value)?;
     if value.len() > VALUE_MAX_BYTES {
         return Err(io::Error::other(format!("is larger than {VALUE_MAX_BYTES} bytes")));
     }
-    if value.trim_ascii().is_empty() { Err(io::Error::other("is empty")) } else { Ok(value) }
+    let content = value.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&value);
+    if content.trim_ascii().is_empty() { Err(io::Error::other("is empty")) } else { Ok(value) }
 }
 
 /// Checks that only root can make the absolute `path` lead to another file, such as `/etc/shadow`.

@@ -15,6 +15,7 @@ use bellwether_base::codec::{Codec, fields};
 use bellwether_base::exec::order::{Process, SpawnOrder};
 use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, SecretRequest};
 use bellwether_base::ident::RunId;
+use bellwether_base::text::BYTE_ORDER_MARK;
 use bellwether_base::time::Mono;
 use bellwether_sys::file::{self, Access, Dir};
 use bellwether_sys::{process, random, user};
@@ -181,10 +182,11 @@ impl RunSecrets {
             return Err(format!("the open runs would have over {HELD_MAX_BYTES} bytes of secrets"));
         }
         let held = self.runs.entry(run).or_default();
-        held.mask.add(value);
+        let content = value.strip_prefix(BYTE_ORDER_MARK).unwrap_or(value);
+        held.mask.add(content);
         let text = if let Some(variable) = &request.variable {
-            let end = value.iter().rposition(|byte| !b"\r\n".contains(byte)).map_or(0, |at| at + 1);
-            [variable.as_bytes(), b"=", &value[..end]].concat()
+            let end = content.iter().rposition(|it| !b"\r\n".contains(it)).map_or(0, |at| at + 1);
+            [variable.as_bytes(), b"=", &content[..end]].concat()
         } else {
             let written = write_file(&mut held.directory, &self.prefix, &request.name, value, user);
             let directory = written.map_err(|error| format!("cannot write its file: {error}"))?;
@@ -258,5 +260,7 @@ mod tests {
         }
         secrets.release(run(2));
         assert_eq!(secrets.add(run(3), &request, b"x", &user), Ok(c"A=x".into()));
+        secrets.release(run(1));
+        assert_eq!(secrets.add(run(4), &request, b"\xef\xbb\xbfx\r\n", &user), Ok(c"A=x".into()));
     }
 }

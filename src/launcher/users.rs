@@ -1,4 +1,4 @@
-//! The accounts of the users that a policy names.
+//! The accounts of the users and groups that a policy names.
 //!
 //! A name service may hang, so each lookup runs in a child process with a timeout. Its response
 //! holds only for the moment, so each user is looked up again after [`LOOKUP_INTERVAL`].
@@ -10,7 +10,7 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use bellwether_base::codec::{Codec, Decoder, fields};
-use bellwether_base::exec::policy::UserState;
+use bellwether_base::exec::policy::{GROUP_PREFIX, UserState};
 use bellwether_base::time::Mono;
 use bellwether_sys::process::Pid;
 use bellwether_sys::task::Task;
@@ -41,9 +41,13 @@ fields!(JobUser { name, home, identity });
 pub(super) struct Lookup {
     pub(super) state: UserState,
     pub(super) user: Option<JobUser>,
+    /// The day since 1970 from which the account of the user is expired.
+    pub(super) expiry_day: Option<u64>,
+    /// The ID and the listed members, if the name is that of a group.
+    pub(super) group: Option<(u32, Vec<String>)>,
 }
 
-fields!(Lookup { state, user });
+fields!(Lookup { state, user, expiry_day, group });
 
 /// The latest results, and the lookups in progress.
 #[derive(Debug)]
@@ -140,14 +144,15 @@ impl Users {
     fn record(&mut self, name: &str, result: Lookup, now: Mono) {
         let Some(entry) = self.entries.get_mut(name) else { return };
         let is_definite = matches!(result.state, UserState::Found | UserState::Unknown);
-        let is_known = entry.expires.is_some() && entry.result.user.is_some();
+        let is_known = entry.expires.is_some() && entry.result.has_account();
         let is_same = result.uid().is_none_or(|uid| Some(uid) == entry.result.uid());
         if !is_definite && is_known && is_same {
             entry.result.state = UserState::Unconfirmed;
+            entry.result.expiry_day = result.expiry_day.or(entry.result.expiry_day);
         } else {
             entry.result = result;
         }
-        let is_urgent = !is_definite && entry.result.user.is_none();
+        let is_urgent = !is_definite && !entry.result.has_account();
         entry.expires = Some(now + if is_urgent { RETRY_INTERVAL } else { LOOKUP_INTERVAL });
     }
 }
@@ -158,8 +163,12 @@ impl Lookup {
         Some(self.user.as_ref()?.identity.as_ref()?.uid)
     }
 
+    fn has_account(&self) -> bool {
+        self.user.is_some() || self.group.is_some()
+    }
+
     fn without_user(state: UserState) -> Self {
-        Self { state, user: None }
+        Self { state, user: None, expiry_day: None, group: None }
     }
 
     fn failed(error: &io::Error) -> Self {
@@ -169,24 +178,35 @@ impl Lookup {
     }
 }
 
-/// Writes the account, and then the account with its groups: getgrouplist(3) asks every name
-/// service, so it can hang even for a local user.
+/// Writes the account, and then again with its expiry and with its groups: getgrouplist(3) asks
+/// every name service, so it can hang even for a local user.
 fn write_lookup(name: &str, output: &mut File) {
     let mut write = |result: Lookup| drop(output.write_all(&result.to_bytes()));
-    let c_name = CString::new(name).unwrap_or_default();
+    let group = name.strip_prefix(GROUP_PREFIX);
+    let c_name = CString::new(group.unwrap_or(name)).unwrap_or_default();
+    if group.is_some() {
+        return write(match user::look_up_members(&c_name) {
+            Ok(None) => Lookup::without_user(UserState::Unknown),
+            Ok(group) => Lookup { group, ..Lookup::without_user(UserState::Found) },
+            Err(error) => Lookup::failed(&error),
+        });
+    }
     let account = match user::look_up_name(&c_name) {
         Ok(Some(account)) => account,
         Ok(None) => return write(Lookup::without_user(UserState::Unknown)),
         Err(error) => return write(Lookup::failed(&error)),
     };
-    let found = |state, groups| {
+    let found = |state, expiry_day, groups| {
         let identity = Some(Identity { uid: account.uid, gid: account.gid, groups });
         let home = account.home.to_string_lossy().into_owned();
-        Lookup { state, user: Some(JobUser { name: name.to_owned(), home, identity }) }
+        let user = Some(JobUser { name: name.to_owned(), home, identity });
+        Lookup { state, user, expiry_day, group: None }
     };
-    write(found(UserState::Unconfirmed, vec![account.gid]));
+    write(found(UserState::Unconfirmed, None, vec![account.gid]));
+    let expiry_day = user::expiry_day(&c_name);
+    write(found(UserState::Unconfirmed, expiry_day, vec![account.gid]));
     if let Ok(groups) = user::groups(&c_name, account.gid) {
-        write(found(UserState::Found, groups));
+        write(found(UserState::Found, expiry_day, groups));
     }
 }
 
@@ -212,7 +232,8 @@ mod tests {
 
     fn account(state: UserState, uid: u32, groups: &[u32]) -> Lookup {
         let identity = Some(Identity { uid, gid: 1, groups: groups.to_vec() });
-        Lookup { state, user: Some(JobUser { name: "a".into(), home: "/".into(), identity }) }
+        let user = Some(JobUser { name: "a".into(), home: "/".into(), identity });
+        Lookup { user, ..Lookup::without_user(state) }
     }
 
     #[test]

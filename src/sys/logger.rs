@@ -40,6 +40,13 @@ const WINDOW: Duration = Duration::from_secs(10);
 
 static LOG: OnceLock<DaemonLog> = OnceLock::new();
 
+/// Gets the level, the text and the fields of each line. Returns whether it has taken the line,
+/// which otherwise goes to standard error. It must neither block nor log.
+pub type LineSink = fn(log::Level, &str, &[(String, String)]) -> bool;
+
+/// The sink of this process, if it has one.
+pub static SINK: OnceLock<LineSink> = OnceLock::new();
+
 /// Makes this process log to standard error: messages of the level `least` and above, as JSON
 /// objects or as text. Only the first call in a process has an effect on the format.
 pub fn start(least: LevelFilter, json: bool) {
@@ -193,8 +200,9 @@ impl DaemonLog {
         }
         let line = self.line(level, message, &fields.0);
         let stderr = std::io::stderr();
-        let ready = file::is_writable(stderr.as_fd()).unwrap_or(false);
-        if ready && stderr.lock().write_all(line.as_bytes()).is_ok() {
+        let is_taken = SINK.get().is_some_and(|sink| sink(level, &line, &fields.0));
+        let is_ready = || file::is_writable(stderr.as_fd()).unwrap_or(false);
+        if is_taken || is_ready() && stderr.lock().write_all(line.as_bytes()).is_ok() {
             lines.dropped = 0;
         } else {
             lines.dropped += 1;

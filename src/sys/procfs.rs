@@ -57,6 +57,14 @@ pub fn mark(pid: Pid) -> Option<ProcessMark> {
     values.split_ascii_whitespace().next()?.parse().ok().map(ProcessMark)
 }
 
+/// Whether a process has `gid` among its supplementary groups.
+pub fn has_group(pid: Pid, gid: u32) -> bool {
+    let status = fs::read(format!("/proc/{}/status", pid.get())).unwrap_or_default();
+    let status = String::from_utf8_lossy(&status);
+    let groups = status.lines().find_map(|line| line.strip_prefix("Groups:")).unwrap_or_default();
+    groups.split_ascii_whitespace().any(|group| group.parse() == Ok(gid))
+}
+
 /// The inode of the pipe that is the standard output or error of a process.
 pub fn output_pipe(pid: Pid) -> Option<u64> {
     [1, 2].into_iter().find_map(|fd| {

@@ -53,7 +53,13 @@ fields!(Identity { uid, gid, groups });
 impl Identity {
     /// Replaces the rights of a child before its execve(2), for good. The user comes last, because
     /// only root may change the others. Allocates no memory and does not use errno(3).
+    ///
+    /// The child also leaves the session keyring of its service, which jobs of all users would
+    /// share. The new one counts for the key quota of root: that of a user has only 200 keys, and
+    /// the user can exhaust it. Without keyrings, as in many containers, nothing is shared.
     pub(super) fn take_on(&self) -> Result<(), i32> {
+        let join = || keyctl(libc::KEYCTL_JOIN_SESSION_KEYRING, 0, 0);
+        let joined = join();
         let uid = self.uid as usize;
         let gid = self.gid as usize;
         let groups = [self.groups.len(), self.groups.as_ptr().expose_provenance(), 0, 0, 0];
@@ -62,8 +68,24 @@ impl Identity {
         // SAFETY: all arguments are numbers.
         unsafe { direct::call(libc::SYS_setresgid, [gid, gid, gid, 0, 0]) }?;
         // SAFETY: as above.
-        unsafe { direct::call(libc::SYS_setresuid, [uid, uid, uid, 0, 0]) }.map(drop)
+        unsafe { direct::call(libc::SYS_setresuid, [uid, uid, uid, 0, 0]) }?;
+        match joined {
+            Ok(_) => {}
+            // Root in a user namespace has the quota of a user.
+            Err(libc::EDQUOT | libc::ENOMEM) => drop(join()?),
+            Err(_) => return Ok(()),
+        }
+        // As with pam_keyinit(8), the job may use the keys of its user.
+        let _ =
+            keyctl(libc::KEYCTL_LINK, libc::KEY_SPEC_USER_KEYRING, libc::KEY_SPEC_SESSION_KEYRING);
+        Ok(())
     }
+}
+
+fn keyctl(operation: u32, first: i32, second: i32) -> Result<usize, i32> {
+    let args = [operation as usize, first as usize, second as usize, 0, 0];
+    // SAFETY: the callers pass only numbers and null pointers.
+    unsafe { direct::call(libc::SYS_keyctl, args) }
 }
 
 /// The effective user of this process.
@@ -125,6 +147,15 @@ pub fn look_up_name(name: &CStr) -> io::Result<Option<User>> {
 /// # Errors
 /// Those of getgrnam_r(3).
 pub fn look_up_group(name: &CStr) -> io::Result<Option<u32>> {
+    Ok(look_up_members(name)?.map(|(gid, _)| gid))
+}
+
+/// Like [`look_up_group`], with the members that the entry lists. Users who have it as their
+/// primary group need not be among them.
+///
+/// # Errors
+/// Those of getgrnam_r(3).
+pub fn look_up_members(name: &CStr) -> io::Result<Option<(u32, Vec<String>)>> {
     with_room(&|buffer| {
         // SAFETY: a group contains only numbers and raw pointers, so all-zero bytes are a valid
         // value.
@@ -137,10 +168,38 @@ pub fn look_up_group(name: &CStr) -> io::Result<Option<u32>> {
         // SAFETY: all pointers are valid during the call, and `length` is the size of the buffer.
         match unsafe { libc::getgrnam_r(name, entry_at, start, length, &raw mut found) } {
             0 | libc::ENOENT | libc::ESRCH if found.is_null() => Ok(None),
-            0 => Ok(Some(entry.gr_gid)),
+            0 if entry.gr_mem.is_null() => Ok(Some((entry.gr_gid, Vec::new()))),
+            0 => {
+                let places = (0..).map(|at| entry.gr_mem.wrapping_add(at));
+                // SAFETY: the list is in the buffer, and is read only up to its null pointer.
+                let members = places.map(|place| unsafe { place.read_unaligned() });
+                let members = members.take_while(|member| !member.is_null());
+                let names = members.flat_map(|member| copy_text(member).into_string());
+                Ok(Some((entry.gr_gid, names.collect())))
+            }
             error => Err(io::Error::from_raw_os_error(error)),
         }
     })
+}
+
+/// The day since 1970 from which the account with this name is expired, shadow(5); `None` if there
+/// is none, or if this process cannot read it. This may wait, like [`look_up`].
+pub fn expiry_day(name: &CStr) -> Option<u64> {
+    let day = with_room(&|buffer| {
+        // SAFETY: a spwd contains only numbers and raw pointers.
+        let mut entry: libc::spwd = unsafe { std::mem::zeroed() };
+        let mut found = std::ptr::null_mut();
+        let start = buffer.as_mut_ptr().cast();
+        let length = buffer.len();
+        // SAFETY: all pointers are valid during the call, and `length` is the size of the buffer.
+        match unsafe {
+            libc::getspnam_r(name.as_ptr(), &raw mut entry, start, length, &raw mut found)
+        } {
+            0 => Ok(if found.is_null() { -1 } else { entry.sp_expire }),
+            error => Err(io::Error::from_raw_os_error(error)),
+        }
+    });
+    day.ok()?.try_into().ok()
 }
 
 /// The groups of the user with this name, `gid` among them. This may wait, like [`look_up`].

@@ -17,6 +17,7 @@ use bellwether_base::time::{Mono, Now};
 use bellwether_core::cron::{Zone, Zones, civil};
 use bellwether_sys::logger::{OUTPUT, cut};
 
+use crate::agent::journald;
 use crate::agent::timezone::FileZones;
 use crate::agent::timezone::system::system_zone;
 
@@ -32,6 +33,7 @@ const SEND_WAIT: Duration = Duration::from_secs(1);
 const MESSAGE_MAX_BYTES: usize = 1_024;
 /// The facility `cron` and the level `info`.
 const PRIORITY: u8 = 9 << 3 | 6;
+const TOO_SLOW: &str = "it takes them too slowly";
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
@@ -71,6 +73,15 @@ impl Publisher {
             }
         }
         if !run.to_syslog {
+            return;
+        }
+        if journald::replaces(&self.syslog) {
+            let send = |line: &String| {
+                journald::send_output(job, execution, &syslog_message("", run, line))
+            };
+            if !lines.iter().all(send) {
+                warn!(job = job, run = execution, error = TOO_SLOW; "output is missing in syslog");
+            }
             return;
         }
         // Like in other programs, the time in these messages is that of the system's clock.
@@ -114,7 +125,7 @@ impl Publisher {
         let is_full =
             lines.iter().any(|line| messages.try_send(syslog_message(&start, run, line)).is_err());
         self.messages = Some(messages);
-        if is_full { Err(io::Error::other("it takes them too slowly")) } else { Ok(()) }
+        if is_full { Err(io::Error::other(TOO_SLOW)) } else { Ok(()) }
     }
 }
 

@@ -105,6 +105,8 @@ pub struct SpawnExtras {
     pub secrets: Vec<SecretRequest>,
     /// Whether the other processes of the run are ended when the first one has exited.
     pub kills_leftovers: bool,
+    /// The number that the account of `user` must have.
+    pub uid: Option<u32>,
 }
 
 impl SpawnExtras {
@@ -116,7 +118,7 @@ impl SpawnExtras {
     /// The oldest version of the launcher protocol that has these properties.
     pub fn version(&self) -> u16 {
         match self {
-            Self { kills_leftovers: true, .. } => 6,
+            Self { kills_leftovers: true, .. } | Self { uid: Some(_), .. } => 6,
             Self { run_limits, .. } if *run_limits != RunLimits::default() => 5,
             Self { secrets, .. } if !secrets.is_empty() => 5,
             Self { user, .. } if !user.is_empty() => 3,
@@ -368,8 +370,8 @@ impl Codec for SpawnExtras {
         if self.version() >= 5 {
             out.put(&self.run_limits);
         }
-        if self.kills_leftovers {
-            out.put(&self.secrets).put(&true);
+        if self.version() >= 6 {
+            out.put(&self.secrets).put(&self.kills_leftovers).put(&self.uid);
         } else if !self.secrets.is_empty() {
             out.put(&self.secrets);
         }
@@ -390,7 +392,8 @@ impl Codec for SpawnExtras {
             extras.secrets = input.get()?;
         }
         if input.remaining() > 0 {
-            (extras.kills_leftovers, version) = (input.get()?, 6);
+            (extras.kills_leftovers, extras.uid) = input.get()?;
+            version = 6;
         }
         if extras.version() < version || version < 6 && has_secrets && extras.secrets.is_empty() {
             Err(DecodeError::Invalid("last extra"))
@@ -558,10 +561,11 @@ mod tests {
         let secrets = vec![SecretRequest { name: "a".into(), variable: None }];
         let secret = SpawnExtras { secrets, ..SpawnExtras::default() };
         let killing = SpawnExtras { kills_leftovers: true, ..SpawnExtras::default() };
-        assert!(SpawnExtras::from_bytes(&[secret.to_bytes(), vec![0]].concat()).is_err());
+        assert!(SpawnExtras::from_bytes(&[secret.to_bytes(), vec![0; 2]].concat()).is_err());
         for (extras, version) in [
             (SpawnExtras { kills_leftovers: true, ..secret.clone() }, 6),
             (killing, 6),
+            (SpawnExtras { uid: Some(0), ..only_user.clone() }, 6),
             (SpawnExtras::default(), 1),
             (old, 2),
             (new, 3),

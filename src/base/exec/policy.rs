@@ -5,7 +5,13 @@
 
 use std::io;
 
-use crate::codec::{fields, variants};
+use crate::codec::{Decoded, Decoder, Encoder, fields, variants};
+
+/// How the name of a group begins in a list of users.
+pub const GROUP_PREFIX: &str = "group:";
+
+/// The name of each secret, and the users and groups that get it.
+pub type GrantedSecrets = Vec<(String, Vec<String>)>;
 
 /// The users that a launcher gives to jobs, and what is wrong with its policy.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -16,8 +22,10 @@ pub struct PolicyStatus {
     pub errors: Vec<String>,
     /// The user of jobs that name none; `None` if the errors leave none.
     pub default_user: Option<String>,
-    /// All users that jobs may run as; without a policy, the user of the launcher.
+    /// All users and groups that jobs may run as; without a policy, the user of the launcher.
     pub users: Vec<(String, UserState)>,
+    /// `None` without a policy, before version 6 of the protocol, and if there are too many.
+    pub secrets: Option<GrantedSecrets>,
 }
 
 /// The result of the last lookup of a user.
@@ -41,6 +49,11 @@ pub enum UserState {
     IsRoot,
 }
 
+/// Whether a group among `names` may stand for `user`. No group stands for root.
+pub fn may_be_in_group<'a>(user: &str, mut names: impl Iterator<Item = &'a String>) -> bool {
+    !["", "root"].contains(&user) && names.any(|name| name.starts_with(GROUP_PREFIX))
+}
+
 impl PolicyStatus {
     /// Why a job with the `run_as_user` `name`, which may be empty, cannot start; `None` if no
     /// reason is known.
@@ -55,6 +68,7 @@ impl PolicyStatus {
         let listed = self.users.iter().find(|(listed, _)| Some(listed.as_str()) == user);
         match (listed, self.errors.first()) {
             (Some((user, state)), _) => state.error(user, path),
+            (None, _) if may_be_in_group(name, self.users.iter().map(|(it, _)| it)) => None,
             (None, Some(error)) if name.is_empty() => {
                 Some(format!("there is no default-user while the policy has an error: {error}"))
             }
@@ -83,7 +97,7 @@ impl PolicyStatus {
     pub fn unconfirmed(&self) -> impl Iterator<Item = String> {
         let users = self.users.iter().filter(|(_, state)| *state == UserState::Unconfirmed);
         users.map(|(name, _)| {
-            format!("cannot look up the user {name:?}; its jobs may have old or missing groups")
+            format!("cannot look up the {}; its jobs may have old or missing groups", account(name))
         })
     }
 }
@@ -103,10 +117,16 @@ impl UserState {
     pub fn error(self, name: &str, path: &str) -> Option<String> {
         let error = match self {
             Self::Pending | Self::Found | Self::Unconfirmed => return None,
-            Self::Unknown => format!("there is no user {name:?} on this host"),
-            Self::TimedOut => format!("the name service does not respond for the user {name:?}"),
+            Self::Unknown => format!("there is no {} on this host", account(name)),
+            Self::TimedOut => {
+                format!("the name service does not respond for the {}", account(name))
+            }
             Self::Failed(errno) => {
-                format!("cannot look up the user {name:?}: {}", io::Error::from_raw_os_error(errno))
+                format!(
+                    "cannot look up the {}: {}",
+                    account(name),
+                    io::Error::from_raw_os_error(errno)
+                )
             }
             Self::IsAgent => {
                 format!("{name:?} has the user id of the agent, whose keys a job could read")
@@ -119,7 +139,27 @@ impl UserState {
     }
 }
 
-fields!(PolicyStatus { path, errors, default_user, users });
+fn account(name: &str) -> String {
+    name.strip_prefix(GROUP_PREFIX).map_or(format!("user {name:?}"), |it| format!("group {it:?}"))
+}
+
+// The status is always the last part of a message.
+fields!(PolicyStatus { path, errors, default_user, users, secrets: IfKnown });
+
+/// Encodes nothing for `None`.
+enum IfKnown {}
+
+impl IfKnown {
+    fn encode(secrets: &Option<GrantedSecrets>, out: &mut Encoder) {
+        if let Some(secrets) = secrets {
+            out.put(secrets);
+        }
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Option<GrantedSecrets>> {
+        (input.remaining() > 0).then(|| input.get()).transpose()
+    }
+}
 
 variants!(UserState "state of a user" {
     Pending = 0,

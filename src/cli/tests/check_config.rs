@@ -26,6 +26,25 @@ fn check_config_reads_the_keys_that_the_file_names() {
 }
 
 #[test]
+fn the_users_and_groups_in_all_lines_of_a_policy_are_looked_up() {
+    for (line, error) in [
+        ("users = alice, group:ops", None),
+        ("users = group:alice", Some("there is no group \"alice\" on this host")),
+        ("secret = a credential:a alice group:ops", None),
+        ("secret = a credential:a alice alcie", Some("there is no user \"alcie\" on this host")),
+        ("secret = a credential:a group:opps", Some("there is no group \"opps\" on this host")),
+    ] {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("agent-user = nobody\ndefault-user = alice\n{line}"))
+            .unwrap();
+        let check = Invocation::CheckConfig(Some(file.path().into()));
+        let (_, said) = run_command(check, &world(&[]), &mut Vec::new());
+        assert!(said.contains("there is no") == error.is_some(), "{line}: {said}");
+        assert!(said.contains(error.unwrap_or_default()), "{line}: {said}");
+    }
+}
+
+#[test]
 fn an_account_that_is_not_found_fails_the_check_but_not_the_start() {
     for (role, error) in [
         ("user:bob write", "there is no user \"bob\" on this host"),

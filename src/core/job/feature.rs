@@ -55,6 +55,8 @@ pub enum Feature {
     Leftovers,
     /// Nodes report what keeps them from working, and runs without a process move to other nodes.
     Conditions,
+    /// The key `run_as_uid` of a job.
+    Accounts,
 }
 
 impl Feature {
@@ -75,7 +77,7 @@ impl Feature {
             | Self::RunLimits
             | Self::Tracking => 7,
             Self::Controls => 8,
-            Self::Outcomes | Self::Leftovers | Self::Conditions => 9,
+            Self::Outcomes | Self::Leftovers | Self::Conditions | Self::Accounts => 9,
         }
     }
 

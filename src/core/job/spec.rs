@@ -354,6 +354,11 @@ job_fields! {
     /// they continue, so that a job can start a service.
     kill_leftovers: bool = false, (), "false", schema = |_| Feature::Leftovers.schema(),
         example = "true";
+    /// The user ID that `run_as_user` must have. The job does not run for a later account of that
+    /// name with another ID, or if the account has expired. It is removed when the job gets another
+    /// user.
+    run_as_uid: Option<u32> = None, (), "null", schema = |_| Feature::Accounts.schema(),
+        example = "1000", is_strict = true;
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new
@@ -435,6 +440,9 @@ impl Spec {
             return Err(DefinitionError::new("cwd", format!("{} {why}", quoted(&self.cwd))));
         }
         check_user(&self.run_as_user)?;
+        if self.run_as_uid.is_some() && self.run_as_user.is_empty() {
+            return Err(DefinitionError::new("run_as_uid", "needs the name in run_as_user"));
+        }
         if !self.lock.is_empty() {
             check_job_name(&self.lock).map_err(|why| DefinitionError::new("lock", why))?;
         }

@@ -112,8 +112,12 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
         lock_scope: if rng.chance(1, 2) { LockScope::Node } else { LockScope::Cluster },
         lock_timeout: seconds(rng, 90_000),
         kill_leftovers: rng.chance(1, 2),
+        run_as_uid: None,
         sent: SentValues::default(),
     };
+    if !spec.run_as_user.is_empty() && spec.kill_leftovers {
+        spec.run_as_uid = Some((spec.lock_slots as u32 - 1) * 1_000);
+    }
     if spec.disabled {
         spec.disabled_reason = random_text(rng, 8);
         spec.disabled_until = rng.chance(1, 2).then_some(TIME_MAX);

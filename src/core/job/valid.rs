@@ -120,18 +120,23 @@ impl ValidJob {
 
     /// The canonical form to store while the oldest server reads records of `schema`. What is not
     /// essential is left out if that server could not read it: the reason for disabling, the effect
-    /// of processors, and values as the client sent them. `mem_limit` keeps the meaning that it has
-    /// for that server.
+    /// of processors, the ID of the user, and values as the client sent them. `mem_limit` keeps the
+    /// meaning that it has for that server.
     pub fn canonical_for(&self, schema: u16) -> Vec<u8> {
         let loses_reason =
             !Feature::DisabledReason.is_in(schema) && !self.spec.disabled_reason.is_empty();
         let has_old_limit = !Feature::RunLimits.is_in(schema) && self.has_mem_limit;
-        if schema > 2 && !loses_reason && !has_old_limit {
+        let loses_uid = !Feature::Accounts.is_in(schema) && self.spec.run_as_uid.is_some();
+        if schema > 2 && !loses_reason && !has_old_limit && !loses_uid {
             return self.canonical.clone();
         }
         let mut older = self.spec.clone();
         if loses_reason {
             older.disabled_reason.clear();
+        }
+        if loses_uid {
+            older.run_as_uid = None;
+            older.sent.0.remove("run_as_uid");
         }
         if has_old_limit {
             older.limits.process.memory = older.limits.mem_limit();

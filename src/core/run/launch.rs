@@ -145,6 +145,7 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
             run_limits: spec.limits.run,
             secrets: spec.secrets.requests(),
             kills_leftovers: spec.kill_leftovers,
+            uid: spec.run_as_uid,
         }),
     })
 }

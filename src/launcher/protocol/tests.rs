@@ -37,6 +37,7 @@ fn commands() -> Vec<LauncherCommand> {
                 variable: None,
             }],
             kills_leftovers: true,
+            uid: Some(33),
         }),
         ..order(2, Program::Shell("exit 1".into()))
     };
@@ -279,5 +280,11 @@ fn an_older_launcher_gets_plain_curl_for_a_request() {
 fn only_an_agent_of_version_6_gets_beats() {
     for version in VERSION_MIN..=VERSION {
         assert_eq!(LauncherReply::Beat(Mono(1)).in_version(version).is_some(), version >= 6);
+        let secrets = Some(vec![("a".into(), vec!["b".into()])]);
+        let policy = LauncherReply::Policy(PolicyStatus { secrets, ..PolicyStatus::default() });
+        assert_eq!(LauncherReply::from_bytes(&policy.to_bytes()).as_ref(), Ok(&policy));
+        if let Some(older) = policy.in_version(version) {
+            assert_eq!(older.to_bytes() == [73, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0], version < 6);
+        }
     }
 }

@@ -111,8 +111,9 @@ impl Service {
             return;
         };
         let policy = &self.surroundings.policy;
-        if link.any_writer != policy.any_writer() {
-            link.any_writer = policy.any_writer().to_vec();
+        let any_writer = policy.any_writer();
+        if link.any_writer != any_writer {
+            link.any_writer = any_writer;
             link.push(LauncherReply::AnyWriter(link.any_writer.clone()));
         }
         let status = policy.status();

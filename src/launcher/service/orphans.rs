@@ -103,7 +103,7 @@ impl Service {
             return Ok(None);
         }
         let leads = |stat: process::Stat| (stat.session, stat.group) == (pid.get(), pid.get());
-        let may_end = self.surroundings.policy.may_be_job(process::owner(pid)?);
+        let may_end = self.surroundings.policy.may_be_job(pid, process::owner(pid)?);
         Ok(process::stat(pid)?.filter(|stat| leads(*stat) && may_end).map(|_| pid))
     }
 }

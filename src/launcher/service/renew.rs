@@ -151,6 +151,7 @@ impl Service {
             limits: Vec::new(),
             nice: None,
             user: None,
+            new_file: None,
             signals: signal::Changed::now(),
         };
         let log = io::stderr().as_fd().try_clone_to_owned()?;

@@ -109,7 +109,8 @@ impl Service {
     fn list_processes(&self) -> io::Result<Option<ProcessList>> {
         let policy = &self.surroundings.policy;
         let may_be_orphan = |pid: Pid| {
-            !self.orphans.is_empty() && process::owner(pid).is_ok_and(|uid| policy.is_job_user(uid))
+            !self.orphans.is_empty()
+                && process::owner(pid).is_ok_and(|uid| policy.is_job_user(pid, uid))
         };
         let rights = policy.rights();
         rights.as_root(|| list_processes(&self.cgroups, &may_be_orphan, rights.are_of_root()))

@@ -145,6 +145,13 @@ fn arrange(plan: &ChildPlan, report: &mut RawFd) -> Result<(), StartError> {
     if let Some(user) = &image.user {
         user.take_on().map_err(at(SpawnStep::User))?;
     }
+    if let Some((path, mode)) = &image.new_file {
+        let flags = (libc::O_WRONLY | libc::O_CREAT | libc::O_EXCL) as usize;
+        let path = path.as_ptr().expose_provenance();
+        let args = [libc::AT_FDCWD as usize, path, flags, *mode as usize, 0];
+        // SAFETY: reads a text that ends with NUL.
+        let _ = unsafe { direct::call(libc::SYS_openat, args) };
+    }
     change_directory(plan).map_err(at(SpawnStep::Directory))?;
     image.signals.set_defaults().map_err(at(SpawnStep::Exec))
 }

@@ -30,6 +30,9 @@ pub struct Image {
     pub nice: Option<u8>,
     /// The user; that of this process if `None`.
     pub user: Option<Identity>,
+    /// The path and the mode of a file that the user creates. The program gets it as descriptor 4,
+    /// which is closed if the file exists already or cannot be created.
+    pub new_file: Option<(CString, u32)>,
     /// The signals whose default actions must be restored.
     pub signals: signal::Changed,
 }

@@ -1,4 +1,4 @@
-use std::ffi::{CString, c_int};
+use std::ffi::{CStr, CString, c_int};
 use std::mem::MaybeUninit;
 use std::os::unix::ffi::OsStrExt;
 
@@ -28,6 +28,7 @@ fn image(words: &[&str], paths: &[&str]) -> Image {
         limits: Vec::new(),
         nice: None,
         user: None,
+        new_file: None,
         signals: signal::Changed::now(),
     }
 }
@@ -106,6 +107,29 @@ fn a_child_has_only_the_rights_of_its_user() {
         _ => Err(StartError { step: SpawnStep::User, errno: libc::EPERM }),
     };
     assert_eq!(run(&image), wanted);
+}
+
+/// `/proc/keys` lists the keys that a process may see, and so all in its session keyring.
+#[test]
+fn a_child_of_another_user_has_a_session_keyring_of_its_own() {
+    let code = in_fork(|| {
+        // SAFETY: a null pointer asks for a keyring without a name.
+        let joined =
+            unsafe { libc::syscall(libc::SYS_keyctl, libc::KEYCTL_JOIN_SESSION_KEYRING, 0_usize) };
+        if joined < 0 || crate::user::uid() != 0 {
+            return;
+        }
+        let [kind, name] = [c"user", c"of-the-service"].map(CStr::as_ptr);
+        let session = libc::c_long::from(libc::KEY_SPEC_SESSION_KEYRING);
+        // SAFETY: the kernel reads two texts that end with NUL, and one byte of the second.
+        let key = unsafe { libc::syscall(libc::SYS_add_key, kind, name, name, 1_usize, session) };
+        assert!(key > 0);
+        let user = Some(Identity { uid: 65_533, gid: 65_532, groups: Vec::new() });
+        let keys = run(&Image { user, ..image(&["cat", "/proc/keys"], &["/bin/cat"]) }).unwrap();
+        assert!(!keys.contains("of-the-service"), "{keys}");
+        assert!(keys.contains(" _ses: 1") && keys.contains(" _uid.65533: "), "{keys}");
+    });
+    assert_eq!(code, 0);
 }
 
 fn reap(pid: Pid) {

@@ -156,6 +156,7 @@ const TYPED: &[(&str, &str, &str)] = &[
     ("disabled_reason", "moving", r#""moving""#),
     ("disabled_until", "2100-07-01T12:00", r#""2100-07-01T10:00:00Z""#),
     ("run_as_user", "nobody", r#""nobody""#),
+    ("run_as_uid", "65534", "65534"),
     ("cwd", "/srv", r#""/srv""#),
     ("payload", "in\n", r#""in\n""#),
     ("concurrency", "queue", r#""queue""#),

@@ -1,6 +1,7 @@
 //! Tests the processes of jobs with the real program: their environment, how they end, and that
 //! they continue when their agent stops.
 
+mod accounts;
 mod crashes;
 mod demands;
 mod descendants;

@@ -18,8 +18,9 @@ pub(crate) const PASSWD: &str = "\
     root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n\
     cronjob:x:6001:6001::/no/home:/bin/false\nalice:x:6002:6002::/var:/bin/bash\n\
     bob:x:6003:6003::/usr:/bin/sh\ntoor:x:0:0::/:/bin/sh\ntwin:x:65534:6001::/:/bin/sh\n";
-const GROUP: &str = "root:x:0:\nnogroup:x:65534:\nalice:x:6002:\nbob:x:6003:\ndisk:x:6100:alice\n\
-                     tape:x:6101:bob,alice\n";
+pub(crate) const GROUP: &str = "\
+    root:x:0:\nnogroup:x:65534:\nalice:x:6002:\nbob:x:6003:\ndisk:x:6100:alice\n\
+    tape:x:6101:bob,alice\n";
 
 /// Starts the launcher as root, and then the agent as nobody. The policy and the user database are
 /// files in the returned directory. `None` without root.
@@ -41,6 +42,7 @@ pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(Temp
         fs::write(at(name), text).expect("written");
     }
     fs::write(at("nsswitch"), "passwd: files\ngroup: files\n").expect("written");
+    fs::write(at("shadow"), "").expect("written");
     prepare(home.path());
     // The agent has had a launcher of its own before.
     for name in ["data", "data/spool"] {
@@ -50,6 +52,7 @@ pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(Temp
     }
     let through = format!(
         "exec unshare -m sh -c 'cd {} && mount --bind passwd /etc/passwd && \
+         mount --bind shadow /etc/shadow && \
          mount --bind nsswitch /etc/nsswitch.conf && export LD_LIBRARY_PATH=$PWD && \
          mount --bind group /etc/group && {{ SECRET=1 CREDENTIALS_DIRECTORY=$PWD/credentials \
          \"$1\" launcher --data-dir \"$6\" --policy policy & }} \

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use log::warn;
 
 use bellwether_api::Role;
-use bellwether_base::exec::policy::UserState;
+use bellwether_base::exec::policy::{GROUP_PREFIX, UserState};
 use bellwether_base::key_value;
 use bellwether_base::text::escape_control;
 use bellwether_core::settings;
@@ -290,7 +290,7 @@ fn other_agent_user(path: &Path, world: &World) -> Option<String> {
     (uid != wanted).then(|| format!("{}: agent-user: is not the User of {AGENT_UNIT}", shown(path)))
 }
 
-/// The errors in a policy file, and the users in it as whom no job could run.
+/// The errors in a policy file, and the users and groups in it that no job could have.
 fn check_policy(path: &Path, world: &World) -> Vec<String> {
     let name = &shown(path);
     let file = PolicyFile { path: path.into() };
@@ -308,8 +308,13 @@ fn check_policy(path: &Path, world: &World) -> Vec<String> {
     let mut errors = parsed.errors;
     errors.extend(agent.as_ref().err().map(ToString::to_string));
     let agent_uid = agent.ok().flatten().map(|(uid, _)| uid);
-    for user in parsed.grants.names() {
-        let state = match (world.find_account)(&Account::User(user.clone())) {
+    let mut names = parsed.grants.names();
+    names.extend(parsed.grants.secrets.iter().flat_map(|secret| &secret.users));
+    for user in names {
+        let group = user.strip_prefix(GROUP_PREFIX).map(|name| Account::Group(name.into()));
+        let account = group.clone().unwrap_or_else(|| Account::User(user.clone()));
+        let state = match (world.find_account)(&account) {
+            Ok(Some(_)) if group.is_some() => UserState::Found,
             Ok(Some(uid)) => UserState::of_account(user, uid, agent_uid),
             Ok(None) => UserState::Unknown,
             Err(error) => error.raw_os_error().map_or(UserState::TimedOut, UserState::Failed),

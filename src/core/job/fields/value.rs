@@ -181,6 +181,39 @@ impl FieldType for u64 {
     }
 }
 
+/// The IDs of users. The kernel reserves the highest number.
+const USER_IDS: RangeInclusive<u64> = 0..=u32::MAX as u64 - 1;
+
+/// The ID of a user.
+impl FieldType for Option<u32> {
+    type Bounds = ();
+
+    fn read(&mut self, json: &Value, (): &()) -> Result<(), Invalid> {
+        *self = None;
+        if !json.is_null() && json != "" {
+            let mut uid = 0_u64;
+            uid.read(json, &USER_IDS)?;
+            *self = Some(uid as u32);
+        }
+        Ok(())
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        match self {
+            Some(uid) => push_number(out, u64::from(*uid)),
+            None => out.extend_from_slice(b"null"),
+        }
+    }
+
+    fn describe((): &()) -> String {
+        u64::describe(&USER_IDS)
+    }
+
+    fn json_schema((): &()) -> Value {
+        json!({ "type": ["integer", "null"], "minimum": 0, "maximum": USER_IDS.end() })
+    }
+}
+
 impl FieldType for Duration {
     type Bounds = RangeInclusive<Self>;
 

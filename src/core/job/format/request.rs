@@ -199,7 +199,9 @@ impl Draft {
         let mut warnings = Vec::new();
         let base = (stored.unwrap_or(&NEW_JOB), is_copy);
         let local_times = LocalTimes::take(&mut object, context.now.wall());
+        let chooses_uid = !is_copy && object.contains_key("run_as_uid");
         let given = read_fields(&mut spec, base, &mut object, &mut warnings)?;
+        drop_former_uid(&mut spec, base.0, chooses_uid);
         unmask_password(&mut spec, base.0)?;
         if spec.concurrency == Concurrency::Queue {
             spec.queue_max = spec.queue_max.max(1);
@@ -235,6 +237,15 @@ impl Draft {
         job.ignored = object.keys().take(IGNORED_MAX).map(|key| header_text(key)).collect();
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
         Ok(job)
+    }
+}
+
+/// Removes the ID of the user that the job had before, unless the request chooses it for the new
+/// one.
+fn drop_former_uid(spec: &mut Spec, stored: &Spec, is_chosen: bool) {
+    let is_former = spec.run_as_user != stored.run_as_user && spec.run_as_uid == stored.run_as_uid;
+    if is_former && (!is_chosen || spec.run_as_user.is_empty()) {
+        spec.run_as_uid = None;
     }
 }
 
