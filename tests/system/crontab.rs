@@ -114,3 +114,13 @@ fn a_second_import_replaces_no_job_and_an_unusable_owner_gets_a_warning() {
     let jobs = agent.unix().get("/v1/jobs").expect(200).json();
     assert_eq!(jobs.as_array().map(Vec::len), Some(2), "{jobs}");
 }
+
+#[test]
+fn an_input_without_an_end_fails_the_import() {
+    let mut import = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    import.args(["import", "crontab", "--user", "root", "-"]);
+    let ended = import.stdin(fs::File::open("/dev/zero").unwrap()).output().unwrap();
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert!(said.contains("crontab: the file is larger than 16777216 bytes"), "{said}");
+    assert_eq!((ended.status.code(), &*ended.stdout), (Some(1), &b""[..]));
+}

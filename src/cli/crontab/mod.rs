@@ -82,7 +82,7 @@ impl ImportCommand {
     /// Reads the crontabs on the system below `root`.
     ///
     /// # Errors
-    /// If one cannot be read.
+    /// If one cannot be read, or is too large.
     pub(in crate::cli) fn run(&self, root: &Path, world: &World) -> Result<Imported, String> {
         let session_env = session_env(root, self.rules.dialect);
         let rules = ImportRules { session_env, ..self.rules.clone() };
@@ -127,6 +127,9 @@ fn import(
     }
     let bytes =
         content(&source.path, world).map_err(|error| format!("{}: {error}", quoted(&path)))?;
+    if let Some(why) = read::beyond_limits(&bytes) {
+        return Err(format!("{name}: {why}"));
+    }
     let mut rules = given.clone();
     rules.is_system = source.kind.map_or(given.is_system, |kind| kind == CrontabKind::System);
     let has_owner = rules.is_system || source.kind.is_some() || !given.user.is_empty();

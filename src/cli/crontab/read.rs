@@ -75,9 +75,18 @@ pub(super) fn users(bytes: &[u8], rules: &ImportRules) -> Vec<(usize, String)> {
     lines(bytes).take(LINES_MAX).filter_map(user).collect()
 }
 
-fn unreadable(bytes: &[u8]) -> Option<String> {
+/// Which limit on the size of a crontab `bytes` exceed.
+pub(super) fn beyond_limits(bytes: &[u8]) -> Option<String> {
     if bytes.len() as u64 > FILE_MAX_BYTES {
-        Some(format!("the file is larger than {FILE_MAX_BYTES} bytes"))
+        return Some(format!("the file is larger than {FILE_MAX_BYTES} bytes"));
+    }
+    let beyond = bytes.split_inclusive(|byte| *byte == b'\n').nth(LINES_MAX);
+    beyond.map(|_| format!("the file has more than {LINES_MAX} lines"))
+}
+
+fn unreadable(bytes: &[u8]) -> Option<String> {
+    if let Some(why) = beyond_limits(bytes) {
+        Some(why)
     } else if let Some(format) = text::other_format(bytes) {
         Some(format.into())
     } else if bytes.contains(&b'\r') && !bytes.contains(&b'\n') {
@@ -85,8 +94,7 @@ fn unreadable(bytes: &[u8]) -> Option<String> {
                    file to Unix line ends";
         Some(why.into())
     } else {
-        let beyond = bytes.split_inclusive(|byte| *byte == b'\n').nth(LINES_MAX);
-        beyond.map(|_| format!("the file has more than {LINES_MAX} lines"))
+        None
     }
 }
 

@@ -25,6 +25,15 @@ const NAME_PART_MAX_CHARS: usize = 28;
 /// How long the trial run may take. The timeout of the client is longer.
 const TRIAL_TIMEOUT: &str = "30s";
 
+/// A warning if SELinux confines processes on the system below `root`.
+pub(super) fn selinux_warning(root: &Path) -> Option<&'static str> {
+    let mode = std::fs::read_to_string(root.join("sys/fs/selinux/enforce")).ok()?;
+    (mode.trim() == "1").then_some(
+        "SELinux is enforcing: cron runs a line in the context of its user, but a job has that of \
+         the launcher, which may be unconfined; leave the lines of confined users in cron",
+    )
+}
+
 /// What all crontabs of this host have in common.
 pub(super) struct Host {
     /// The name of its node.
@@ -148,5 +157,22 @@ impl Host {
             reason
         };
         Err(Failure::refused(why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_enforcing_selinux_gets_a_warning() {
+        let root = tempfile::tempdir().unwrap();
+        assert_eq!(selinux_warning(root.path()), None);
+        let dir = root.path().join("sys/fs/selinux");
+        std::fs::create_dir_all(&dir).unwrap();
+        for (mode, warns) in [("0", false), ("1", true)] {
+            std::fs::write(dir.join("enforce"), mode).unwrap();
+            assert_eq!(selinux_warning(root.path()).is_some(), warns, "{mode}");
+        }
     }
 }

@@ -77,6 +77,11 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let new_jobs = work.iter().flat_map(|(_, plan)| plan.new_jobs.values());
     let users: BTreeSet<&str> = new_jobs.map(|job| &*job.definition.user).collect();
+    if !users.is_empty()
+        && let Some(warning) = host::selinux_warning(Path::new("/"))
+    {
+        log::warn!("{warning}");
+    }
     for user in &users {
         try_user(cx, &host, user).map_err(advise)?;
     }

@@ -14,6 +14,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::schedule::NODE_TAG;
 use bellwether_sys::signal::{self, Blocked};
+use bellwether_sys::user::User;
 use bellwether_sys::{clock, user};
 
 use super::handover::Site;
@@ -26,6 +27,7 @@ use crate::cli::client::{Request, in_path, job_path};
 use crate::cli::commands::apply::parse_file;
 use crate::cli::commands::follow::pause;
 use crate::cli::context::Context;
+use crate::cli::crontab::files::account;
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
 use crate::cli::replace::replace;
@@ -113,6 +115,10 @@ impl<'a, 'b> RealSite<'a, 'b> {
             let mut job = definition.clone();
             if job.get("timezone").is_none() {
                 job.keys.push(("timezone".into(), self.host.zone.clone()));
+            }
+            // The job stays on this host, so it can be tied to the account. Root's never changes.
+            if let Ok(Some(account @ User { uid: 1.., .. })) = account(&job.user) {
+                job.keys.push(("run_as_uid".into(), account.uid.to_string()));
             }
             job.keys.extend([
                 (format!("tags.{NODE_TAG}"), self.host.node.clone()),
