@@ -147,6 +147,10 @@ impl Agent<'_> {
                 Err(error) => self.fail("cannot wait for events", error),
             }
             self.now = clock::now();
+            // First, so that nothing in this turn is done with a right that has ended.
+            if self.conns.needs_review(self.now) {
+                self.review_rights();
+            }
             for event in &events {
                 self.event(event);
             }
@@ -205,7 +209,6 @@ impl Agent<'_> {
         if self.accounts.poll() {
             self.apply_socket_roles();
         }
-        self.dirty.extend(self.conns.take_user_names(self.now));
         self.warn_of_expiring_tokens();
         self.tend_launcher();
         while let Some(run) = self.watches.take_late(self.poll.registry(), self.now.mono) {
@@ -316,6 +319,7 @@ impl Agent<'_> {
             ConnRequest::Respond(id, peer, request) => {
                 self.input(Input::Request { id, peer, request });
             }
+            ConnRequest::Revoke(id, refusal) => self.input(Input::Revoked(id, refusal)),
             ConnRequest::Refused(peer, request, status) => {
                 self.input(Input::Refused { peer, request, status });
             }
@@ -339,6 +343,15 @@ impl Agent<'_> {
                 self.waiting.remove(&stream);
                 self.node.handle(Input::StreamClosed(stream), self.now);
             }
+        }
+    }
+
+    /// Applies the rights of this moment to the open requests.
+    fn review_rights(&mut self) {
+        let mut requests = Vec::new();
+        self.dirty.extend(self.conns.review(self.now, &mut requests));
+        for request in requests {
+            self.grant(request);
         }
     }
 

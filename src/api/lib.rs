@@ -28,14 +28,14 @@ pub mod types;
 
 pub use auth::authorize::{
     EPOCH_FIELD, ForeignPage, HostRule, RESPONSE_FIELDS, SENT_FIELDS, check_origin,
-    for_older_leader, forwarded,
+    for_older_leader, forwarded, revocation, revoked,
 };
 pub use auth::caller::{Caller, CallerOrigin, TokenError};
 pub use auth::name::{CallerName, Principal};
 pub use auth::role::{Role, SocketRole};
 pub use auth::scope::Scope;
 pub use auth::tokens::{
-    ApiToken, TokenCheck, TokenFileError, TokenRights, read_tokens, token_line,
+    ApiToken, CheckedToken, TokenCheck, TokenFileError, TokenRights, read_tokens, token_line,
 };
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;

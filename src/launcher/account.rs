@@ -26,8 +26,8 @@ pub(super) fn check(
         ));
     }
     // System accounts often expire on purpose, to prevent logins: see "u!" in sysusers.d(5).
-    let is_system = matches!(uid, 0..1_000 | 60_001..65_536);
-    let may_expire = extras.uid.is_some() || !name.is_empty() && !is_system;
+    let may_expire =
+        extras.uid.is_some() || !name.is_empty() && !bellwether_sys::user::is_system(uid);
     let today = u64::try_from(now.0 / DAY_MS).unwrap_or(0);
     if may_expire && expiry_day.is_some_and(|day| day <= today) {
         return Err(format!(

@@ -39,6 +39,9 @@ pub enum Input {
         /// The request.
         request: Box<Request>,
     },
+    /// The caller of this request has lost its rights. The request gets this response instead,
+    /// unless its change is in the journal already.
+    Revoked(RequestId, Box<Response>),
     /// A request that the agent has refused by itself, for the audit log.
     Refused {
         /// The client.
@@ -253,6 +256,8 @@ pub enum PeerMessage {
     /// The response to [`PeerMessage::Forward`], and the last record that the leader had applied.
     /// If a restore's response has no body, [`PeerMessage::ResponseWanted`] asks for the body.
     Response(u64, Index, Box<ForwardedResponse>),
+    /// The caller of the [`PeerMessage::Forward`] with this number has lost its rights.
+    Revoked(u64),
     /// A part of a snapshot.
     SnapshotPart(SnapshotPart),
     /// Asks for a part of the snapshot at this index, by its number.

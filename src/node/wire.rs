@@ -35,7 +35,7 @@ const _: () =
     assert!(PART_HEAD_BYTES + PART_BYTES + CHUNK_BYTES + CHUNK_MAX_BYTES <= BODY_MAX_BYTES);
 
 /// The kinds of the messages that are listed below. The mesh has those in between.
-const KINDS: [RangeInclusive<u8>; 2] = [32..=47, 64..=65];
+const KINDS: [RangeInclusive<u8>; 2] = [32..=47, 64..=66];
 
 variants!(PeerMessage "kind" {
     // These two messages have their own formats and kinds, see `PeerMessage::frame`.
@@ -59,6 +59,7 @@ variants!(PeerMessage "kind" {
     AuditExcerpt = 47 (log, after, excerpt),
     LeftoversWanted = 64 (question),
     Leftovers = 65 (number, found),
+    Revoked = 66 (number),
 });
 
 mod elsewhere {
@@ -120,6 +121,7 @@ impl FrameContent {
             | PeerMessage::ReadIndex(_)
             | PeerMessage::ReadAt(..)
             | PeerMessage::Forward(..)
+            | PeerMessage::Revoked(_)
             | PeerMessage::Response(..)
             | PeerMessage::SnapshotPart(_)
             | PeerMessage::SnapshotWanted(..)
@@ -154,6 +156,7 @@ impl PeerMessage {
             | Self::ReadIndex(_)
             | Self::ReadAt(..)
             | Self::Forward(..)
+            | Self::Revoked(_)
             | Self::Response(..)
             | Self::SnapshotPart(_)
             | Self::SnapshotWanted(..)

@@ -1,10 +1,9 @@
 //! The user of this process, and entries of the user database.
 
 use std::ffi::{CStr, OsString};
+use std::io;
 use std::os::unix::ffi::OsStringExt;
-use std::sync::LazyLock;
 use std::time::Duration;
-use std::{fs, io};
 
 use super::{check, direct};
 use bellwether_base::codec::fields;
@@ -18,9 +17,6 @@ pub const ENTRY_MAX_BYTES: usize = 1024 * 1024;
 
 /// Most groups of a process: NGROUPS_MAX of Linux.
 pub(super) const GROUPS_MAX: usize = 65_536;
-
-/// What Linux sets `/proc/sys/kernel/overflowuid` to.
-const OVERFLOW_UID: u32 = 65_534;
 
 /// An entry of the user database, passwd(5).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -93,22 +89,9 @@ pub fn uid() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
-/// Whether `uid` identifies one user. In a user namespace that does not map all users, such as that
-/// of a rootless container, the kernel reports each unmapped user as the same number
-/// (user_namespaces(7)).
-pub fn is_distinct(uid: u32) -> bool {
-    static SHARED: LazyLock<Option<u32>> = LazyLock::new(|| {
-        let overflow = fs::read_to_string("/proc/sys/kernel/overflowuid").unwrap_or_default();
-        shared_uid(&fs::read_to_string("/proc/self/uid_map").unwrap_or_default(), &overflow)
-    });
-    *SHARED != Some(uid)
-}
-
-/// The number that stands for all unmapped users, if there are any. The arguments are the texts of
-/// `uid_map` and `overflowuid`, which are empty where they can't be read.
-fn shared_uid(map: &str, overflow: &str) -> Option<u32> {
-    let is_full = map.split_whitespace().eq(["0", "0", "4294967295"]);
-    (!is_full).then(|| overflow.trim().parse().unwrap_or(OVERFLOW_UID))
+/// Whether `uid` is in a range for services, and not for people.
+pub fn is_system(uid: u32) -> bool {
+    matches!(uid, 0..1_000 | 60_001..65_536)
 }
 
 /// The effective group of this process.
@@ -328,18 +311,5 @@ mod tests {
         assert!(groups(c"root", 7).unwrap().contains(&7));
         assert_eq!(look_up_group(c"root").unwrap(), Some(0));
         assert_eq!(look_up_group(c"no-such-group").unwrap(), None);
-    }
-
-    #[test]
-    fn users_share_a_number_unless_all_are_mapped() {
-        for (map, overflow, expected) in [
-            ("         0          0 4294967295\n", "65534\n", None),
-            ("         0       1000          1\n", "65534\n", Some(65_534)),
-            ("0 0 1\n65534 65534 1\n", "65534\n", Some(65_534)),
-            ("0 100000 65536\n", "99\n", Some(99)),
-            ("", "", Some(65_534)),
-        ] {
-            assert_eq!(shared_uid(map, overflow), expected, "{map}");
-        }
     }
 }

@@ -36,6 +36,9 @@ fn talk(client: &Client, rows: &[(&str, &str)]) {
         if target.starts_with("/v1") {
             assert_eq!(reply.header("x-whom"), Some("n1"), "{shown}");
         }
+        if reply.status < 400 {
+            assert_eq!(reply.header("cache-control"), Some("no-store"), "{shown}");
+        }
     }
 }
 

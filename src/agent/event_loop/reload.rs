@@ -16,18 +16,21 @@ impl Agent<'_> {
     pub(super) fn reload(&mut self) {
         let zone_error = self.read_zones();
         self.accounts.look_up_again();
+        self.conns.forget_accounts();
         let mut report = self.compare_settings();
         report.errors.extend(zone_error);
         report.errors.extend(self.read_keys());
         report.errors.extend(self.read_tokens("the tokens were read again"));
         report.errors.extend(self.read_mail_password());
         report.errors.extend(self.read_tls_files());
+        self.review_rights();
         report.send(&self.dir, RELOAD_SOCKET);
     }
 
     /// Gives the accounts of `socket-role` that were found their roles, and reports the others.
     pub(super) fn apply_socket_roles(&mut self) {
         self.conns.set_socket_roles(self.accounts.roles());
+        self.review_rights();
         let errors = self.accounts.errors();
         for why in &errors {
             warn!(why; "an account has no role until it is found");

@@ -14,8 +14,8 @@ use mio::Waker;
 use bellwether_api::SocketRole;
 use bellwether_sys::user::{self, LOOKUP_INTERVAL};
 
+use super::access::SocketUser;
 use super::dns::STACK_BYTES;
-use super::listener::SocketUser;
 
 /// How long the start of an agent waits for the first results.
 const START_TIMEOUT: Duration = Duration::from_secs(1);
@@ -51,9 +51,11 @@ impl Account {
     /// # Errors
     /// A message, if `find` does not return the account.
     pub fn resolve(&self, find: FindAccount) -> Result<SocketUser, String> {
-        match (self.name().parse().map(Some).or_else(|_| find(self)), self) {
+        let number = self.name().parse().ok();
+        match (number.map_or_else(|| find(self), |number| Ok(Some(number))), self) {
             (Ok(Some(uid)), Self::User(_)) => Ok(SocketUser::User(uid)),
-            (Ok(Some(gid)), Self::Group(_)) => Ok(SocketUser::Group(gid)),
+            (Ok(Some(gid)), Self::Group(_)) if number.is_some() => Ok(SocketUser::Group(gid)),
+            (Ok(Some(gid)), Self::Group(_)) => Ok(SocketUser::Members(gid)),
             (Ok(None), _) => Err(format!("socket-role: there is no {self} on this host")),
             (Err(error), _) => Err(format!("socket-role: cannot look up the {self}: {error}")),
         }

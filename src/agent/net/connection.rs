@@ -4,12 +4,13 @@ use std::io::ErrorKind;
 
 use mio::{Interest, Registry, Token};
 
-use bellwether_api::{Caller, ForeignPage, Role};
+use bellwether_api::{self as api, Caller, ForeignPage, Role};
 use bellwether_base::ident::{RequestId, StreamId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_http::{BodyPiece, Connection, Request, Response};
 
-use super::listener::{AcceptedSocket, ApiAccess};
+use super::access::{ApiAccess, Credentials};
+use super::listener::AcceptedSocket;
 use super::received::Received;
 use super::tls::Admission;
 
@@ -22,13 +23,13 @@ const READ_MIN_BYTES: usize = 4 * 1024;
 #[derive(Debug)]
 pub(super) struct Conn {
     pub(in crate::agent) http: Connection,
-    /// The client, with its role if that is known since the connection was accepted. Else this is
-    /// the caller of the last request.
     pub(in crate::agent) accepted: AcceptedSocket,
-    /// Whether the caller of the next request is known, although its body may be incomplete.
-    pub(super) is_identified: bool,
-    /// The response to the next request, if TLS keeps it from the API.
-    refusal: Option<Response>,
+    /// The credentials of the last request whose head has arrived.
+    credentials: Credentials,
+    /// Its caller, with the rights for which the node has got the request.
+    pub(super) caller: Caller,
+    /// Whether the head of a request has arrived that the node does not have yet.
+    pub(super) has_head: bool,
     /// Whether the connection is in the queue of handshakes.
     pub(super) is_queued: bool,
     /// How often it has entered that queue.
@@ -64,6 +65,8 @@ pub(super) struct Conn {
 pub(in crate::agent) enum ConnRequest {
     /// The response to this request.
     Respond(RequestId, Caller, Box<Request>),
+    /// That this request gets this response, because its caller has lost its rights.
+    Revoke(RequestId, Box<Response>),
     /// Nothing. The connection itself has refused this request, with this status.
     Refused(Caller, Box<Request>, u16),
     /// Nothing. The connection delivers the piece of the body that the node waits for, or `None` if
@@ -77,12 +80,13 @@ pub(in crate::agent) enum ConnRequest {
 
 impl Conn {
     /// A connection that was just accepted, so that its socket has room.
-    pub(in crate::agent) fn new(http: Connection, accepted: AcceptedSocket) -> Self {
+    pub(super) fn new(http: Connection, accepted: AcceptedSocket, caller: Caller) -> Self {
         Self {
             http,
             accepted,
-            is_identified: false,
-            refusal: None,
+            credentials: Credentials::None,
+            caller,
+            has_head: false,
             is_queued: false,
             times_queued: 0,
             page: None,
@@ -101,60 +105,77 @@ impl Conn {
     }
 
     pub(in crate::agent) fn group(&self) -> usize {
-        match self.accepted.caller.role {
+        match self.caller.role {
             None => 0,
             Some(Role::Read | Role::Audit | Role::Run | Role::Write) => 1,
             Some(Role::Admin) => 2,
         }
     }
 
-    /// The next request, if the last one is served.
+    /// The next request, if the last one is served. Its caller has the rights of this moment,
+    /// however long ago its head has arrived.
     pub(super) fn next_request(
         &mut self,
         access: &mut ApiAccess,
         now: Now,
         wanted: &mut Vec<ConnRequest>,
     ) -> Option<Request> {
-        let AcceptedSocket { local, caller, .. } = &mut self.accepted;
-        if self.request.is_some() || !access.users.identify(local, caller, now.mono) {
+        if self.request.is_some() {
             return None;
         }
         let request = self.http.peek_request(now)?;
-        if !self.is_identified {
-            let tls = self.accepted.socket.tls().zip(access.tls.as_ref());
-            match tls.map_or(Admission::Full, |(tls, server)| tls.admit(request, server, now)) {
-                Admission::Full => {
-                    let caller = access.caller(request, self.accepted.token_from, now);
-                    if let Some(caller) = caller {
-                        self.accepted.caller = caller;
-                    }
-                }
-                // The role of an earlier request's token ends here. Other roles show no more.
-                Admission::Anonymous if self.accepted.token_from.is_some() => {
-                    self.accepted.caller.role = None;
-                }
-                Admission::Anonymous => {}
-                Admission::Refused(response) => {
-                    self.accepted.caller.role = None;
-                    self.refusal = Some(response);
-                }
-            }
-            self.page = ForeignPage::of(request, &access.hosts);
-            self.is_identified = true;
+        let AcceptedSocket { socket, peer } = &mut self.accepted;
+        let admission = match socket.tls().zip(access.tls.as_ref()) {
+            Some((tls, server)) => tls.admit(Some(request), server, now),
+            None => Admission::Full,
+        };
+        if !matches!(admission, Admission::Full) {
+            self.credentials = Credentials::None;
+        } else if !self.has_head {
+            self.credentials = access.credentials(peer, request, now.mono);
+        }
+        self.has_head = true;
+        self.page = ForeignPage::of(request, &access.hosts);
+        self.caller = api::caller_for(&access.caller(peer, &self.credentials, now)?, request);
+        if matches!(admission, Admission::Refused(_)) {
+            self.caller.role = None;
         }
         // The response does not depend on the body, which must not take up memory.
-        if self.accepted.caller.role.is_none() {
+        if self.caller.role.is_none() {
             self.http.skip_body();
         }
         let request = self.http.poll_request(now)?;
-        self.is_identified = false;
-        if let Some(response) = self.refusal.take() {
-            let caller = self.accepted.caller.clone();
+        self.has_head = false;
+        if let Admission::Refused(response) = admission {
+            let caller = self.caller.clone();
             wanted.push(ConnRequest::Refused(caller, Box::new(request), response.status));
             self.http.respond(response, now);
             return None;
         }
         Some(request)
+    }
+
+    /// Whether the node works on a request or a response of this connection.
+    pub(super) fn is_served(&self) -> bool {
+        self.request.is_some() || self.streaming.is_some()
+    }
+
+    /// The refusal of the request that is being served, if its caller has lost its rights.
+    pub(super) fn revocation(&mut self, access: &mut ApiAccess, now: Now) -> Option<Response> {
+        let AcceptedSocket { socket, peer } = &mut self.accepted;
+        if let Some((tls, server)) = socket.tls().zip(access.tls.as_ref())
+            && let Admission::Refused(response) = tls.admit(None, server, now)
+        {
+            return Some(response);
+        }
+        let current = access.caller(peer, &self.credentials, now)?;
+        // A slow name service must not end what it has allowed.
+        if access.is_looking_up(peer) {
+            return None;
+        }
+        // The token may have got an earlier end.
+        self.caller.expires = current.expires;
+        api::revocation(&self.caller, &current)
     }
 
     /// When the TLS handshake must be complete; `None` if there is none to wait for.

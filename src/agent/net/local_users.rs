@@ -1,12 +1,13 @@
-//! Finds the names of the users of this host who call the API.
+//! Finds the accounts of the users of this host who call the API.
 //!
 //! A name service may hang, so each lookup has a thread of its own. Requests wait for it, but at
-//! most [`NAME_WAIT`]. A caller without a name is known by its number, and has no jobs of its own.
+//! most [`NAME_WAIT`]. A caller without an account is known by its number, has no jobs of its own,
+//! and is a member of no group.
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
-use std::net::IpAddr;
 use std::os::unix::ffi::OsStrExt;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
@@ -14,11 +15,12 @@ use std::{io, thread};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use mio::Waker;
 
-use bellwether_api::{Caller, CallerName, Principal, Scope, SocketRole};
+use bellwether_api::{Principal, Scope};
 use bellwether_base::time::Mono;
 use bellwether_sys::user::{self, LOOKUP_INTERVAL};
 
 use super::dns::STACK_BYTES;
+use super::user_ids::is_distinct;
 
 /// How long requests wait for one lookup.
 const NAME_WAIT: Duration = Duration::from_secs(1);
@@ -29,33 +31,45 @@ const NAMES_MAX: usize = 4_096;
 /// How long it is remembered that no name was found.
 const FAILURE_KEPT: Duration = Duration::from_secs(1);
 
-/// A client whose user the kernel has named by number.
-#[derive(Debug)]
-pub(super) enum LocalUser {
-    /// At a Unix socket, with what the settings give to it.
-    Unix(u32, Vec<SocketRole>),
-    /// At a TCP socket, from this address.
-    Tcp(u32, IpAddr),
+/// What is known of a user.
+#[derive(Debug, Default)]
+pub(super) struct LocalAccount {
+    uid: u32,
+    /// The user's own jobs; `None` if no job can name the user.
+    pub(super) own: Option<Scope>,
+    /// The groups of a person in the account database.
+    pub(super) groups: Vec<u32>,
 }
 
-/// The names of users, and the lookups that have not ended.
+/// The name and the groups of an account.
+type Entry = (String, Vec<u32>);
+
+/// The accounts of users, and the lookups that have not ended.
 #[derive(Debug)]
 pub(in crate::agent) struct LocalUsers {
     node: String,
     /// Each result with the time until which it is used.
-    names: BTreeMap<u32, (Option<String>, Mono)>,
+    names: BTreeMap<u32, (Rc<LocalAccount>, Mono)>,
     /// Whether requests still wait for each lookup.
     lookups: BTreeMap<u32, bool>,
     sender: Sender<(u32, LookupEvent)>,
     events: Receiver<(u32, LookupEvent)>,
     waker: Arc<Waker>,
-    find: fn(u32) -> Option<String>,
+    find: fn(u32) -> Option<Entry>,
 }
 
 #[derive(Debug)]
 enum LookupEvent {
     Late,
-    Ended(Option<String>),
+    Ended(Option<Entry>),
+}
+
+impl LocalAccount {
+    /// Only a name that a job can have is shown, so no name can be taken for an address.
+    pub(super) fn principal(&self) -> Principal {
+        let name = self.own.as_ref().and_then(Scope::user).map(str::to_owned);
+        Principal::User { uid: self.uid, name }
+    }
 }
 
 impl LocalUsers {
@@ -65,38 +79,30 @@ impl LocalUsers {
         let lookups = BTreeMap::new();
         let (sender, events) = bounded(2 * LOOKUPS_MAX);
         let waker = Arc::clone(waker);
-        Self { node: node.to_owned(), names, lookups, sender, events, waker, find: name_of }
+        Self { node: node.to_owned(), names, lookups, sender, events, waker, find: entry_of }
     }
 
-    /// Moves what is known of `local` into `caller`. Returns false if its name must be waited for:
-    /// call this again when [`LocalUsers::poll`] has returned true.
-    pub(super) fn identify(
-        &mut self,
-        local: &mut Option<LocalUser>,
-        caller: &mut Caller,
-        now: Mono,
-    ) -> bool {
-        let Some(LocalUser::Unix(uid, _) | LocalUser::Tcp(uid, _)) = *local else { return true };
-        let name = match self.names.get(&uid).filter(|(_, until)| now < *until).cloned() {
-            Some((name, _)) => name,
-            None if self.look_up(uid) => return false,
-            None => None,
-        };
-        // Only a name that a job can have is shown, so no name can be taken for an address.
-        let own = name.and_then(|name| Scope::default().with_user(&name).ok());
-        let name = own.as_ref().and_then(Scope::user).map(str::to_owned);
-        let principal = Principal::User { uid, name };
-        match local.take() {
-            Some(LocalUser::Unix(_, roles)) => {
-                let own = own.and_then(|own| own.with_node(&self.node).ok());
-                *caller = Caller::at_socket(CallerName { principal, address: None }, &roles, own);
-            }
-            Some(LocalUser::Tcp(_, address)) => {
-                caller.who = CallerName { principal, address: Some(address) };
-            }
-            None => {}
+    /// The account of `uid`; `None` if it must be waited for: call this again when
+    /// [`LocalUsers::poll`] has returned true.
+    pub(super) fn account(&mut self, uid: u32, now: Mono) -> Option<Rc<LocalAccount>> {
+        if let Some((account, until)) = self.names.get(&uid)
+            && now < *until
+        {
+            return Some(Rc::clone(account));
         }
-        true
+        if self.look_up(uid) {
+            return None;
+        }
+        Some(Rc::new(LocalAccount { uid, ..LocalAccount::default() }))
+    }
+
+    pub(super) fn is_looking_up(&self, uid: u32) -> bool {
+        self.lookups.contains_key(&uid)
+    }
+
+    /// Looks up each account again before it is used.
+    pub(super) fn forget(&mut self) {
+        self.names.clear();
     }
 
     /// Takes the events of the lookups, and returns whether there are any.
@@ -104,7 +110,7 @@ impl LocalUsers {
         let mut has_events = false;
         for (uid, event) in self.events.try_iter() {
             has_events = true;
-            let LookupEvent::Ended(name) = event else {
+            let LookupEvent::Ended(entry) = event else {
                 self.lookups.insert(uid, false);
                 continue;
             };
@@ -112,8 +118,10 @@ impl LocalUsers {
             if self.names.len() >= NAMES_MAX {
                 self.names.clear();
             }
-            let until = now + if name.is_some() { LOOKUP_INTERVAL } else { FAILURE_KEPT };
-            self.names.insert(uid, (name, until));
+            let until = now + if entry.is_some() { LOOKUP_INTERVAL } else { FAILURE_KEPT };
+            let (name, groups) = entry.unwrap_or_default();
+            let own = Scope::default().with_user(&name).and_then(|own| own.with_node(&self.node));
+            self.names.insert(uid, (Rc::new(LocalAccount { uid, own: own.ok(), groups }), until));
         }
         has_events
     }
@@ -138,7 +146,7 @@ impl LocalUsers {
 /// Runs `find` in another thread, and sends its result, and before that whether it is late.
 fn watch_lookup(
     uid: u32,
-    find: fn(u32) -> Option<String>,
+    find: fn(u32) -> Option<Entry>,
     events: &Sender<(u32, LookupEvent)>,
     waker: &Waker,
 ) {
@@ -161,32 +169,36 @@ fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     thread::Builder::new().name("user-name".into()).stack_size(STACK_BYTES).spawn(work).map(drop)
 }
 
-/// The name of `uid`, if a job with this name in `run_as_user` would run as `uid`.
-fn name_of(uid: u32) -> Option<String> {
-    let name = user::look_up(uid).ok()??.name;
-    let named = user::look_up_name(&CString::new(name.as_bytes()).ok()?).ok()??;
-    if named.uid != uid || !user::is_distinct(uid) {
+/// The account of `uid`, if a job with its name in `run_as_user` would run as `uid`.
+fn entry_of(uid: u32) -> Option<Entry> {
+    let name = CString::new(user::look_up(uid).ok()??.name.as_bytes()).ok()?;
+    let named = user::look_up_name(&name).ok()??;
+    if named.uid != uid || !is_distinct(uid) {
         return None;
     }
-    name.into_string().ok()
+    let mut groups = Vec::new();
+    if !user::is_system(uid) {
+        groups.extend(&user::groups(&name, named.gid).unwrap_or_default());
+    }
+    Some((name.into_string().unwrap_or_default(), groups))
 }
 
 #[cfg(test)]
 mod tests {
     use mio::{Events, Poll, Token};
 
-    use bellwether_api::CallerOrigin;
+    use bellwether_api::{Caller, CallerName, SocketRole};
 
     use super::*;
 
     /// The lookup of this user never ends.
     const HANGS: u32 = 100_000;
 
-    fn find(uid: u32) -> Option<String> {
+    fn find(uid: u32) -> Option<Entry> {
         if uid == HANGS {
             let _: Result<(), _> = crossbeam_channel::never().recv();
         }
-        ["ann", "a from b"].get(uid as usize).map(|name| (*name).to_owned())
+        ["ann", "a from b"].get(uid as usize).map(|name| ((*name).to_owned(), Vec::new()))
     }
 
     fn users() -> (LocalUsers, Poll) {
@@ -197,9 +209,10 @@ mod tests {
 
     /// The client of a Unix socket that has `own`; `None` if it must wait.
     fn caller_of(users: &mut LocalUsers, uid: u32, now: Mono) -> Option<String> {
-        let mut local = Some(LocalUser::Unix(uid, vec![SocketRole::Own]));
-        let mut caller = Caller::new(None, "", CallerOrigin::UnixSocket);
-        users.identify(&mut local, &mut caller, now).then(|| match caller.role {
+        let account = users.account(uid, now)?;
+        let who = CallerName { principal: account.principal(), ..CallerName::anonymous(None) };
+        let caller = Caller::at_socket(who, &[SocketRole::Own], account.own.clone());
+        Some(match caller.role {
             Some(role) => format!("{}: {} {}", caller.who, role.name(), caller.scope),
             None => format!("{}: {:?}", caller.who, caller.origin),
         })
@@ -235,7 +248,7 @@ mod tests {
     #[test]
     fn lookups_and_names_are_limited() {
         let mut both = users();
-        both.0.names.extend((1..=NAMES_MAX as u32).map(|uid| (uid, (None, Mono(0)))));
+        both.0.names.extend((1..=NAMES_MAX as u32).map(|uid| (uid, (Rc::default(), Mono(0)))));
         caller_of(&mut both.0, 0, Mono(0));
         wait(&mut both);
         assert_eq!(both.0.names.len(), 1);

@@ -1,9 +1,11 @@
 //! The sockets of an agent.
 //!
-//! For the API, a `listener` accepts a client and finds its role, with the help of `owner`,
-//! `accounts` and `local_users`; the `pool` then holds its `connection`, whose `socket` may use
-//! `tls`. `peers` has the sockets between nodes, and `dns` looks up the nodes to join.
+//! For the API, a `listener` accepts a client, whose user the kernel may name (`owner`). The `pool`
+//! then holds its `connection`, whose `socket` may use `tls`. `access` says what the client may do
+//! at each moment, with the help of `accounts` and `local_users`. `peers` has the sockets between
+//! nodes, and `dns` looks up the nodes to join.
 
+pub(super) mod access;
 pub(super) mod accounts;
 pub(super) mod connection;
 pub(super) mod dns;
@@ -15,3 +17,4 @@ pub(super) mod pool;
 mod received;
 mod socket;
 mod tls;
+mod user_ids;

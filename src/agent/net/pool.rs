@@ -3,18 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::time::Duration;
 
 use mio::event::Event;
 use mio::{Interest, Registry, Token};
 
 use bellwether_api::{self as api, SocketRole};
 use bellwether_base::ident::RequestId;
-use bellwether_base::time::{Mono, Now};
+use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_base::timer::TimerQueue;
 use bellwether_http::{Body, Connection, Limits, ListenerSettings, Response};
 
+use super::access::{ApiAccess, Credentials, SocketUser};
 use super::connection::{Conn, ConnRequest};
-use super::listener::{AcceptedSocket, ApiAccess, Listener, SocketUser};
+use super::listener::{AcceptedSocket, Listener};
 use crate::agent::secrets::TokenFile;
 use crate::tls::{Server, Validity};
 
@@ -29,6 +31,8 @@ const HELD_MAX_BYTES: [usize; 3] = [16 * 1024 * 1024, 64 * 1024 * 1024, 64 * 102
 /// How often a TLS handshake that has begun goes before those that have not: for a second
 /// ClientHello, and for its end. A client that sends single bytes gains nothing further.
 const CONTINUATIONS_MAX: u8 = 2;
+/// How often the rights of callers with open requests are checked, apart from reloads and expiries.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 /// The first token of a connection. No token is used twice.
 pub(in crate::agent) const FIRST_TOKEN: usize = 1 << 20;
 
@@ -41,6 +45,10 @@ pub(in crate::agent) struct Conns {
     conns: BTreeMap<Token, Conn>,
     requests: BTreeMap<RequestId, Token>,
     timers: TimerQueue<Mono, Token>,
+    /// When [`Conns::review`] is due.
+    review_at: Option<Mono>,
+    /// The requests whose connections have broken since the last review.
+    orphans: Vec<RequestId>,
     /// The connections that did nothing when there were too many for the last time, each with
     /// whether its client takes no response, and since when.
     idle: BTreeSet<((bool, Mono), Token)>,
@@ -68,6 +76,8 @@ impl Conns {
             conns: BTreeMap::new(),
             requests: BTreeMap::new(),
             timers: TimerQueue::new(),
+            review_at: None,
+            orphans: Vec::new(),
             idle: BTreeSet::new(),
             handshakes: VecDeque::new(),
             next_token: FIRST_TOKEN,
@@ -91,7 +101,7 @@ impl Conns {
         check.count()
     }
 
-    /// Replaces the roles that new clients of the Unix sockets get.
+    /// Replaces the roles of the clients of the Unix sockets.
     pub(in crate::agent) fn set_socket_roles(&mut self, roles: Vec<(SocketUser, SocketRole)>) {
         self.access.guests.of_socket = roles;
     }
@@ -106,13 +116,50 @@ impl Conns {
         Some(self.access.tls.as_ref()?.validity())
     }
 
-    /// Takes the names of users that were found, and returns the connections that wait for one.
-    pub(in crate::agent) fn take_user_names(&mut self, now: Now) -> Vec<Token> {
-        if !self.access.users.poll(now.mono) {
-            return Vec::new();
+    /// Looks up the account of each local caller again.
+    pub(in crate::agent) fn forget_accounts(&mut self) {
+        self.access.users.forget();
+    }
+
+    /// Takes the accounts that were found, and returns whether [`Conns::review`] must be called.
+    pub(in crate::agent) fn needs_review(&mut self, now: Now) -> bool {
+        self.access.users.poll(now.mono) || self.review_at.is_some_and(|at| at <= now.mono)
+    }
+
+    /// Ends the requests and responses of callers that have lost their rights. Call this after each
+    /// change of the rules, too. Returns the connections that must then be pumped.
+    pub(in crate::agent) fn review(
+        &mut self,
+        now: Now,
+        wanted: &mut Vec<ConnRequest>,
+    ) -> Vec<Token> {
+        self.review_at = None;
+        // Their rights can no longer be checked, and nobody gets the response.
+        for id in self.orphans.drain(..) {
+            let response = Response::error(400, "incomplete", "the connection has broken");
+            wanted.push(ConnRequest::Revoke(id, Box::new(response)));
         }
-        let waiting = self.conns.iter().filter(|(_, conn)| conn.accepted.local.is_some());
-        waiting.map(|(token, _)| *token).collect()
+        let mut to_pump = Vec::new();
+        for (token, conn) in &mut self.conns {
+            if conn.has_head {
+                to_pump.push(*token);
+            }
+            if !conn.is_served() {
+                continue;
+            }
+            match (conn.revocation(&mut self.access, now), conn.request) {
+                (None, _) => {}
+                (Some(refusal), Some(id)) => {
+                    wanted.push(ConnRequest::Revoke(id, Box::new(refusal)));
+                }
+                (Some(_), None) => {
+                    conn.http.abort();
+                    to_pump.push(*token);
+                }
+            }
+            self.review_at = Some(next_review(self.review_at, conn.caller.expires, now));
+        }
+        to_pump
     }
 
     /// A message for each token that expires soon, if these have changed.
@@ -209,15 +256,18 @@ impl Conns {
                 let id = RequestId(self.next_request);
                 conn.request = Some(id);
                 self.requests.insert(id, token);
-                let caller = api::caller_for(&conn.accepted.caller, &request);
-                wanted.push(ConnRequest::Respond(id, caller, Box::new(request)));
+                wanted.push(ConnRequest::Respond(id, conn.caller.clone(), Box::new(request)));
             }
             if is_before_write {
                 conn.write(now);
             }
         }
+        if conn.is_served() || conn.has_head {
+            self.review_at = Some(next_review(self.review_at, conn.caller.expires, now));
+        }
         if let Some(request) = conn.bring_body(now, wanted) {
             self.requests.remove(&request);
+            self.orphans.push(request);
         }
         if let Some(stream) = conn.http.wants_stream() {
             wanted.push(ConnRequest::Piece(token, stream));
@@ -251,7 +301,7 @@ impl Conns {
     pub(in crate::agent) fn respond(
         &mut self,
         id: RequestId,
-        response: Response,
+        mut response: Response,
         now: Now,
         wanted: &mut Vec<ConnRequest>,
     ) -> Option<Token> {
@@ -265,10 +315,13 @@ impl Conns {
         };
         conn.request = None;
         conn.wants_body = false;
-        let response = match &conn.page {
-            Some(page) => page.share(response),
-            None => response,
-        };
+        if let Some(page) = &conn.page {
+            response = page.share(response);
+        }
+        // No cache may show a response to someone who has lost the right to it, or never had it.
+        if !response.headers.iter().any(|(name, _)| *name == "Cache-Control") {
+            response = response.header("Cache-Control", "no-store");
+        }
         conn.http.respond(response, now);
         if self.ending {
             conn.http.finish(now);
@@ -330,7 +383,7 @@ impl Conns {
     }
 
     pub(in crate::agent) fn poll_timeout(&self) -> Option<Mono> {
-        self.timers.next_deadline()
+        self.timers.next_deadline().into_iter().chain(self.review_at).min()
     }
 
     /// Ends every connection as soon as its client has all responses. Returns the connections,
@@ -357,7 +410,10 @@ impl Conns {
         {
             return;
         }
-        let conn = Conn::new(Connection::new(Arc::clone(&self.settings), now), accepted);
+        // The role decides whose memory the connection uses before its first request.
+        let caller = self.access.caller(&accepted.peer, &Credentials::None, now);
+        let caller = caller.unwrap_or_else(|| accepted.peer.without_rights());
+        let conn = Conn::new(Connection::new(Arc::clone(&self.settings), now), accepted, caller);
         self.conns.insert(token, conn);
         self.arm(token);
     }
@@ -408,6 +464,7 @@ impl Conns {
         wanted.extend(conn.streaming.map(ConnRequest::Cancel));
         if let Some(request) = conn.request {
             self.requests.remove(&request);
+            self.orphans.push(request);
             if conn.wants_body {
                 wanted.push(ConnRequest::Body(request, None));
             }
@@ -425,13 +482,18 @@ impl Conns {
     }
 }
 
+/// The next review if one is `planned` already, and the token of an open request `expires`.
+fn next_review(planned: Option<Mono>, expires: Option<Wall>, now: Now) -> Mono {
+    let left_ms = expires.and_then(|at| u64::try_from(at.0 - now.wall.0).ok());
+    let wait = left_ms.map_or(REVIEW_INTERVAL, Duration::from_millis).min(REVIEW_INTERVAL);
+    let at = now.mono + wait;
+    planned.map_or(at, |planned| planned.min(at))
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Write;
     use std::net::TcpStream;
-    use std::time::Duration;
-
-    use bellwether_base::time::Wall;
 
     use super::*;
     use crate::agent::net::local_users::LocalUsers;
@@ -520,6 +582,21 @@ mod tests {
         port.take_event();
         port.pump(Token(FIRST_TOKEN));
         assert_eq!(port.conns.conns.len(), 1);
+    }
+
+    #[test]
+    fn rights_are_reviewed_each_second_and_when_a_token_expires() {
+        let now = Now { mono: Mono(0), wall: Wall(5_000) };
+        let after = |ms| now.mono + Duration::from_millis(ms);
+        for (planned, expires, wanted) in [
+            (None, None, 1_000),
+            (None, Some(5_250), 250),
+            (None, Some(i64::MAX), 1_000),
+            (Some(100), Some(5_250), 100),
+            (Some(900), Some(5_250), 250),
+        ] {
+            assert_eq!(next_review(planned.map(after), expires.map(Wall), now), after(wanted));
+        }
     }
 
     #[test]

@@ -102,10 +102,10 @@ impl TlsSocket {
     }
 
     /// Decides about a request with the `current` settings, so that a reload also applies to open
-    /// connections.
+    /// connections. `None` stands for a request that has reached the API already.
     pub(super) fn admit(
         &mut self,
-        request: &Request,
+        request: Option<&Request>,
         current: &Rc<dyn Server>,
         now: Now,
     ) -> Admission {
@@ -126,8 +126,10 @@ impl TlsSocket {
         let checked = current.check_client(&**session, now.wall);
         self.server = Rc::clone(current);
         self.checked_until = if checked.is_ok() { Some(now.mono + CHECK_HOLDS) } else { None };
-        let is_open = matches!(request.method, Method::Get | Method::Head)
-            && OPEN_PATHS.contains(&request.path.as_str());
+        let is_open = request.is_some_and(|request| {
+            matches!(request.method, Method::Get | Method::Head)
+                && OPEN_PATHS.contains(&request.path.as_str())
+        });
         match checked {
             Ok(()) => Admission::Full,
             Err(_) if is_open => Admission::Anonymous,

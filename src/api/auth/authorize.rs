@@ -155,6 +155,21 @@ pub(crate) fn admit(
     Err(ApiError::new(ErrorCode::Forbidden, message))
 }
 
+/// The response to a request that was admitted for `admitted`, if that caller has lost any of
+/// these rights. `current` is the same caller now.
+pub fn revocation(admitted: &Caller, current: &Caller) -> Option<Response> {
+    if current.covers(admitted.role?, &admitted.scope) {
+        return None;
+    }
+    Some(if current.role.is_some() { revoked() } else { unknown_caller(current.origin).into() })
+}
+
+/// The response to a request whose caller has fewer rights than at its beginning.
+pub fn revoked() -> Response {
+    let message = "your rights have changed since this request began, and nothing was done";
+    ApiError::new(ErrorCode::Forbidden, message).into()
+}
+
 /// The response to a caller without any rights. It says how to get some.
 fn unknown_caller(origin: CallerOrigin) -> ApiError {
     let how = "bellwether help keygen says how to get one";

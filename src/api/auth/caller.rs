@@ -104,6 +104,23 @@ impl Caller {
         caller
     }
 
+    /// Each role of the caller with its scope.
+    pub(crate) fn roles(&self) -> impl Iterator<Item = (Role, &Scope)> {
+        let others = self.others.iter().map(|(role, scope)| (*role, scope));
+        self.role.map(|role| (role, &self.scope)).into_iter().chain(others)
+    }
+
+    /// Whether the caller may do all that `role` allows within `scope`.
+    pub(crate) fn covers(&self, role: Role, scope: &Scope) -> bool {
+        // Outside a scope with their user, only `admin` may change the jobs of that user.
+        let for_all =
+            if role == Role::Write && scope.user().is_some() { Role::Admin } else { role };
+        self.roles().any(|(own, own_scope)| {
+            (own.includes(role) && own_scope == scope)
+                || (own.includes(for_all) && !own_scope.is_limited())
+        })
+    }
+
     /// Whether the caller's role includes `role`.
     pub fn has(&self, role: Role) -> bool {
         self.role.is_some_and(|own| own.includes(role))

@@ -2,7 +2,7 @@
 //!
 //! The file has only the SHA-256 of each token, so nobody who reads it can call. A fast hash is
 //! enough, because `bellwether keygen token` makes tokens that nobody can guess. The agent reads
-//! the file and gives each request of a client to [`TokenCheck::caller`].
+//! the file and gives each request of a client to [`TokenCheck::check`].
 
 use core::fmt;
 use core::hint::black_box;
@@ -14,7 +14,7 @@ use ring::digest::{SHA256, digest};
 
 use bellwether_base::ident;
 use bellwether_base::text::from_base64;
-use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_base::time::{Mono, Wall};
 use bellwether_core::cron::civil::{format_utc, parse_rfc3339_strict};
 use bellwether_http::Request;
 
@@ -251,6 +251,14 @@ fn from_hex(text: &str) -> Option<TokenHash> {
     Some(hash)
 }
 
+/// The token of a request. [`TokenCheck::caller`] says what it allows at a given moment.
+#[derive(Clone, Debug)]
+pub struct CheckedToken {
+    from: IpAddr,
+    /// The hash and the name of the token.
+    found: Result<(TokenHash, String), TokenError>,
+}
+
 /// The tokens that are accepted, and how many wrong ones came lately.
 #[derive(Debug, Default)]
 pub struct TokenCheck {
@@ -311,47 +319,54 @@ impl TokenCheck {
         self.tokens.len()
     }
 
-    /// Finds out who sends `request` from the address `from`.
+    /// Finds the token of `request`, which comes from the address `from`.
     ///
     /// After too many wrong tokens from an address, only those are accepted that were accepted from
     /// there before. So nobody can guess quickly, and a client with a wrong token does not lock out
     /// the others behind the same proxy.
-    pub fn caller(&mut self, request: &Request, from: IpAddr, now: Now) -> Caller {
+    pub fn check(&mut self, request: &Request, from: IpAddr, now: Mono) -> CheckedToken {
         let from = from.to_canonical();
-        let refused = |why| {
-            Caller::new(None, CallerName::anonymous(Some(from)), CallerOrigin::WithoutToken(why))
-        };
         let mut sent = request.headers.all("Authorization");
         let credentials = match (sent.next(), sent.next()) {
-            (None, _) => return refused(TokenError::Missing),
+            (None, _) => return CheckedToken { from, found: Err(TokenError::Missing) },
             (Some(value), None) => Credentials::read(value),
             (Some(_), Some(_)) => None,
         };
-        let is_limited = self.is_limited(from, now.mono);
-        let found = credentials.and_then(|credentials| self.find(&credentials));
-        match found {
+        let is_limited = self.is_limited(from, now);
+        let found = match credentials.and_then(|credentials| self.find(&credentials)) {
             Some(token) if !is_limited || token.seen_at == Some(from) => {
                 token.seen_at = Some(from);
-                let who = CallerName {
-                    principal: Principal::Token(token.name.clone()),
-                    address: Some(from),
-                };
-                let TokenRights { role, scope, expires } = token.rights.clone();
-                match expires.filter(|at| *at <= now.wall) {
-                    Some(at) => Caller { who, ..refused(TokenError::Expired(at)) },
-                    None => {
-                        let caller = Caller::new(Some(role), who, CallerOrigin::WithToken);
-                        Caller { scope, expires, ..caller }
-                    }
-                }
+                Ok((token.hash, token.name.clone()))
             }
-            Some(_) => refused(TokenError::TooMany),
-            None if is_limited => refused(TokenError::TooMany),
+            Some(_) => Err(TokenError::TooMany),
+            None if is_limited => Err(TokenError::TooMany),
             None => {
-                self.count_wrong(from, now.mono);
-                refused(TokenError::Wrong)
+                self.count_wrong(from, now);
+                Err(TokenError::Wrong)
             }
+        };
+        CheckedToken { from, found }
+    }
+
+    /// Who has sent `token`, with the rights that it has at `now`.
+    pub fn caller(&self, token: &CheckedToken, now: Wall) -> Caller {
+        let refused = |who, why| Caller::new(None, who, CallerOrigin::WithoutToken(why));
+        let anonymous = CallerName::anonymous(Some(token.from));
+        let (hash, name) = match &token.found {
+            Ok(found) => found,
+            Err(why) => return refused(anonymous, *why),
+        };
+        let who = CallerName { principal: Principal::Token(name.clone()), ..anonymous };
+        let Some(line) = self.tokens.iter().find(|line| line.hash == *hash) else {
+            return refused(who, TokenError::Wrong);
+        };
+        let TokenRights { role, scope, expires } = line.rights.clone();
+        if let Some(at) = expires
+            && at <= now
+        {
+            return refused(who, TokenError::Expired(at));
         }
+        Caller { scope, expires, ..Caller::new(Some(role), who, CallerOrigin::WithToken) }
     }
 
     /// The line of a token. Takes equally long for all tokens, so that the time tells nothing about

@@ -8,9 +8,8 @@ use crate::{ApiAction, Call, Caller, Handled, Role, Scope};
 
 /// Handles `GET /v1/whoami`.
 pub(crate) fn show(call: &Call<'_>) -> Handled {
-    let Caller { role, scope, others, who, expires, .. } = call.peer;
-    let others = others.iter().map(|(role, scope)| (*role, scope));
-    let roles = role.map(|role| (role, scope)).into_iter().chain(others).map(shown).collect();
+    let Caller { who, expires, .. } = call.peer;
+    let roles = call.peer.roles().map(shown).collect();
     let name = who.short().into();
     let identity = Identity { name, roles, expires_at: *expires };
     Ok(ApiAction::Now(Response::json(200, identity.to_json())))

@@ -20,7 +20,8 @@ fn check(lines: &[(&str, Role, &str)]) -> TokenCheck {
 fn ask(check: &mut TokenCheck, Sent(ms, from, field): Sent<'_>) -> String {
     let now = Now { mono: Mono(ms * 1_000_000), wall: Wall(NOON.0 + ms as i64) };
     let request = request(&format!("GET /v1\nX: y\n{field}"));
-    let caller = check.caller(&request, from.parse().unwrap(), now);
+    let token = check.check(&request, from.parse().unwrap(), now.mono);
+    let caller = check.caller(&token, now.wall);
     match (caller.role, caller.origin) {
         (Some(role), CallerOrigin::WithToken) if caller.scope.is_limited() => {
             format!("{} for {}", role.name(), caller.scope)
@@ -234,4 +235,27 @@ fn a_mistake_in_a_token_file_is_told_with_its_line_and_without_its_text() {
     let from = "ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff";
     let who = ask(&mut check, Sent(0, from, "Authorization: Bearer t"));
     assert!(who.len() - "read ".len() <= store::ACTOR_MAX_BYTES, "{who}");
+}
+
+#[test]
+fn a_request_is_revoked_unless_its_caller_keeps_all_rights_that_it_had() {
+    let jobs = Scope::default().with_jobs("a*").unwrap();
+    let user = Scope::default().with_user("ann").unwrap();
+    let all = Scope::default();
+    for (before, after, status) in [
+        ((Role::Write, &all), (Some(Role::Write), &all), None),
+        ((Role::Run, &jobs), (Some(Role::Write), &all), None),
+        ((Role::Write, &user), (Some(Role::Admin), &all), None),
+        ((Role::Write, &user), (Some(Role::Write), &all), Some(403)),
+        ((Role::Admin, &all), (Some(Role::Write), &all), Some(403)),
+        ((Role::Run, &all), (Some(Role::Audit), &all), Some(403)),
+        ((Role::Write, &all), (Some(Role::Write), &jobs), Some(403)),
+        ((Role::Read, &jobs), (Some(Role::Read), &user), Some(403)),
+        ((Role::Read, &all), (None, &all), Some(401)),
+    ] {
+        let admitted = Caller { scope: before.1.clone(), ..peer(Some(before.0)) };
+        let current = Caller { scope: after.1.clone(), ..peer(after.0) };
+        let refusal = revocation(&admitted, &current);
+        assert_eq!(refusal.map(|refusal| refusal.status), status, "{before:?} {after:?}");
+    }
 }

@@ -38,8 +38,8 @@ const PIECE_BYTES: usize = 16 * 1024;
 const HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
 /// What the agent gets and sends in addition to [`SENT_FIELDS`] and [`RESPONSE_FIELDS`].
 const MORE_REQUEST_FIELD: &str = "Range";
-const MORE_RESPONSE_FIELDS: [&str; 3] =
-    ["Accept-Ranges", "Content-Range", bellwether_api::STALE_FIELD];
+const MORE_RESPONSE_FIELDS: [&str; 4] =
+    ["Accept-Ranges", "Cache-Control", "Content-Range", bellwether_api::STALE_FIELD];
 
 /// What all connections share.
 struct Gate<'a> {
@@ -190,7 +190,9 @@ impl<'a> Gate<'a> {
     fn check_secret(&self, request: &Request, stream: &TcpStream) -> Result<(), Response> {
         let from = stream.peer_addr().map_or(Ipv4Addr::LOCALHOST.into(), |peer| peer.ip());
         let mut tokens = self.tokens.lock().unwrap_or_else(PoisonError::into_inner);
-        match tokens.caller(request, from, clock::now()).role {
+        let now = clock::now();
+        let token = tokens.check(request, from, now.mono);
+        match tokens.caller(&token, now.wall).role {
             Some(_) => Ok(()),
             None => {
                 let message = "open the whole address that bellwether ui has printed";

@@ -57,6 +57,8 @@ pub enum Feature {
     Conditions,
     /// The key `run_as_uid` of a job.
     Accounts,
+    /// A leader drops a forwarded request whose caller has lost its rights.
+    Revocation,
 }
 
 impl Feature {
@@ -77,7 +79,11 @@ impl Feature {
             | Self::RunLimits
             | Self::Tracking => 7,
             Self::Controls => 8,
-            Self::Outcomes | Self::Leftovers | Self::Conditions | Self::Accounts => 9,
+            Self::Outcomes
+            | Self::Leftovers
+            | Self::Conditions
+            | Self::Accounts
+            | Self::Revocation => 9,
         }
     }
 

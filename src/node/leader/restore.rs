@@ -270,6 +270,9 @@ impl Leader {
             restoring.restore.free_names();
             return Ok(false);
         }
+        if cx.requests.is_revoked(restoring.request) {
+            return Err(api::revoked());
+        }
         if cx.lifecycle.is_leaving() {
             return Err(stopping());
         }

@@ -13,6 +13,7 @@ mod leftovers;
 mod outputs;
 mod pieces;
 mod reads;
+mod revocation;
 mod run_waits;
 mod scrapes;
 mod streams;
@@ -236,6 +237,12 @@ impl<'a> Responder<'a> {
             return;
         }
         let open = self.requests.table.close(id).unwrap_or_default();
+        // Only the node of the client knows why its rights have ended.
+        if let Some(refusal) = open.revoked
+            && response.status == 403
+        {
+            response = *refusal;
+        }
         let attempt = match open.origin {
             Origin::Node(forwarder) => return self.reply_to_node(forwarder, response),
             Origin::Client(attempt) => attempt,

@@ -98,6 +98,12 @@ impl LongBodies {
         self.sent.len()
     }
 
+    /// The leader that has the restore `id`, and the number of the request there.
+    pub(super) fn sent_to(&self, id: RequestId) -> Option<(NodeId, u64)> {
+        let sent = self.sent.iter().find(|sent| sent.request == id)?;
+        Some((sent.leader.0, sent.number))
+    }
+
     /// For how many requests this node keeps results for another node.
     pub(super) fn kept(&self) -> usize {
         self.kept.len()
@@ -165,6 +171,18 @@ impl Responder<'_> {
         sent.is_whole = piece.as_ref().is_some_and(|piece| piece.is_last);
         sent.late_at = self.view.now.mono + PIECE_WAIT;
         self.effects.send(to, PeerMessage::BodyPiece(number, at, piece));
+    }
+
+    /// Ends the forwarded restore `id` if the leader lacks a part of its body, so that it cannot
+    /// take effect. Returns whether it has ended it.
+    pub(super) fn break_off_restore(&mut self, id: RequestId) -> bool {
+        let all = &mut self.requests.bodies.sent;
+        let Some(at) = all.iter().position(|sent| sent.request == id && !sent.is_whole) else {
+            return false;
+        };
+        let sent = all.remove(at);
+        self.effects.send(sent.leader.0, PeerMessage::BodyPiece(sent.number, sent.pieces, None));
+        true
     }
 
     /// Handles the leader's response to a restore. A response without a body has the results of all

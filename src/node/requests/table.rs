@@ -34,6 +34,8 @@ pub(super) struct OpenRequest {
     pub(super) stale: Option<ErrorCode>,
     /// The client wants the end of the run that it starts, instead of the usual response.
     pub(super) run_wait: Option<Box<RunWait>>,
+    /// The caller has lost its rights, and gets this response unless its change is being made.
+    pub(super) revoked: Option<Box<Response>>,
     pub(super) wait: Wait,
 }
 
@@ -151,6 +153,13 @@ impl Table {
             Origin::Node(forwarder) => Some(forwarder),
             Origin::Client(_) => None,
         }
+    }
+
+    /// The request that a node has forwarded with its number.
+    pub(super) fn forwarded_by(&self, sender: (NodeId, u64)) -> Option<RequestId> {
+        // Forwarded requests have the highest IDs.
+        let mut forwarded = self.open.keys().rev().take(self.of_nodes).copied();
+        forwarded.find(|&id| self.forwarder(id).is_some_and(|it| (it.node, it.number) == sender))
     }
 
     pub(super) fn set_wait(&mut self, id: RequestId, wait: Wait) {

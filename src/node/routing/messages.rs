@@ -57,6 +57,7 @@ impl Node {
                     self.handle_request(client);
                 }
             }
+            PeerMessage::Revoked(number) => self.responder().revoke_forwarded((from, number)),
             PeerMessage::Response(number, applied, response) => {
                 self.responder().leader_responded(from, number, applied, *response);
             }

@@ -41,6 +41,7 @@ impl Node {
                     return;
                 }
             }
+            Input::Revoked(id, refusal) => self.responder().revoke(id, refusal),
             Input::Body(id, piece) => self.receive_body(id, piece),
             Input::Refused { peer, request, status } => {
                 self.responder().audit_refusal(&peer, &request, status);

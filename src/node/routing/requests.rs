@@ -23,7 +23,7 @@ impl Node {
     /// and nothing has changed.
     pub(super) fn handle_request(&mut self, client: ClientRequest) -> bool {
         let id = client.id;
-        if self.responder().refuse_misdirected(id) {
+        if self.responder().refuse_revoked(id) || self.responder().refuse_misdirected(id) {
             return false;
         }
         let client = match self.leading() {

@@ -305,6 +305,7 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
         ),
         (kill_leftovers(), 64, 0, LEFTOVER_BYTES[0]),
         (PeerMessage::Leftovers(3, Some(vec![leftover()])), 65, 0, LEFTOVER_BYTES[1]),
+        (PeerMessage::Revoked(3), 66, 0, "0300000000000000"),
         (PeerMessage::AuditWanted(LogName::Runs, 3), 46, 0, "01 0300000000000000"),
         (
             PeerMessage::AuditExcerpt(LogName::Changes, 3, Excerpt::Lines(b"c".to_vec())),
@@ -410,6 +411,7 @@ fn a_worker_may_send_only_messages_of_workers() {
         (PeerMessage::ReadIndex(1), false),
         (PeerMessage::SnapshotWanted(Index(1), 0), false),
         (forward(peer(), request()), false),
+        (PeerMessage::Revoked(1), false),
         (PeerMessage::BodyWanted(1, 0), false),
         (PeerMessage::BodyPiece(1, 0, None), false),
         (PeerMessage::ResponseWanted(1, 0), false),

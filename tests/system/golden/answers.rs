@@ -81,11 +81,12 @@ pub(crate) fn answers(
 /// One answer as text, in which the keys `without` have no values; see [`answers`].
 pub(crate) fn told(baseline: &Baseline, path: &str, reply: &Reply, without: &[&str]) -> String {
     let mut text = format!("{path}\n{}\n", reply.status);
-    // Masked texts may have other lengths, each answer has a date of its own, and lists did not
-    // have tags.
+    // Masked texts may have other lengths, each answer has a date of its own, lists did not
+    // have tags, and no answer had a rule for caches.
     let is_list = reply.header("transfer-encoding").is_some();
-    let varies =
-        |name: &str| ["content-length", "date"].contains(&name) || (is_list && name == "etag");
+    let varies = |name: &str| {
+        ["cache-control", "content-length", "date"].contains(&name) || (is_list && name == "etag")
+    };
     for (name, value) in reply.headers.iter().filter(|(name, _)| !varies(name)) {
         text.push_str(&format!("{name}: {value}\n"));
     }

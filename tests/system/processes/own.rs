@@ -1,6 +1,7 @@
 //! Users with the socket role `own`, who follow the manual.
 
-use super::users::start;
+use super::users::{GROUP, start};
+use crate::common::{Client, Connection, DEADLINE, as_user, program, wait_until};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
@@ -65,4 +66,40 @@ fn users_manage_their_own_jobs_which_run_as_themselves() {
     let (_, said) = shell(ALICE, "bellwether run nightl");
     assert!(said.contains("no job") && !said.contains("nightly"), "{said}");
     agent.unix().get("/v1/jobs/hello").expect(404);
+}
+
+#[test]
+fn a_process_loses_the_role_of_a_group_that_its_user_has_left() {
+    let shared = tempfile::tempdir().expect("a directory");
+    fs::set_permissions(shared.path(), Permissions::from_mode(0o777)).expect("it is ours");
+    let socket = shared.path().join("api.sock");
+    // The group of `as_user` has the number of the user.
+    let roles = "group:team write";
+    let args = ["--socket", socket.to_str().expect("a path"), "--socket-role", roles];
+    let Some((home, agent)) = start(&args) else { return };
+    let passwd = fs::read_to_string(home.path().join("passwd")).expect("it is there");
+    fs::write(home.path().join("passwd"), passwd + "carol:x:7000:6002::/:/bin/sh\n").expect("ours");
+    let set_members = |members: &str| {
+        let groups = format!("{GROUP}team:x:7000:{members}\n");
+        fs::write(home.path().join("group"), groups).expect("it is ours");
+        let mut reload = Command::new(program());
+        reload.args(["reload", "--data-dir"]).arg(agent.data_dir()).env_clear();
+        assert!(reload.output().expect("it runs").status.success());
+    };
+    let client = Client::Unix(socket.clone());
+    let connect = || as_user(7_000, || client.connect().expect("it listens"));
+    let status = |connection: &mut Connection| {
+        connection.send(b"GET /v1/jobs HTTP/1.1\r\nHost: a\r\n\r\n").expect("it is sent");
+        connection.reply("GET").expect("a reply").status
+    };
+    let mut open = connect();
+    set_members("carol");
+    wait_until(DEADLINE, "the group is found", || (status(&mut open) == 200).then_some(()));
+    let mut upload = connect();
+    let head = b"POST /v1/restore HTTP/1.1\r\nHost: a\r\nContent-Length: 99\r\n\r\n";
+    upload.send(head).expect("it is sent");
+    assert_eq!(status(&mut connect()), 200);
+    set_members("alice");
+    assert_eq!([status(&mut open), status(&mut connect())], [403, 403]);
+    upload.reply("POST").expect("a reply before the body").expect(403);
 }

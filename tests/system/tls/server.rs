@@ -141,7 +141,23 @@ fn a_client_certificate_is_a_gate_before_the_token() {
     let mut open = site.certificate.client(Some(&ann)).connect(at).expect("a handshake");
     site.check(&format!("chmod 600 tokens; {}", reload(&agent)), 0, "reloaded");
     assert!(get(&mut *open, "/v1/members").starts_with("200"));
+    let uploads = ["/v1/jobs", "/v1/restore"].map(|path| {
+        let mut upload = site.certificate.client(Some(&ann)).connect(at).expect("a handshake");
+        let head = format!(
+            "POST {path} HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer {TOKEN}\r\n\
+             Content-Length: 99\r\n\r\n"
+        );
+        assert!(get(&mut *upload, "/v1/members").starts_with("200"));
+        upload.write_all(head.as_bytes()).expect("it is open");
+        upload
+    });
+    assert!(get(&mut *open, "/v1/members").starts_with("200"));
     site.check(&format!("cp other.crt clients.crt; {}", reload(&agent)), 0, "reloaded");
+    for mut upload in uploads {
+        let mut status = [0; 12];
+        upload.read_exact(&mut status).expect("a response before the body");
+        assert_eq!(&status, b"HTTP/1.1 403");
+    }
     assert!(get(&mut *open, "/v1/members").contains("is not issued by a CA"));
     let eve = format!("{CURL} --cert eve.crt --key eve.key {token} https://{at}/v1/jobs");
     site.check(&eve, 0, "[] status 200");

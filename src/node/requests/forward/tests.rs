@@ -1,4 +1,5 @@
 mod reads;
+mod revocation;
 
 use bellwether_api::{Caller, Role};
 use bellwether_base::ident::Epoch;

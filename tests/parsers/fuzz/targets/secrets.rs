@@ -87,5 +87,7 @@ fn role(check: &mut TokenCheck, authorization: &str) -> Option<Role> {
         host: None,
         version_10: true,
     };
-    check.caller(&request, Ipv4Addr::LOCALHOST.into(), Now::default()).role
+    let now = Now::default();
+    let token = check.check(&request, Ipv4Addr::LOCALHOST.into(), now.mono);
+    check.caller(&token, now.wall).role
 }
