@@ -1,5 +1,6 @@
 //! The files of TLS: reads them, and says when the certificate of the API is about to expire.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
@@ -11,10 +12,13 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_core::cron::civil::format_utc;
 
 use super::secrets::{self, Reader};
-use crate::tls::{self, Identity, Pem, Server, Validity};
+use crate::tls::{self, Identity, Lifetime, Pem, Server, Validity};
 
 /// Maximum size of a file with certificates, in bytes. The trust store of a system fits.
 const FILE_MAX_BYTES: u64 = 4 << 20;
+/// The same for a directory, which may have each certificate under several names.
+const DIRECTORY_MAX_BYTES: usize = 16 << 20;
+const DIRECTORY_FILES_MAX: usize = 4_096;
 const DAY_MS: i64 = 86_400_000;
 /// How long before its end a certificate causes a warning.
 const WARN_BEFORE_MS: i64 = 14 * DAY_MS;
@@ -38,13 +42,14 @@ impl TlsFiles {
     ///
     /// # Errors
     /// A message that describes the first unusable file and how to correct it.
-    pub(crate) fn read(&self, reader: Reader) -> Result<Box<dyn Server>, String> {
-        for path in self.client_cas.iter().chain([&self.certificate]) {
+    pub(crate) fn read(&self, reader: Reader, now: Wall) -> Result<Box<dyn Server>, String> {
+        let identity = self.read_identity(reader)?;
+        let mut client_cas = None;
+        if let Some(path) = &self.client_cas {
             check_access(path, reader)?;
+            client_cas = Some(read_public(path)?);
         }
-        let identity = read_identity(&self.certificate, &self.key, reader)?;
-        let client_cas = self.client_cas.as_deref().map(read_public).transpose()?;
-        tls::server(&identity, client_cas.as_ref())
+        tls::server(&identity, client_cas.as_ref(), now)
     }
 
     /// Reads all files.
@@ -52,24 +57,28 @@ impl TlsFiles {
     /// # Errors
     /// Those of [`TlsFiles::read`], and a message if the certificate is not valid at `now`.
     pub(crate) fn read_valid(&self, reader: Reader, now: Wall) -> Result<Box<dyn Server>, String> {
-        let server = self.read(reader)?;
-        self.date_error(server.validity(), now).map_or(Ok(server), Err)
+        if_valid(self.read(reader, now)?, now)
     }
 
-    /// What is wrong with the dates of the certificate at `now`.
-    pub(crate) fn date_error(&self, validity: Validity, now: Wall) -> Option<String> {
-        Some(format!("{}: a certificate {}", shown(&self.certificate), validity.error(now)?))
+    /// Reads the files with the certificate and its key, but does not look into them.
+    pub(super) fn read_identity(&self, reader: Reader) -> Result<Identity, String> {
+        check_access(&self.certificate, reader)?;
+        read_identity(&self.certificate, &self.key, reader)
     }
+}
 
-    /// A warning if the certificate is valid at `now`, but not for much longer.
-    pub(crate) fn date_warning(&self, validity: Validity, now: Wall) -> Option<String> {
-        if !(warn_from(validity)..=validity.until).contains(&now) {
-            return None;
-        }
-        let name = shown(&self.certificate);
-        let until = format_utc(validity.until);
-        Some(format!("{name}: a certificate expires at {until}; renew it and reload the agent"))
+/// Refuses a server whose certificate is not valid at `now`.
+pub(super) fn if_valid(server: Box<dyn Server>, now: Wall) -> Result<Box<dyn Server>, String> {
+    server.lifetime().error(now).map_or(Ok(server), Err)
+}
+
+/// A warning if the certificate is valid at `now`, but not for much longer.
+pub(super) fn date_warning(lifetime: &Lifetime, now: Wall) -> Option<String> {
+    let Lifetime { validity, first_to_end, .. } = lifetime;
+    if !(warn_from(*validity)..=validity.until).contains(&now) {
+        return None;
     }
+    Some(format!("{first_to_end} expires at {}; renew it", format_utc(validity.until)))
 }
 
 /// When to look at the dates of the certificate again: when they mean something else, and else
@@ -111,7 +120,7 @@ fn warn_from(Validity { from, until }: Validity) -> Wall {
 /// A message that describes what is wrong with a file and how to correct it.
 pub(crate) fn read_identity(chain: &Path, key: &Path, reader: Reader) -> Result<Identity, String> {
     let chain = read_public(chain)?;
-    let bytes = secrets::read_private(key, reader)?.into_bytes();
+    let bytes = secrets::read_private_bytes(key, reader)?;
     Ok(Identity { chain, key: Pem { name: shown(key), bytes } })
 }
 
@@ -136,6 +145,39 @@ pub(crate) fn read_public(path: &Path) -> Result<Pem, String> {
     Ok(Pem { name, bytes })
 }
 
+/// Reads the files in a directory of a trust store, in the order of their names. Returns also why
+/// others cannot be read.
+///
+/// # Errors
+/// If the directory has more than a trust store can have.
+pub(crate) fn read_directory(path: &Path) -> Result<(Vec<Pem>, Vec<String>), String> {
+    let name = shown(path);
+    let entries = match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().take(DIRECTORY_FILES_MAX + 1),
+        Err(error) => return Ok((Vec::new(), vec![format!("{name}: cannot be read: {error}")])),
+    };
+    let paths: BTreeSet<PathBuf> = entries.map(|entry| entry.path()).collect();
+    if paths.len() > DIRECTORY_FILES_MAX {
+        return Err(format!("{name}: has more than {DIRECTORY_FILES_MAX} files"));
+    }
+    let mut files = Vec::new();
+    let mut errors = Vec::new();
+    let mut bytes = 0;
+    for path in paths {
+        match read_public(&path) {
+            Ok(file) => {
+                bytes += file.bytes.len();
+                files.push(file);
+            }
+            Err(error) => errors.push(error),
+        }
+        if bytes > DIRECTORY_MAX_BYTES {
+            return Err(format!("{name}: has more than {DIRECTORY_MAX_BYTES} bytes"));
+        }
+    }
+    Ok((files, errors))
+}
+
 /// Refuses a file with certificates that every user can change, or that the agent cannot read.
 fn check_access(path: &Path, reader: Reader) -> Result<(), String> {
     // Reading the file reports this error.
@@ -144,7 +186,8 @@ fn check_access(path: &Path, reader: Reader) -> Result<(), String> {
     let mode = found.mode();
     let is_unreadable = match reader {
         Reader::Agent(uid, gid) if uid != 0 && uid != found.uid() => {
-            mode & if gid == found.gid() { 0o040 } else { 0o004 } == 0
+            let is_member = gid == found.gid() || reader.groups().contains(&found.gid());
+            mode & if is_member { 0o040 } else { 0o004 } == 0
         }
         Reader::Agent(..) | Reader::Myself | Reader::UnknownAgent => false,
     };
@@ -169,10 +212,11 @@ mod tests {
 
     #[test]
     fn a_warning_begins_before_the_end_and_the_timer_fires_at_each_change() {
-        let files = TlsFiles { certificate: "c".into(), key: "k".into(), client_cas: None };
         let day = |days: i64, ms: i64| Wall(days * DAY_MS + ms);
         for (life_days, warn_day) in [(365, 351), (90, 76), (5, 4)] {
             let validity = Validity { from: day(0, 0), until: day(life_days, 0) };
+            let lifetime =
+                Lifetime { validity, last_to_begin: "a".into(), first_to_end: "b".into() };
             let mut timer = ExpiryTimer::default();
             for (now, fires, warns, fails) in [
                 (day(0, -1), true, false, true),
@@ -188,11 +232,28 @@ mod tests {
             ] {
                 let found = (
                     timer.fires(validity, now),
-                    files.date_warning(validity, now).is_some(),
-                    files.date_error(validity, now).is_some(),
+                    date_warning(&lifetime, now).is_some(),
+                    lifetime.error(now).is_some(),
                 );
                 assert_eq!(found, (fires, warns, fails), "{life_days} days, {now:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_directory_of_certificates_has_limits() {
+        for (count, bytes, wanted) in [
+            (4, FILE_MAX_BYTES, Ok(4)),
+            (5, FILE_MAX_BYTES, Err("16777216 bytes")),
+            (DIRECTORY_FILES_MAX + 1, 0, Err("4096 files")),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            for number in 0..count {
+                File::create(dir.path().join(number.to_string())).unwrap().set_len(bytes).unwrap();
+            }
+            let found = read_directory(dir.path()).map(|(files, _)| files.len());
+            let error = |limit| format!("{}: has more than {limit}", dir.path().display());
+            assert_eq!(found, wanted.map_err(error));
         }
     }
 

@@ -21,7 +21,7 @@ use super::disk::datadir::{AGREED, Birth, BootError, LOCK};
 use super::disk::storage::SEGMENTS_DIR;
 use super::net::peers::Port;
 use super::secrets::{self, Reader};
-use super::{AgentSettings, FileZones, startup};
+use super::{AgentSettings, FileZones, certificates, startup};
 
 /// The errors in the files that `settings` name, for `reader`.
 pub(crate) fn files(settings: &AgentSettings, reader: Reader) -> Vec<String> {
@@ -39,7 +39,10 @@ pub(crate) fn files(settings: &AgentSettings, reader: Reader) -> Vec<String> {
         let now = clock::now().wall;
         match files.read_valid(reader, now) {
             Ok(server) => {
-                files.date_warning(server.validity(), now).inspect(|warning| warn!("{warning}"));
+                let expiry = certificates::date_warning(server.lifetime(), now);
+                for warning in server.warnings().iter().chain(&expiry) {
+                    warn!("{warning}");
+                }
             }
             Err(error) => errors.push(error),
         }

@@ -35,7 +35,7 @@ use bellwether_sys::process::ProcessEnd;
 use bellwether_sys::signal::SignalPipe;
 
 use super::ChangedSettings;
-use super::certificates::{ExpiryTimer, TlsFiles};
+use super::certificates::TlsFiles;
 use super::disk::audit::AuditWriter;
 use super::disk::read::Read;
 use super::disk::{Disk, DiskTask};
@@ -50,6 +50,7 @@ use super::processes::launcher_client::LauncherLink;
 use super::processes::orphans;
 use super::processes::orphans::{ProcessFate, Watches};
 use super::processes::output_log::Publisher;
+use super::renewal::CertificateWatch;
 use super::startup::FIRST_LISTENER;
 use super::systemd::ServiceManager;
 use super::timezone::FileZones;
@@ -111,7 +112,7 @@ pub(super) struct Agent<'a> {
     mail_password_file: Option<PathBuf>,
     /// The files of TLS, which are read again on SIGHUP.
     tls_files: Option<TlsFiles>,
-    expiry: ExpiryTimer,
+    certificate: Option<CertificateWatch>,
     /// The time zones of the node, which are read again on SIGHUP.
     zones: Rc<FileZones>,
     /// The setting, which overrides the time zone of the system.
@@ -137,7 +138,7 @@ impl Agent<'_> {
         self.effects();
         self.read_tokens("the tokens were read");
         self.apply_socket_roles();
-        self.watch_expiry();
+        self.watch_certificate();
         self.watch_clock();
         while !self.is_over() {
             let timeout = self.timeout();
@@ -217,7 +218,7 @@ impl Agent<'_> {
         if self.is_tick_due() {
             self.input(Input::Tick);
         }
-        self.watch_expiry();
+        self.watch_certificate();
         self.accept();
         self.dirty.extend(self.conns.handle_timeouts(self.now));
         self.shake_hands();
@@ -433,7 +434,7 @@ impl Agent<'_> {
 
     fn take_measures(&mut self) {
         for (request, measures) in self.meter.take(self.now.mono) {
-            let certificate_expiry = self.conns.validity().map(|validity| validity.until);
+            let certificate_expiry = self.conns.tls().map(|tls| tls.lifetime().validity.until);
             let responses = self.conns.responses;
             let measures = SystemMeasures { responses, certificate_expiry, ..measures };
             self.input(Input::Measured(request, Box::new(measures)));
@@ -524,7 +525,7 @@ impl Agent<'_> {
             self.meter.poll_timeout(),
             self.peers.as_ref().and_then(PeerSockets::poll_timeout),
             self.accept_again_at,
-            self.expiry.poll_timeout(self.now),
+            self.certificate.as_ref().and_then(|watch| watch.expiry.poll_timeout(self.now)),
             self.manager.poll_timeout(),
             self.stop_by,
             self.exit_by,

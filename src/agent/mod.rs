@@ -13,6 +13,7 @@ mod metrics;
 mod net;
 mod processes;
 mod programs;
+mod renewal;
 pub(crate) mod secrets;
 mod startup;
 mod systemd;

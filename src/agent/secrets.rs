@@ -2,16 +2,20 @@
 //!
 //! A secret that other users can read or change protects nothing. Such a file is therefore refused,
 //! and the message contains the command that corrects the permissions. No message shows the content
-//! of a file.
+//! of a file. A text may have byte-order marks, which editors put before each of its joined parts.
 
+use std::ffi::CString;
 use std::fmt;
 use std::fs::{self, File};
 use std::io::Read;
+use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::StatVfsMountFlags;
+
 use bellwether_api::ApiToken;
-use bellwether_base::text::escape_control;
+use bellwether_base::text::{escape_control, other_format};
 use bellwether_consensus::mesh::seal::{KeyPurpose, Keyring, Keys};
 use bellwether_sys::{self as sys, user};
 
@@ -21,6 +25,9 @@ const FILE_MAX_BYTES: u64 = 256 << 10;
 const OF_OTHERS: u32 = 0o066;
 /// The bit among them that lets the members of a group read it.
 const GROUP_READS: u32 = 0o040;
+/// Where a file system is read-only, no command can correct the permissions.
+const FOR_VOLUMES: &str = "on a volume of a container, set defaultMode: 0440 and fsGroup in \
+                           Kubernetes, or mode: 0400 and uid in Docker";
 
 /// The sources of this node's keys. All are `None` in a cluster without keys.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -61,6 +68,24 @@ pub(crate) enum Reader {
     Agent(u32, u32),
     /// An agent whose user is not known. It is taken to be the owner of the file, or in its group.
     UnknownAgent,
+}
+
+impl Reader {
+    /// Its supplementary groups. For another user, this may wait for a name service.
+    pub(super) fn groups(self) -> Vec<u32> {
+        let of_account = |uid, gid| {
+            let name = user::look_up(uid).ok()??.name;
+            user::groups(&CString::new(name.into_vec()).ok()?, gid).ok()
+        };
+        match self {
+            Self::Myself => {
+                let groups = rustix::process::getgroups().unwrap_or_default();
+                groups.iter().map(|group| group.as_raw()).collect()
+            }
+            Self::Agent(uid, gid) => of_account(uid, gid).unwrap_or_default(),
+            Self::UnknownAgent => Vec::new(),
+        }
+    }
 }
 
 /// Reads all keys.
@@ -104,7 +129,11 @@ pub(crate) struct TokenFile {
 /// Reads the tokens in one file, which must be private.
 pub(crate) fn read_token_file(path: &Path, reader: Reader) -> TokenFile {
     let (bytes, error) = read_bytes(path, reader).unwrap_or_else(|error| (Vec::new(), Some(error)));
-    let (tokens, in_lines) = ApiToken::parse_file(&String::from_utf8_lossy(&bytes));
+    if let Some(format) = other_format(&bytes) {
+        let errors = error.into_iter().chain([format!("{}: {format}", shown(path))]);
+        return TokenFile { tokens: Vec::new(), errors: errors.collect() };
+    }
+    let (tokens, in_lines) = ApiToken::parse_file(&without_marks(&String::from_utf8_lossy(&bytes)));
     let in_lines = in_lines.iter().map(|error| format!("{}:{error}", shown(path)));
     TokenFile { tokens, errors: error.into_iter().chain(in_lines).collect() }
 }
@@ -121,17 +150,33 @@ fn shown(path: &Path) -> String {
     escape_control(&path.to_string_lossy())
 }
 
-/// Reads a file that no other user can read or change.
+/// Reads a text that no other user can read or change.
 ///
 /// # Errors
 /// A message that describes what is wrong with the file and how to correct it.
 pub(crate) fn read_private(path: &Path, reader: Reader) -> Result<String, String> {
-    match read_bytes(path, reader)? {
-        (_, Some(exposure)) => Err(exposure),
-        (bytes, None) => {
-            String::from_utf8(bytes).map_err(|_| format!("{}: is not UTF-8", shown(path)))
-        }
+    text_of(&read_private_bytes(path, reader)?).map_err(|why| format!("{}: {why}", shown(path)))
+}
+
+/// The same for a file in any encoding.
+pub(super) fn read_private_bytes(path: &Path, reader: Reader) -> Result<Vec<u8>, String> {
+    let (bytes, exposure) = read_bytes(path, reader)?;
+    exposure.map_or(Ok(bytes), Err)
+}
+
+/// The text in a file with keys, a token or a password.
+///
+/// # Errors
+/// A clause that says what it is instead, and shows none of its bytes.
+pub(crate) fn text_of(bytes: &[u8]) -> Result<String, &'static str> {
+    if let Some(format) = other_format(bytes) {
+        return Err(format);
     }
+    str::from_utf8(bytes).map(without_marks).map_err(|_| "is not UTF-8")
+}
+
+fn without_marks(text: &str) -> String {
+    text.split_inclusive('\n').map(|line| line.trim_start_matches('\u{feff}')).collect()
 }
 
 /// The content of a file, and an error message if its permissions are wrong.
@@ -143,8 +188,14 @@ fn read_bytes(path: &Path, reader: Reader) -> Result<(Vec<u8>, Option<String>), 
     if !found.is_file() {
         return Err(format!("{name}: is not a file"));
     }
+    let error = |found: &fs::Metadata, user, groups: Vec<u32>| {
+        let error = access_error(&name, (found.uid(), found.gid()), found.mode(), user, &groups)?;
+        let mount = rustix::fs::statvfs(path);
+        let is_read_only = mount.is_ok_and(|it| it.f_flag.contains(StatVfsMountFlags::RDONLY));
+        Some(if is_read_only { format!("{error}; {FOR_VOLUMES}") } else { error })
+    };
     let me = Reader::Agent(user::uid(), user::gid());
-    let remedy = || access_error(&name, (found.uid(), found.gid()), found.mode(), me);
+    let remedy = || error(&found, me, Reader::Myself.groups());
     let file = File::open(path).map_err(|error| remedy().unwrap_or_else(|| failed(error)))?;
     let found = file.metadata().map_err(failed)?;
     let mut bytes = Vec::new();
@@ -155,8 +206,7 @@ fn read_bytes(path: &Path, reader: Reader) -> Result<(Vec<u8>, Option<String>), 
     if found.uid() == 0 && is_only_for(&sys::file::access_acl(&file), reader) {
         return Ok((bytes, None));
     }
-    let error = access_error(&name, (found.uid(), found.gid()), found.mode(), reader);
-    Ok((bytes, error))
+    Ok((bytes, error(&found, reader, reader.groups())))
 }
 
 /// Whether `acl` lets `reader` read the file, and gives nothing to anybody else but the owner.
@@ -179,9 +229,15 @@ fn is_only_for(acl: &[u8], reader: Reader) -> bool {
 }
 
 /// What is wrong with the permissions of the file `name`, and the command that corrects them.
-/// `owner` is its user and group. A file of root may be readable by the group of the agent: so a
-/// service gets its keys, and a pod its secrets.
-fn access_error(name: &str, owner: (u32, u32), mode: u32, reader: Reader) -> Option<String> {
+/// `owner` is its user and group. A file of root may be readable by the group of the agent or one
+/// of its supplementary `groups`: so a service gets its keys, and a pod its secrets.
+fn access_error(
+    name: &str,
+    owner: (u32, u32),
+    mode: u32,
+    reader: Reader,
+    groups: &[u32],
+) -> Option<String> {
     const NOT_ROOT: u32 = u32::MAX;
     let (uid, gid) = match reader {
         Reader::Myself => (user::uid(), user::gid()),
@@ -190,7 +246,16 @@ fn access_error(name: &str, owner: (u32, u32), mode: u32, reader: Reader) -> Opt
         Reader::UnknownAgent => owner,
     };
     let needs_group = owner.0 == 0 && uid != 0;
-    let is_shared = needs_group && owner.1 == gid;
+    let is_member = needs_group && owner.1 == gid || owner.1 != 0 && groups.contains(&owner.1);
+    let is_shared = owner.0 == 0 && is_member;
+    if owner.0 == 0 && owner.1 != 0 && !is_shared && mode & OF_OTHERS == GROUP_READS {
+        // A command that changes the file would take it from the other members of its group.
+        let group = group_name(owner.1);
+        return Some(format!(
+            "{name}: can be read by the group {group}, to which the user {uid} does not belong; \
+             add the user to that group, or give it a private copy of the file"
+        ));
+    }
     let forbidden = if is_shared { OF_OTHERS & !GROUP_READS } else { OF_OTHERS };
     let is_unreadable = needs_group && !(is_shared && mode & GROUP_READS != 0);
     let chmod = match (needs_group, is_shared) {
@@ -208,6 +273,14 @@ fn access_error(name: &str, owner: (u32, u32), mode: u32, reader: Reader) -> Opt
         return None;
     };
     Some(format!("{name}: {why}; to fix it: {command} '{name}'"))
+}
+
+/// The name of a local group, and else its number. A name service might keep the caller waiting.
+fn group_name(gid: u32) -> String {
+    let number = gid.to_string();
+    let groups = fs::read_to_string("/etc/group").unwrap_or_default();
+    let line = groups.lines().find(|line| line.split(':').nth(2) == Some(&number));
+    line.and_then(|line| line.split(':').next()).map_or(number, escape_control)
 }
 
 #[cfg(test)]
@@ -268,7 +341,14 @@ mod tests {
             (agent, (0, 70), 0o644, Some("chmod 640")),
             (agent, (0, 0), 0o600, Some("chgrp 70 'f' && chmod 640")),
             (agent, (0, 0), 0o602, Some("chgrp 70 'f' && chmod 640")),
-            (agent, (0, 80), 0o640, Some("chgrp 70 'f' && chmod 640")),
+            (agent, (0, 80), 0o600, Some("chgrp 70 'f' && chmod 640")),
+            (agent, (0, 0), 0o640, Some("chgrp 70 'f' && chmod 640")),
+            (agent, (0, 90), 0o640, None),
+            (agent, (0, 90), 0o600, Some("chmod 640")),
+            (agent, (0, 90), 0o660, Some("chmod 640")),
+            (agent, (7, 90), 0o640, Some("chmod 600")),
+            (Reader::Agent(0, 0), (0, 90), 0o440, None),
+            (Reader::Agent(0, 0), (0, 0), 0o640, Some("chmod 600")),
             (agent, (7, 70), 0o640, Some("chmod 600")),
             (agent, (7, 70), 0o620, Some("chmod 600")),
             (agent, (7, 70), 0o604, Some("chmod 600")),
@@ -280,14 +360,35 @@ mod tests {
             (unknown, (0, 70), 0o644, Some("chmod 640")),
             (unknown, (0, 0), 0o640, Some("chmod 600")),
         ] {
-            let error = access_error("f", owner, 0o100_000 | mode, reader);
+            let error = access_error("f", owner, 0o100_000 | mode, reader, &[0, 90]);
             let found = error.as_deref().and_then(|error| error.rsplit(": ").next());
             let wanted = command.map(|command| format!("{command} 'f'"));
             assert_eq!(found, wanted.as_deref(), "{reader:?} {owner:?} {mode:o}");
         }
+        let foreign = access_error("f", (0, 987_654), 0o640, agent, &[90]).unwrap();
+        assert!(foreign.contains("group 987654, to which the user 7 does not"), "{foreign}");
+        assert_eq!(group_name(0), "root");
         let open = file(&generate([1; 32]), 0o644);
         let said = read_file(open.path(), KeyPurpose::Server, Reader::Myself).unwrap_err();
         assert!(said.ends_with(&format!("chmod 600 '{}'", open.path().display())), "{said}");
+    }
+
+    #[test]
+    fn byte_order_marks_are_ignored_and_utf_16_is_named() {
+        let me = Reader::Myself;
+        let joined = |lines: [String; 2]| {
+            file(&lines.map(|line| format!("\u{feff}{line}\r\n")).concat(), 0o600)
+        };
+        let keys = joined([generate([1; 32]), generate([2; 32])]);
+        assert_eq!(read_file(keys.path(), KeyPurpose::Gossip, me).unwrap().ids().count(), 2);
+        let tokens = joined(["1", "2"].map(|digit| format!("ann read {}", digit.repeat(64))));
+        let TokenFile { tokens, errors } = read_token_file(tokens.path(), me);
+        assert_eq!((tokens.len(), errors), (2, vec![]));
+        let password = file("\u{feff} a\u{feff}b\r\n", 0o600);
+        assert_eq!(read_password(password.path(), me).unwrap(), " a\u{feff}b");
+        let wide = file("a\0b\0", 0o600);
+        assert!(read_password(wide.path(), me).unwrap_err().contains("this is UTF-16"));
+        assert!(read_token_file(wide.path(), me).errors.concat().contains("this is UTF-16"));
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! Stands in for `engine` in a program without the Cargo feature `tls`.
 
+use bellwether_base::time::Wall;
+
 use super::{Client, Identity, NOT_BUILT, Pem, Server, Trusted};
 
 /// Refuses to make a server.
 ///
 /// # Errors
 /// Always.
-pub fn server(_: &Identity, _: Option<&Pem>) -> Result<Box<dyn Server>, String> {
+pub fn server(_: &Identity, _: Option<&Pem>, _: Wall) -> Result<Box<dyn Server>, String> {
     Err(NOT_BUILT.into())
 }
 

@@ -48,9 +48,58 @@ pub enum Trusted {
     Authorities(Pem),
     /// Only the one that has the first certificate in this file, under any name.
     Exactly(Pem),
+    /// Like `Authorities`, for the files of a trust store.
+    System {
+        /// Where they are, for messages.
+        name: String,
+        /// Some of them may have no certificate.
+        files: Vec<Pem>,
+    },
 }
 
-/// The time in which all certificates of a chain are valid. It includes both ends.
+impl Trusted {
+    /// Where the certificates are, for messages.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Authorities(file) | Self::Exactly(file) => &file.name,
+            Self::System { name, .. } => name,
+        }
+    }
+}
+
+/// A certificate in the file for clients.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ListedCertificate {
+    /// Its subject, such as `O=Shop, CN=ann`, without control characters and shortened if long.
+    pub subject: String,
+    /// Its fingerprint, as `openssl x509 -fingerprint -sha256` prints it.
+    pub sha256: String,
+    /// Whether it also admits the certificates that it has issued.
+    pub is_ca: bool,
+}
+
+/// When peers accept a chain: while its first certificate is valid, and the intermediate CA that
+/// has issued it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Lifetime {
+    /// That time.
+    pub validity: Validity,
+    /// The file, line and name of the certificate that begins it, as the subject of a sentence.
+    pub last_to_begin: String,
+    /// The same for the one that ends it.
+    pub first_to_end: String,
+}
+
+impl Lifetime {
+    /// Which certificate is not valid at `now`, and why.
+    pub fn error(&self, now: Wall) -> Option<String> {
+        let is_over = now > self.validity.until;
+        let which = if is_over { &self.first_to_end } else { &self.last_to_begin };
+        Some(format!("{which} {}", self.validity.error(now)?))
+    }
+}
+
+/// The time in which a certificate is valid. It includes both ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Validity {
     /// Its beginning.
@@ -60,6 +109,11 @@ pub struct Validity {
 }
 
 impl Validity {
+    /// Whether `now` is in this time.
+    pub fn includes(self, now: Wall) -> bool {
+        (self.from..=self.until).contains(&now)
+    }
+
     /// What is wrong at `now`, as the predicate of a sentence about a certificate.
     pub fn error(self, now: Wall) -> Option<String> {
         if now > self.until {
@@ -81,7 +135,19 @@ pub trait Server: Debug {
     fn accept(&self) -> io::Result<Box<dyn Session>>;
 
     /// When the certificate is valid.
-    fn validity(&self) -> Validity;
+    fn lifetime(&self) -> &Lifetime;
+
+    /// A message with file and line for each part of the files that is of no use.
+    fn warnings(&self) -> &[String];
+
+    /// The certificates in the file for clients, in its order; none if clients need no certificate.
+    fn listed_clients(&self) -> Vec<ListedCertificate>;
+
+    /// A server with another certificate that accepts the same clients.
+    ///
+    /// # Errors
+    /// Those of [`server`].
+    fn renewed(&self, identity: &Identity, now: Wall) -> Result<Box<dyn Server>, String>;
 
     /// Checks the client of `session`, which may come from an earlier `Server`. A handshake only
     /// proves that the client has the key of its certificate, so that a client without a valid one
@@ -140,6 +206,12 @@ pub trait Client {
     /// # Errors
     /// A message that says what to do.
     fn connect(&self, host: &str, socket: Box<dyn Stream>) -> Result<Box<dyn Stream>, String>;
+
+    /// A message with file and line for each part of the user's files that is of no use.
+    fn warnings(&self) -> &[String];
+
+    /// The same for the trust store of the system.
+    fn remarks(&self) -> &[String];
 }
 
 /// A connection in both directions.

@@ -35,6 +35,7 @@ const PLACES: [(&str, &[&str]); 6] = [
             "src/consensus/journal/snapshot.rs",
             "src/core/audit/chain.rs",
             "src/api/auth/tokens.rs",
+            "src/tls/engine/trust.rs",
         ],
     ),
 ];

@@ -22,7 +22,7 @@ impl Agent<'_> {
         report.errors.extend(self.read_keys());
         report.errors.extend(self.read_tokens("the tokens were read again"));
         report.errors.extend(self.read_mail_password());
-        report.errors.extend(self.read_tls_files());
+        self.read_tls_files(&mut report);
         self.review_rights();
         report.send(&self.dir, RELOAD_SOCKET);
     }

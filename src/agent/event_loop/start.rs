@@ -23,7 +23,6 @@ use bellwether_sys::{limits, process};
 use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
-use crate::agent::certificates::ExpiryTimer;
 use crate::agent::disk::audit::AuditWriter;
 use crate::agent::disk::datadir::{Files, OpenDirectory};
 use crate::agent::disk::space::Room;
@@ -36,6 +35,7 @@ use crate::agent::net::pool::Conns;
 use crate::agent::processes::launcher_client::LauncherLink;
 use crate::agent::processes::orphans::Watches;
 use crate::agent::processes::output_log::Publisher;
+use crate::agent::renewal::CertificateWatch;
 use crate::agent::secrets::Reader;
 use crate::agent::systemd::ServiceManager;
 use crate::agent::timezone::FileZones;
@@ -44,6 +44,8 @@ use crate::tls::Server;
 
 /// Number of descriptors that are reserved for everything except API connections.
 const DESCRIPTORS_KEPT: u64 = 64;
+
+type WatchedServer = (Rc<dyn Server>, CertificateWatch);
 
 impl<'a> Agent<'a> {
     /// Opens everything that an agent needs, including the data directory if it is not `opened`
@@ -56,7 +58,7 @@ impl<'a> Agent<'a> {
         let (signals, files_max) = prepare_process()?;
         let poll = Poll::new().map_err(failed("wait for events"))?;
         let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(failed("make a waker"))?);
-        let tls = tls_server(settings)?;
+        let (tls, certificate) = tls_server(settings, &waker)?.unzip();
         let opened = startup::directory(settings, opened)?;
         let conns = connections(settings, tls, files_max, &waker);
         let accounts = SocketAccounts::start(&settings.guests.of_socket, &waker);
@@ -104,7 +106,7 @@ impl<'a> Agent<'a> {
             token_file: settings.values.token_file.clone(),
             mail_password_file: settings.mail_password_file.clone(),
             tls_files: settings.tls.clone(),
-            expiry: ExpiryTimer::default(),
+            certificate,
             zones,
             timezone: settings.values.timezone.clone(),
             publisher: Publisher::default(),
@@ -180,9 +182,17 @@ fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink
 }
 
 /// Reads the files of TLS. An expired certificate must not keep the jobs from running.
-fn tls_server(settings: &AgentSettings) -> Result<Option<Rc<dyn Server>>, StartupError> {
-    let tls = settings.tls.as_ref().map(|files| files.read(Reader::Myself)).transpose();
-    Ok(tls.map_err(|why| StartupError { why, is_lasting: true })?.map(Rc::from))
+fn tls_server(
+    settings: &AgentSettings,
+    waker: &Arc<Waker>,
+) -> Result<Option<WatchedServer>, StartupError> {
+    let Some(files) = &settings.tls else { return Ok(None) };
+    let watch = CertificateWatch::start(files.clone(), Arc::clone(waker));
+    let watch = watch.map_err(failed("start a thread"))?;
+    let server = files.read(Reader::Myself, clock::now().wall);
+    let server = server.map_err(|why| StartupError { why, is_lasting: true })?;
+    super::tls::log_warnings(&*server);
+    Ok(Some((server.into(), watch)))
 }
 
 /// The connections to the API. Their maximum number is the value in `settings`, but at most half of

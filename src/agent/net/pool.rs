@@ -18,7 +18,7 @@ use super::access::{ApiAccess, Credentials, SocketUser};
 use super::connection::{Conn, ConnRequest};
 use super::listener::{AcceptedSocket, Listener};
 use crate::agent::secrets::TokenFile;
-use crate::tls::{Server, Validity};
+use crate::tls::Server;
 
 /// Maximum number of bytes of one read.
 const READ_BYTES: usize = 16 * 1024;
@@ -111,9 +111,9 @@ impl Conns {
         self.access.tls = Some(server.into());
     }
 
-    /// When the certificate is valid; `None` without TLS.
-    pub(in crate::agent) fn validity(&self) -> Option<Validity> {
-        Some(self.access.tls.as_ref()?.validity())
+    /// The certificate in use, and the clients that are accepted; `None` without TLS.
+    pub(in crate::agent) fn tls(&self) -> Option<&dyn Server> {
+        self.access.tls.as_deref()
     }
 
     /// Looks up the account of each local caller again.
@@ -497,7 +497,7 @@ mod tests {
 
     use super::*;
     use crate::agent::net::local_users::LocalUsers;
-    use crate::tls::Session;
+    use crate::tls::{Identity, Lifetime, ListedCertificate, Session};
 
     /// A server for clients that send nothing.
     #[derive(Debug)]
@@ -508,7 +508,19 @@ mod tests {
             unreachable!()
         }
 
-        fn validity(&self) -> Validity {
+        fn lifetime(&self) -> &Lifetime {
+            unreachable!()
+        }
+
+        fn warnings(&self) -> &[String] {
+            unreachable!()
+        }
+
+        fn listed_clients(&self) -> Vec<ListedCertificate> {
+            unreachable!()
+        }
+
+        fn renewed(&self, _: &Identity, _: Wall) -> Result<Box<dyn Server>, String> {
             unreachable!()
         }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use bellwether_base::english::any_of;
 use bellwether_base::text::escape_control;
 use bellwether_core::settings::types::variable_name;
 
@@ -188,7 +189,10 @@ impl<'a> Connector<'a> {
         }
         let trusted = match &endpoint.certificate {
             Some(path) => Trusted::Exactly(certificates::read_public(path)?),
-            None => Trusted::Authorities(certificates::read_public(&self.ca_file()?)?),
+            None => match self.given(CA_FILE.name) {
+                Some(path) => Trusted::Authorities(certificates::read_public(Path::new(&path))?),
+                None => self.trust_store()?,
+            },
         };
         let identity = match (self.given(CLIENT_CERT.name), self.given(CLIENT_KEY.name)) {
             (Some(chain), key) => {
@@ -199,15 +203,37 @@ impl<'a> Connector<'a> {
             (None, None) => None,
         };
         let client = tls::client(&trusted, identity.as_ref())?;
+        for warning in client.warnings() {
+            log::warn!("{warning}");
+        }
+        for remark in client.remarks() {
+            log::debug!(target: CLIENT, "{remark}");
+        }
         Ok(Rc::clone(self.tls.insert(client.into())))
     }
 
-    fn ca_file(&self) -> Result<PathBuf, String> {
-        let named = self.given(CA_FILE.name).or_else(|| self.variable("SSL_CERT_FILE"));
+    /// The CAs of the system. As for OpenSSL, the directories add to the file.
+    fn trust_store(&self) -> Result<Trusted, String> {
         let of_system = || TRUST_STORES.iter().map(PathBuf::from).find(|path| path.exists());
-        named.map(PathBuf::from).or_else(of_system).ok_or_else(|| {
-            "this host has no trust store; give --ca-file, or install ca-certificates".into()
-        })
+        let mut files = Vec::new();
+        if let Some(path) = self.variable("SSL_CERT_FILE").map(PathBuf::from).or_else(of_system) {
+            files.push(certificates::read_public(&path)?);
+        }
+        let mut names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
+        let directories = self.variable("SSL_CERT_DIR").unwrap_or_default();
+        for directory in directories.split(':').filter(|directory| !directory.is_empty()) {
+            let (found, errors) = certificates::read_directory(Path::new(directory))?;
+            for error in errors {
+                log::debug!(target: CLIENT, "{error}");
+            }
+            files.extend(found);
+            names.push(escape_control(directory));
+        }
+        if names.is_empty() {
+            let remedy = "give --ca-file, or install ca-certificates";
+            return Err(format!("this host has no trust store; {remedy}"));
+        }
+        Ok(Trusted::System { name: any_of(names), files })
     }
 
     /// The value of an option, or else of its variable.

@@ -4,13 +4,14 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::pki_types::ServerName;
-use rustls::{CertificateError, ClientConfig, ClientConnection, Error};
+use rustls::pki_types::{ServerName, UnixTime};
+use rustls::{AlertDescription, CertificateError, ClientConfig, ClientConnection, Error};
 
 use bellwether_base::text::{abridged, escape_control, quoted};
 
-use super::trust::{self, TrustedServers};
-use super::{PROVIDER, pem};
+use super::algorithms::VERIFIED_KEYS;
+use super::trust::TrustedServers;
+use super::{PROVIDER, identity, limited, listed};
 use crate::tls::{Client, Identity, Stream, Trusted};
 
 /// Most names of a certificate in a message.
@@ -23,18 +24,30 @@ const NAMES_MAX: usize = 5;
 pub fn client(trusted: &Trusted, identity: Option<&Identity>) -> Result<Box<dyn Client>, String> {
     let builder = ClientConfig::builder_with_provider(PROVIDER.clone());
     let builder = builder.with_safe_default_protocol_versions().map_err(|why| why.to_string())?;
-    let servers = Arc::new(TrustedServers::new(trusted)?);
+    let now = listed::wall(UnixTime::now());
+    let mut warnings = Vec::new();
+    let mut remarks = Vec::new();
+    let is_of_system = matches!(trusted, Trusted::System { .. });
+    let messages = if is_of_system { &mut remarks } else { &mut warnings };
+    let servers = Arc::new(TrustedServers::new(trusted, now, messages)?);
     let builder = builder.dangerous().with_custom_certificate_verifier(servers);
     let mut config = match identity {
-        Some(identity) => builder.with_client_cert_resolver(pem::identity(identity)?.0),
+        Some(identity) => {
+            let own = identity::load(identity, now)?;
+            warnings.extend(own.warnings);
+            builder.with_client_cert_resolver(own.resolver)
+        }
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![b"http/1.1".into()];
     config.resumption = Resumption::disabled();
-    let (Trusted::Authorities(file) | Trusted::Exactly(file)) = trusted;
-    let trusted_file = file.name.clone();
-    let is_pinned = matches!(trusted, Trusted::Exactly(_));
-    Ok(Box::new(RustlsClient { config: Arc::new(config), trusted_file, is_pinned }))
+    Ok(Box::new(RustlsClient {
+        config: Arc::new(config),
+        trusted_file: trusted.name().to_owned(),
+        is_pinned: matches!(trusted, Trusted::Exactly(_)),
+        warnings: limited(warnings),
+        remarks: limited(remarks),
+    }))
 }
 
 struct RustlsClient {
@@ -42,6 +55,8 @@ struct RustlsClient {
     trusted_file: String,
     /// Whether only the first certificate in that file is accepted.
     is_pinned: bool,
+    warnings: Vec<String>,
+    remarks: Vec<String>,
 }
 
 impl Client for RustlsClient {
@@ -55,6 +70,14 @@ impl Client for RustlsClient {
         }
         Ok(Box::new(RustlsStream { tls, socket }))
     }
+
+    fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    fn remarks(&self) -> &[String] {
+        &self.remarks
+    }
 }
 
 impl RustlsClient {
@@ -63,6 +86,10 @@ impl RustlsClient {
         match (error.get_ref().and_then(|inner| inner.downcast_ref()), error.kind()) {
             (Some(Error::InvalidCertificate(error)), _) => self.about_certificate(error, host),
             (Some(Error::InvalidMessage(_)), _) => format!("the port does not use TLS; {plain}"),
+            (Some(Error::AlertReceived(AlertDescription::HandshakeFailure)), _) => format!(
+                "the server refuses the TLS handshake; see its log, whether it needs \
+                 --client-cert, and whether its key is {VERIFIED_KEYS}"
+            ),
             (Some(Error::AlertReceived(alert)), _) => format!(
                 "the server refuses the TLS handshake ({alert:?}); see its log, and whether it \
                  needs --client-cert"
@@ -77,7 +104,7 @@ impl RustlsClient {
 
     fn about_certificate(&self, error: &CertificateError, host: &str) -> String {
         let file = &self.trusted_file;
-        let what = trust::describe(error, file);
+        let what = listed::describe(error, file);
         let what = match error {
             CertificateError::UnknownIssuer if self.is_pinned => {
                 format!("is not the one in {file}; if that was renewed, reload the agent")

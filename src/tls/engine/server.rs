@@ -1,40 +1,61 @@
 //! The side of the agent.
 
 use std::io::{self, ErrorKind, Read, Write};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use rustls::{Error, ServerConfig, ServerConnection};
 
 use bellwether_base::time::Wall;
 
-use super::trust::{self, TrustedClients};
-use super::{PROVIDER, pem};
-use crate::tls::{Identity, Pem, Server, Session, Validity};
+use super::trust::TrustedClients;
+use super::{PROVIDER, identity, limited, listed};
+use crate::tls::{Identity, Lifetime, ListedCertificate, Pem, Server, Session};
 
 /// A server that proves itself with `identity`. With `client_cas`, it requires a certificate of
-/// its clients that is in this file, or is issued by one in it.
+/// its clients that is in this file, or is issued by a valid CA in it.
 ///
 /// # Errors
-/// A message that names the unusable file. The dates of the certificate are not checked.
-pub fn server(identity: &Identity, client_cas: Option<&Pem>) -> Result<Box<dyn Server>, String> {
-    let (certificate, validity) = pem::identity(identity)?;
-    let clients = client_cas.map(TrustedClients::new).transpose()?;
+/// A message that names the unusable file. A certificate that is not valid at `now` is no error.
+pub fn server(
+    identity: &Identity,
+    client_cas: Option<&Pem>,
+    now: Wall,
+) -> Result<Box<dyn Server>, String> {
+    let mut own = identity::load(identity, now)?;
+    let mut clients = None;
+    if let Some(file) = client_cas {
+        clients = Some(Rc::new(TrustedClients::new(file, now, &mut own.warnings)?));
+    }
+    assemble(own, clients)
+}
+
+fn assemble(
+    own: identity::OwnCertificate,
+    clients: Option<Rc<TrustedClients>>,
+) -> Result<Box<dyn Server>, String> {
     let builder = ServerConfig::builder_with_provider(PROVIDER.clone());
     let builder = builder.with_safe_default_protocol_versions().map_err(|why| why.to_string())?;
     let builder = match &clients {
         Some(clients) => builder.with_client_cert_verifier(Arc::new(clients.key_proof())),
         None => builder.with_no_client_auth(),
     };
-    let mut config = builder.with_cert_resolver(certificate);
+    let mut config = builder.with_cert_resolver(own.resolver);
     config.alpn_protocols = vec![b"http/1.1".into(), b"http/1.0".into()];
-    Ok(Box::new(RustlsServer { config: Arc::new(config), validity, clients }))
+    Ok(Box::new(RustlsServer {
+        config: Arc::new(config),
+        lifetime: own.lifetime,
+        warnings: limited(own.warnings),
+        clients,
+    }))
 }
 
 #[derive(Debug)]
 struct RustlsServer {
     config: Arc<ServerConfig>,
-    validity: Validity,
-    clients: Option<TrustedClients>,
+    lifetime: Lifetime,
+    warnings: Vec<String>,
+    clients: Option<Rc<TrustedClients>>,
 }
 
 impl Server for RustlsServer {
@@ -43,8 +64,20 @@ impl Server for RustlsServer {
         Ok(Box::new(RustlsSession { tls, unread: 0, is_ended: false }))
     }
 
-    fn validity(&self) -> Validity {
-        self.validity
+    fn lifetime(&self) -> &Lifetime {
+        &self.lifetime
+    }
+
+    fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    fn listed_clients(&self) -> Vec<ListedCertificate> {
+        self.clients.as_ref().map_or_else(Vec::new, |clients| clients.list())
+    }
+
+    fn renewed(&self, identity: &Identity, now: Wall) -> Result<Box<dyn Server>, String> {
+        assemble(identity::load(identity, now)?, self.clients.clone())
     }
 
     fn check_client(&self, session: &dyn Session, now: Wall) -> Result<(), String> {
@@ -57,7 +90,7 @@ impl Server for RustlsServer {
         };
         clients.check(own, between, now).map_err(|error| match error {
             Error::InvalidCertificate(error) => {
-                let what = trust::describe(&error, "the trusted-ca-file of this node");
+                let what = listed::describe(&error, "the trusted-ca-file of this node");
                 format!("the client certificate {what}")
             }
             other => format!("the client certificate is not accepted: {other}"),

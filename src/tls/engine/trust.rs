@@ -1,43 +1,36 @@
-//! Decides whether to accept the certificate of the other side.
-//!
-//! rustls checks chains, names and signatures. One rule is added: a certificate that is itself in
-//! the trusted file needs no issuer. `openssl req -x509` marks a self-signed certificate as that of
-//! a CA, which rustls would not accept from a server or a client.
+//! Decides for rustls whether to accept the certificate of the other side.
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use ring::digest::{SHA256, digest};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
-    SignatureScheme,
-};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil::format_utc;
 
-use super::{PROVIDER, pem, x509};
-use crate::tls::{Pem, Trusted};
+use super::PROVIDER;
+use super::listed::{FOR_CLIENTS, FOR_SERVERS, Listed, unix_time, wall};
+use super::pem::Contents;
+use super::x509::Certificate;
+use crate::tls::{ListedCertificate, Pem, Trusted};
 
 /// The servers that a client accepts.
 #[derive(Debug)]
 pub(super) struct TrustedServers {
-    listed: Vec<CertificateDer<'static>>,
-    /// `None` if only the listed certificate is accepted, under any name.
-    roots: Option<RootCertStore>,
+    listed: Listed,
+    /// Whether only the listed certificate is accepted, under any name.
+    is_pinned: bool,
 }
 
 /// The clients that a server accepts.
 #[derive(Debug)]
 pub(super) struct TrustedClients {
-    listed: Vec<CertificateDer<'static>>,
-    chains: Arc<dyn ClientCertVerifier>,
+    listed: Listed,
 }
 
 /// Asks clients for a certificate in the handshake, and checks only that they have its key.
@@ -45,97 +38,93 @@ pub(super) struct TrustedClients {
 pub(super) struct KeyProof(Vec<DistinguishedName>);
 
 impl TrustedServers {
-    pub(super) fn new(trusted: &Trusted) -> Result<Self, String> {
-        let (Trusted::Authorities(file) | Trusted::Exactly(file)) = trusted;
-        let mut listed = pem::certificates(file)?;
-        if matches!(trusted, Trusted::Exactly(_)) {
-            listed.truncate(1);
-            return Ok(Self { listed, roots: None });
+    /// A broken block only causes a warning: the store of a system is not the user's to repair.
+    pub(super) fn new(
+        trusted: &Trusted,
+        now: Wall,
+        warnings: &mut Vec<String>,
+    ) -> Result<Self, String> {
+        let files = match trusted {
+            Trusted::Authorities(file) | Trusted::Exactly(file) => std::slice::from_ref(file),
+            Trusted::System { files, .. } => files,
+        };
+        let files: Vec<_> = files.iter().map(Contents::read).collect();
+        if files.iter().all(|file| file.certificates.is_empty()) {
+            return Err(match &files[..] {
+                [file] => file.lacks("certificate", "CERTIFICATE"),
+                _ => format!("{}: has no certificate", trusted.name()),
+            });
         }
-        // The store of a system may have certificates that rustls cannot parse.
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(listed.iter().cloned());
-        Ok(Self { listed, roots: Some(roots) })
+        let is_pinned = matches!(trusted, Trusted::Exactly(_));
+        let mut listed = Listed::default();
+        for file in &files {
+            if is_pinned {
+                listed.0.extend(file.certificates.first().map(|it| it.certificate.clone()));
+            } else {
+                warnings.extend(listed.add(file, FOR_SERVERS, now));
+            }
+        }
+        Ok(Self { listed, is_pinned })
     }
 }
 
 impl TrustedClients {
-    pub(super) fn new(file: &Pem) -> Result<Self, String> {
-        let listed = pem::certificates(file)?;
-        let name = &file.name;
-        let mut roots = RootCertStore::empty();
-        for der in &listed {
-            roots.add(der.clone()).map_err(|_| format!("{name}: has a malformed certificate"))?;
+    pub(super) fn new(file: &Pem, now: Wall, warnings: &mut Vec<String>) -> Result<Self, String> {
+        let file = Contents::read(file).intact()?;
+        if file.certificates.is_empty() {
+            return Err(file.lacks("certificate", "CERTIFICATE"));
         }
-        let chains = WebPkiClientVerifier::builder_with_provider(roots.into(), PROVIDER.clone());
-        Ok(Self { listed, chains: chains.build().map_err(|error| format!("{name}: {error}"))? })
+        let mut listed = Listed::default();
+        warnings.extend(listed.add(&file, FOR_CLIENTS, now));
+        Ok(Self { listed })
     }
 
     /// The part of the check that belongs to the handshake.
     pub(super) fn key_proof(&self) -> KeyProof {
-        KeyProof(self.chains.root_hint_subjects().to_vec())
+        let names = self.listed.0.iter().map(|it| DistinguishedName::in_sequence(&it.subject));
+        KeyProof(names.collect())
+    }
+
+    pub(super) fn list(&self) -> Vec<ListedCertificate> {
+        let mut list = Vec::new();
+        for certificate in &self.listed.0 {
+            let hash = digest(&SHA256, &certificate.der);
+            let pairs: Vec<_> = hash.as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
+            let subject = certificate.name();
+            list.push(ListedCertificate {
+                subject,
+                sha256: pairs.join(":"),
+                is_ca: certificate.is_ca,
+            });
+        }
+        list
     }
 
     /// Checks the certificate of a client, with those of the CAs between it and a trusted one.
     pub(super) fn check(&self, own: &[u8], between: &[&[u8]], now: Wall) -> Result<(), Error> {
-        let own = CertificateDer::from(own);
-        let now = unix_time(now);
-        if self.listed.contains(&own) {
-            return check_dates(&own, now);
-        }
         let between: Vec<_> = between.iter().map(|der| CertificateDer::from(*der)).collect();
-        let checked = self.chains.verify_client_cert(&own, &between, now);
-        checked.map(drop).map_err(|error| or_unknown_issuer(error, &own))
+        self.listed.check(own, &between, now, |roots| {
+            let chains =
+                WebPkiClientVerifier::builder_with_provider(Arc::new(roots), PROVIDER.clone());
+            let chains = chains.build().map_err(|error| Error::General(error.to_string()))?;
+            chains.verify_client_cert(&own.into(), &between, unix_time(now)).map(drop)
+        })
     }
 }
 
-/// What is wrong with a certificate, as the predicate of a sentence. `trusted` names the file with
-/// the CAs.
-pub(super) fn describe(error: &CertificateError, trusted: &str) -> String {
-    let date = |time: &UnixTime| format_utc(wall(*time));
-    match error {
-        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            format!("is not issued by a CA in {trusted}")
-        }
-        CertificateError::ExpiredContext { not_after, .. } => {
-            format!("expired at {}", date(not_after))
-        }
-        CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("is not valid before {}", date(not_before))
-        }
-        other => format!("is not accepted: {}", escape_control(&other.to_string())),
-    }
-}
-
-/// rustls reports an unknown self-signed certificate as "a CA that is used as an end entity".
-fn or_unknown_issuer(error: Error, own: &CertificateDer<'_>) -> Error {
-    match error {
-        Error::InvalidCertificate(CertificateError::Other(_)) if x509::is_self_issued(own) => {
-            CertificateError::UnknownIssuer.into()
-        }
-        other => other,
-    }
-}
-
-fn check_dates(der: &CertificateDer<'_>, time: UnixTime) -> Result<(), Error> {
-    let validity = x509::validity(der).ok_or(CertificateError::BadEncoding)?;
-    let not_before = unix_time(validity.from);
-    let not_after = unix_time(validity.until);
-    if time > not_after {
-        Err(CertificateError::ExpiredContext { time, not_after }.into())
-    } else if time < not_before {
-        Err(CertificateError::NotValidYetContext { time, not_before }.into())
-    } else {
-        Ok(())
-    }
-}
-
-fn unix_time(at: Wall) -> UnixTime {
-    UnixTime::since_unix_epoch(Duration::from_millis(at.0.try_into().unwrap_or(0)))
-}
-
-fn wall(time: UnixTime) -> Wall {
-    Wall(i64::try_from(time.as_secs()).unwrap_or(i64::MAX).saturating_mul(1_000))
+/// Checks a signature of the handshake with a certificate whose version rustls refuses. The
+/// handshake then ends, and the client can be told in HTTP why it is refused.
+fn verify_with_old_version(
+    message: &[u8],
+    own: &[u8],
+    signed: &DigitallySignedStruct,
+) -> Option<HandshakeSignatureValid> {
+    let own = Certificate::parse(own).filter(|own| own.version_error().is_some())?;
+    let mapping = PROVIDER.signature_verification_algorithms.mapping;
+    let (_, algorithms) = mapping.iter().find(|(scheme, _)| *scheme == signed.scheme)?;
+    let algorithm = algorithms.iter().find(|it| *it.public_key_alg_id() == *own.key_algorithm)?;
+    algorithm.verify_signature(&own.key, message, signed.signature()).ok()?;
+    Some(HandshakeSignatureValid::assertion())
 }
 
 /// The methods that check that the other side has the key of its certificate.
@@ -149,6 +138,7 @@ macro_rules! check_signatures {
         ) -> Result<HandshakeSignatureValid, Error> {
             let algorithms = &PROVIDER.signature_verification_algorithms;
             verify_tls12_signature(message, own, signed, algorithms)
+                .or_else(|error| verify_with_old_version(message, own, signed).ok_or(error))
         }
 
         fn verify_tls13_signature(
@@ -159,6 +149,7 @@ macro_rules! check_signatures {
         ) -> Result<HandshakeSignatureValid, Error> {
             let algorithms = &PROVIDER.signature_verification_algorithms;
             verify_tls13_signature(message, own, signed, algorithms)
+                .or_else(|error| verify_with_old_version(message, own, signed).ok_or(error))
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -176,17 +167,16 @@ impl ServerCertVerifier for TrustedServers {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let parsed = ParsedCertificate::try_from(own)?;
-        if self.listed.contains(own) {
-            check_dates(own, now)?;
-        } else {
-            let roots = self.roots.as_ref().ok_or(CertificateError::UnknownIssuer)?;
-            let algorithms = PROVIDER.signature_verification_algorithms.all;
-            verify_server_cert_signed_by_trust_anchor(&parsed, roots, between, now, algorithms)
-                .map_err(|error| or_unknown_issuer(error, own))?;
+        if self.is_pinned && !self.listed.0.iter().any(|listed| listed.der == *own) {
+            return Err(CertificateError::UnknownIssuer.into());
         }
-        if self.roots.is_some() {
-            verify_server_name(&parsed, name)?;
+        self.listed.check(own, between, wall(now), |roots| {
+            let parsed = ParsedCertificate::try_from(own)?;
+            let algorithms = PROVIDER.signature_verification_algorithms.all;
+            verify_server_cert_signed_by_trust_anchor(&parsed, &roots, between, now, algorithms)
+        })?;
+        if !self.is_pinned {
+            verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
         }
         Ok(ServerCertVerified::assertion())
     }

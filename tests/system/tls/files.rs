@@ -3,7 +3,7 @@
 use bellwether::time::Wall;
 
 use super::{DAY_S, Site, reload};
-use crate::common::{Certificate, DEADLINE, LOCAL, wait_until};
+use crate::common::{Agent, Certificate, DEADLINE, LOCAL, NOBODY, has_root_for, wait_until};
 
 const EXPIRY: &str = "\nbellwether_certificate_expiry_timestamp_seconds ";
 
@@ -34,15 +34,20 @@ fn a_wrong_file_is_reported_and_all_old_files_stay_in_use() {
         ("rm tls.crt", "tls.crt: cannot be read"),
         ("rm tls.crt; mkfifo tls.crt", "tls.crt: is not a file"),
         (": > tls.crt", "tls.crt: has no certificate"),
-        ("head -n 4 new.crt > tls.crt", "tls.crt: is truncated"),
-        ("sed -i 3d tls.crt", "tls.crt: has a malformed certificate"),
+        ("head -n 4 new.crt > tls.crt", "tls.crt:1: the block is truncated"),
+        ("sed -i 3d tls.crt", "tls.crt:1: the certificate is malformed"),
         ("cp first.crt tls.crt", "tls.key: is not the key of the first certificate"),
         ("cp new.crt tls.key", "tls.key: has no private key"),
         ("chmod 644 tls.key", "to fix it: chmod 600"),
         ("openssl pkey -in new.key -aes128 -passout pass:word > tls.key", "has a passphrase"),
-        ("cp weak.crt tls.crt; cp weak.key tls.key", "tls.key: the key is not supported"),
-        ("cp old.crt tls.crt; cp old.key tls.key", "tls.crt: a certificate expired at"),
-        ("cat old.crt >> tls.crt", "tls.crt: a certificate expired at"),
+        (
+            "cp weak.crt tls.crt; cp weak.key tls.key",
+            "tls.key: the key is not supported: RSA with 1024 bits",
+        ),
+        (
+            "cp old.crt tls.crt; cp old.key tls.key",
+            r#"tls.crt:1: the certificate "CN=old" expired at"#,
+        ),
         ("cp early.crt tls.crt; cp early.key tls.key", "is not valid before"),
         (": > clients.crt", "clients.crt: has no certificate"),
         ("chmod 666 clients.crt", "can be changed by every user"),
@@ -52,7 +57,7 @@ fn a_wrong_file_is_reported_and_all_old_files_stay_in_use() {
                 "{version_1} > tls.crt; openssl x509 -text -in tls.crt | grep -q 'Version: 1' \
                    || : > tls.crt"
             ),
-            "tls.crt: ",
+            "tls.crt:",
         ),
     ] {
         site.check(&format!("{renew}; {damage}; bellwether check-config agent.conf"), 2, wanted);
@@ -122,4 +127,56 @@ fn the_agent_warns_before_the_end_and_notices_it_by_itself() {
     Certificate::new(site.path(), "tls", LOCAL);
     site.check(&reload(&agent), 0, "reloaded");
     assert_eq!(agent.unix().get("/ready").json()["warnings"], serde_json::json!([]));
+}
+
+#[test]
+fn a_renewal_needs_no_reload_and_changes_nobodys_access() {
+    let site = Site::new();
+    for name in ["new", "ann", "bob"] {
+        Certificate::new(site.path(), name, LOCAL);
+    }
+    site.check("cp tls.crt first.crt; cp ann.crt clients.crt", 0, "");
+    let mut agent = site.agent().flag("--trusted-ca-file", &site.file("clients.crt")).start();
+    let at = agent.address();
+    let jobs = |server: &str, own: &str| {
+        format!(
+            "bellwether jobs --addr https://{at} --ca-file {server}.crt --client-cert {own}.crt \
+             --client-key {own}.key"
+        )
+    };
+    let warnings = |agent: &Agent| agent.unix().get("/ready").json()["warnings"].to_string();
+
+    site.check("cp bob.crt clients.crt; cp new.crt tls.crt", 0, "");
+    assert!(agent.wait_for_log("the old certificate stays in use").contains("is not the key"));
+    site.check(&jobs("first", "ann"), 0, "");
+    assert_eq!(warnings(&agent), r#"["tls_file_invalid"]"#);
+
+    site.check("rm tls.key; ln -s new.key tls.key", 0, "");
+    agent.wait_for_log("the certificate has changed");
+    site.check(&jobs("new", "ann"), 0, "");
+    site.check(&jobs("new", "bob"), 1, "is not issued by a CA");
+    assert_eq!(warnings(&agent), "[]");
+    assert!(agent.unix().get("/metrics").text().contains(&expiry_of(&site, "new.crt")));
+}
+
+#[test]
+fn a_key_may_be_shared_with_a_group_and_a_volume_gets_its_own_remedy() {
+    if !has_root_for("the groups of the agent") {
+        return;
+    }
+    let site = Site::new();
+    site.write("agent.conf", "cert-file = tls.crt\nkey-file = tls.key\n");
+    let share = "cp $(command -v bellwether) .; chmod 755 . bellwether; \
+                 chmod 644 agent.conf tls.crt; chgrp daemon tls.key; chmod 640 tls.key";
+    site.check(share, 0, "");
+    let check = "./bellwether check-config agent.conf";
+    let user = format!("setpriv --reuid {NOBODY} --regid {NOBODY}");
+    site.check(&format!("{user} --groups daemon {check}"), 0, "OK");
+    let said = site.check(&format!("{user} --clear-groups {check}"), 2, "by the group daemon, to");
+    assert!(!said.contains("chgrp"), "{said}");
+
+    let said = site.check(&format!("chmod 644 tls.key; {check}"), 2, "chmod 640");
+    assert!(!said.contains("defaultMode"), "{said}");
+    let on_volume = format!("unshare -m sh -ec 'mount --bind -o ro tls.key tls.key; {check}'");
+    site.check(&on_volume, 2, "defaultMode: 0440");
 }

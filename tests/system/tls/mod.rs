@@ -2,6 +2,8 @@
 
 mod client;
 mod files;
+mod formats;
+mod issuers;
 mod manual;
 mod server;
 
