@@ -335,21 +335,44 @@ fn token_of_user(world: &World) -> Result<Option<String>, String> {
     }
 }
 
-/// Whether `text` lists the tokens that an agent accepts.
+/// Whether `text` lists the tokens that an agent accepts, which may be none.
 fn is_list(text: &str) -> bool {
-    text.split_whitespace().count() > 1
+    let is_entry = |words: &[&str]| matches!(words, [_, _, hash, ..] if !hash.starts_with("bw_"));
+    !text.trim().is_empty() && token_lines(text).all(|(_, words)| is_entry(&words))
 }
 
 fn read_token(text: &str, path: &Path) -> Result<String, String> {
-    let token = text.trim();
-    if !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        Ok(token.to_owned())
-    } else {
-        Err(format!(
-            "{}: must contain only a token, as bellwether keygen token prints it",
-            escape_control(&path.to_string_lossy())
-        ))
-    }
+    let lines: Vec<_> = token_lines(text).collect();
+    let why = match &lines[..] {
+        [] => "it has none".to_owned(),
+        [(line, words)] => match words[..] {
+            [token] if token.bytes().all(|byte| byte.is_ascii_graphic()) => return Ok(token.into()),
+            [_] => format!("line {line} has a character that no token has"),
+            _ => format!("line {line} has several words"),
+        },
+        [(first, _), (second, _), ..] => format!("lines {first} and {second} both have text"),
+    };
+    Err(format!(
+        "{}: must contain only a token, as bellwether keygen token prints it, but {why}",
+        escape_control(&path.to_string_lossy())
+    ))
+}
+
+/// The number and the words of each line that has some. Comments do not count, nor what precedes a
+/// token in a header.
+fn token_lines(text: &str) -> impl Iterator<Item = (usize, Vec<&str>)> {
+    let lines = text.lines().map(|line| {
+        let words: Vec<_> = line.split_whitespace().take_while(|it| !it.starts_with('#')).collect();
+        match words[..] {
+            [scheme, token] | ["Authorization:", scheme, token]
+                if scheme.eq_ignore_ascii_case("bearer") =>
+            {
+                vec![token]
+            }
+            _ => words,
+        }
+    });
+    (1..).zip(lines).filter(|(_, words)| !words.is_empty())
 }
 
 /// A body whose length was sent.
@@ -550,7 +573,18 @@ mod tests {
         assert_eq!(token(""), found("bw_1"));
         assert_eq!(token(&of_agent), found("bw_1"));
         assert_eq!(token(&put("mine", "bw_2", 0o400)), found("bw_2"));
+        assert_eq!(token(&put("list", "# none yet\n", 0o600)), found("bw_1"));
+        for text in [
+            "\u{feff}bw_2\r\n",
+            "# for the CI\n\nbw_2 # of ann\n",
+            "Bearer bw_2",
+            "Authorization: bearer bw_2\n",
+        ] {
+            assert_eq!(token(&put("written", text, 0o600)), found("bw_2"), "{text}");
+        }
         for (text, mode, why) in [
+            ("TOKEN = bw_3", 0o600, "but line 1 has several words"),
+            ("bw_3\n\nann read 00\n", 0o600, "but lines 1 and 3 both have text"),
             ("bw_3", 0o644, "to fix it: chmod 600"),
             ("bw_3", 0o640, "to fix it: chmod 600"),
             ("", 0o600, "must contain only a token"),

@@ -15,7 +15,7 @@ use bellwether_sys::user;
 
 use super::settings_file::SettingsFile;
 use crate::agent::Peers;
-use crate::agent::secrets::Reader;
+use crate::agent::secrets::{self, Reader};
 use crate::cli::client::failure::Failure;
 use crate::cli::commands::reload::SERVICE_DATA_DIR;
 use crate::cli::commands::{check_config, keygen};
@@ -76,7 +76,7 @@ impl Installation {
         let Some(path) = cx.line.option("key-file") else { return Ok(None) };
         let name = if path == "-" { "standard input".into() } else { escape_control(path) };
         let read =
-            if path == "-" { read_text(io::stdin()) } else { File::open(path).and_then(read_text) };
+            if path == "-" { read_key(io::stdin()) } else { File::open(path).and_then(read_key) };
         let key = read.map_err(|error| Failure::refused(format!("{name}: {error}")))?;
         Keys::parse(&key, KeyPurpose::Gossip)
             .map_err(|why| Failure::refused(format!("{name}: {why}")))?;
@@ -205,7 +205,7 @@ impl Installation {
     }
 
     fn key(&self) -> Option<String> {
-        let in_file = || File::open(self.key_path()).and_then(read_text).ok();
+        let in_file = || File::open(self.key_path()).and_then(read_key).ok();
         self.settings.values("encrypt").pop().or_else(in_file)
     }
 }
@@ -219,6 +219,10 @@ fn read_text(file: impl Read) -> io::Result<String> {
     let mut text = String::new();
     file.take(FILE_MAX_BYTES as u64 + 1).read_to_string(&mut text)?;
     if text.len() > FILE_MAX_BYTES { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(text) }
+}
+
+fn read_key(file: impl Read) -> io::Result<String> {
+    secrets::text_of(read_text(file)?.as_bytes()).map_err(io::Error::other)
 }
 
 fn write(path: &Path, text: &str, owner: (u32, u32), mode: u32) -> Result<(), Failure> {
