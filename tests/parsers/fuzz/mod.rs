@@ -12,7 +12,7 @@ use std::panic::{RefUnwindSafe, catch_unwind};
 use std::path::Path;
 use targets::{
     client, config, cron, crontab, gossip, http, job, journal, launcher, notification, restore,
-    seal, secrets, time, wire,
+    seal, secrets, time, tls, wire,
 };
 
 /// The default number of seeds.
@@ -117,6 +117,16 @@ fn an_error_in_a_key_file_shows_no_key() {
 }
 
 #[test]
+fn no_block_of_a_pem_file_is_dropped_in_silence() {
+    fuzz("pem_read", SEEDS, &WORDS_OF_PEM, tls::pem_read);
+}
+
+#[test]
+fn a_changed_certificate_is_refused_with_a_printable_reason() {
+    fuzz("x509_read", SEEDS, &[], tls::x509_read);
+}
+
+#[test]
 fn a_value_does_not_change_the_structure_of_a_template() {
     fuzz("template_fill", SEEDS, &WORDS_OF_JSON, notification::template_fill);
 }
@@ -150,6 +160,21 @@ fn each_directory_of_inputs_has_a_cargo_fuzz_program() {
 
 const WORDS_OF_SETTINGS: [&str; 12] =
     ["\n", "\r", "\t", " = ", "=", ",", " #", ":", "--", "\u{1b}[2J", "\u{9b}", "\u{feff}"];
+
+const WORDS_OF_PEM: [&str; 12] = [
+    "\n",
+    "\r\n",
+    " ",
+    "#",
+    "=",
+    "\0",
+    "\u{feff}",
+    "-----",
+    "-----BEGIN ",
+    "-----END ",
+    "-----BEGIN CERTIFICATE-----",
+    "-----END CERTIFICATE-----",
+];
 
 const WORDS_OF_CRON: [&str; 32] = [
     "*",

@@ -16,5 +16,6 @@ pub(crate) mod restore;
 pub(crate) mod seal;
 pub(crate) mod secrets;
 pub(crate) mod time;
+pub(crate) mod tls;
 pub(crate) mod wire;
 pub(crate) mod zones;
