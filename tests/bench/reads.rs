@@ -160,7 +160,8 @@ impl Nginx {
         let dir = root.display();
         let tls = tls.map_or(String::new(), |Certificate { file, key }| {
             format!(
-                " ssl; ssl_protocols TLSv1.3; ssl_certificate {file}; ssl_certificate_key {key}"
+                " ssl; ssl_protocols TLSv1.3; ssl_ecdh_curve secp384r1; ssl_certificate {file}; \
+                 ssl_certificate_key {key}"
             )
         });
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]

@@ -42,6 +42,9 @@ pub(crate) fn beside_nginx(runs: usize) {
         let nginx = Nginx::start(&program, agent.home(), &body, Some(&certificate));
         let servers = [(agent.address(), agent.pid()), (nginx.address, nginx.pid())];
         println!("\nGETs of a job over TLS 1.3 with {kind}");
+        let [ours, theirs] = servers.map(|(address, _)| key_exchange(&certificate, address));
+        println!("key exchange: agent {ours}, nginx {theirs}");
+        assert_eq!(ours, theirs, "the group decides most of the cost of a handshake");
         println!("      a second, kept alive   a second, handshakes   the same a second of CPU");
         println!("run       agent      nginx       agent      nginx       agent      nginx");
         let mut ratios = [const { Vec::new() }; 3];
@@ -62,6 +65,33 @@ pub(crate) fn beside_nginx(runs: usize) {
             println!("agent / nginx, {what}: {} (aim 0.9)", Spread::of(ratios));
         }
     }
+}
+
+/// The group that a server chooses for the client of this benchmark, from the `key_share` in its
+/// first message (RFC 8446, section 4.1.3).
+fn key_exchange(certificate: &Certificate, address: SocketAddr) -> String {
+    const KEY_SHARE: usize = 51;
+    let number = |bytes: &[u8]| usize::from(u16::from_be_bytes([bytes[0], bytes[1]]));
+    let mut stream = TcpStream::connect(address).expect("it listens");
+    stream.write_all(&client_hello(certificate)).expect("it is open");
+    let mut head = [0; 5];
+    stream.read_exact(&mut head).expect("a record");
+    let mut hello = vec![0; number(&head[3..])];
+    stream.read_exact(&mut hello).expect("a ServerHello");
+    // The ID of the session follows type, length, version and random; then come the cipher suite,
+    // the compression and the length of the extensions.
+    let mut extensions = &hello[39 + usize::from(hello[38]) + 5..];
+    while number(extensions) != KEY_SHARE {
+        extensions = &extensions[4 + number(&extensions[2..])..];
+    }
+    let group = match number(&extensions[4..]) {
+        23 => "P-256".into(),
+        24 => "P-384".into(),
+        29 => "X25519".into(),
+        other => format!("group {other}"),
+    };
+    let is_retry = number(&extensions[2..]) == 2;
+    if is_retry { format!("{group} after a HelloRetryRequest") } else { group }
 }
 
 /// Full handshakes with one GET each: in a second, and in a second of the server's processor time.
