@@ -139,21 +139,22 @@ settings! {
         "Lets only clients with a token use the TCP addresses of the API. Each line of FILE has a \
          name, a role, and the SHA-256 of a token, as bellwether keygen token prints it; jobs=, \
          user= and expires= may follow. Only the user of the agent or root may have access to the \
-         file, but the group of the agent may read a file of root. SIGHUP reads it again.",
+         file, but a group of the agent may read a file of root. SIGHUP reads it again.",
     ) => token_file: Option<PathBuf>;
     path("cert-file", "FILE").help(
         "Serves the TCP addresses of the API with TLS only. FILE has the certificate in the PEM \
          format, followed by those of the intermediate CAs. Requires key-file. SIGHUP reads it \
-         again, together with key-file and trusted-ca-file.",
+         again, together with key-file and trusted-ca-file. A renewed certificate is also noticed \
+         without that.",
     );
     path("key-file", "FILE").help(
         "The private key for cert-file, in the PEM format and without a passphrase. Only the user \
-         of the agent or root may have access to the file, but the group of the agent may read a \
+         of the agent or root may have access to the file, but a group of the agent may read a \
          file of root.",
     );
     path("trusted-ca-file", "FILE").help(
         "The certificates of the CAs that issue client certificates, or the client certificates \
-         themselves, in the PEM format. Requires cert-file.",
+         themselves, in the PEM format. Only a valid CA admits others. Requires cert-file.",
     );
     flag("client-cert-auth")
         .or_else("true if trusted-ca-file is set, else false")
@@ -221,7 +222,7 @@ settings! {
     path("encrypt-file", "FILE").help(
         "A file with the keys that all nodes of the cluster share, one per line, as bellwether \
          keygen prints them. This node encrypts with the first key and accepts all of them. Only \
-         the user of the agent or root may have access to the file, but the group of the agent may \
+         the user of the agent or root may have access to the file, but a group of the agent may \
          read a file of root. SIGHUP reads it again.",
     );
     text("encrypt", "KEY", ValueKind::Text).help(
@@ -398,7 +399,7 @@ settings! {
     );
     path("mail-password-file", "FILE").help(
         "A file with that password. Only the user of the agent or root may have access to the \
-         file, but the group of the agent may read a file of root. SIGHUP reads it again.",
+         file, but a group of the agent may read a file of root. SIGHUP reads it again.",
     );
     path("mail-ca-file", "FILE").help(
         "Requires TLS, and trusts the certificates in FILE. FILE \
