@@ -165,6 +165,9 @@ fn every_field_of_a_job_comes_back_as_it_was_sent() {
         if field.key.starts_with("disabled_") {
             job["disabled"] = true.into();
         }
+        if field.key == "run_as_uid" {
+            job["run_as_user"] = "root".into();
+        }
         if field.key == "executor" {
             job["executor_config"] = json!({"url": "http://localhost/"});
         }
