@@ -19,12 +19,17 @@ const JOB_ACTIONS = [
 ];
 const CLUSTER_ACTIONS = [
   "forget", "restore", "pause", "unpause", "drain", "undrain", "remove_node", "change_voters",
-  "leave", "recover",
+  "join", "change_node", "leave", "recover",
 ];
 const LOGS = {
   changes: { label: "Changes", actions: [...JOB_ACTIONS, ...CLUSTER_ACTIONS] },
   runs: { label: "Runs and kills", actions: ["run", "rerun", "kill"] },
-  refusals: { label: "Refusals", actions: [] },
+  refusals: { label: "Refusals", actions: [], isOwn: true },
+  node: {
+    label: "Node and access",
+    actions: ["start", "stop", "grant", "revoke", "backup", "transfer", "leave"],
+    isOwn: true,
+  },
 };
 
 /**
@@ -55,8 +60,8 @@ export function auditView({ log: wanted, before, who, job, action, since, until 
         input("who", "User or address", who), input("job", "Job", job),
         actions.length > 0 && select("action", "Action", [["", "Any"], ...actions], action),
         periodFields(since, until), h("button", "Filter")),
-      log === "refusals"
-        && h("p.off", `Each node has its own refusals. These are those of ${node}.`),
+      LOGS[log].isOwn
+        && h("p.off", `Each node has its own entries. These are those of ${node}.`),
       h("div.card", entries.length ? entryTable(entries) : h("p.empty",
         next ? "No matching entries in this part of the log." : "No matching entries.")),
       h("nav.tools", { "aria-label": "Pages" },
@@ -101,19 +106,25 @@ const entryTable = (entries) => table(["Action", "Object", "Time", "User", "Deta
   ]));
 
 function objectOf({ action, name, request: refused }) {
-  if (refused) return h("code", refused);
+  if (refused) return [h("code", refused), name && h("small.below", name)];
   return name && ([...JOB_ACTIONS, "run", "rerun"].includes(action) ? jobLink(name) : name);
 }
 
 function detailsOf(entry) {
   const { action, changes = [], status, count: times, reason } = entry;
   if (action === "gap") return `${times.toLocaleString("en")} missing: ${reason}`;
-  if (status) return `Status ${status}${times > 1 ? `, ${count(times, "time")}` : ""}`;
+  if (status) {
+    return [`Status ${status}${times > 1 ? `, ${count(times, "time")}` : ""}`,
+      reason && h("small.below", reason)];
+  }
   const remarks = joined([
     entry.rolled_back_to && `to version ${entry.rolled_back_to}`,
     entry.scheduled_for
       && `${action === "silence" ? "from" : "due at"} ${full(entry.scheduled_for)}`,
     entry.until && `until ${full(entry.until)}`,
+    entry.since && `with its due times since ${full(entry.since)}`,
+    entry.force && `despite a ${entry.force.replace("_", " ")}`,
+    entry.kill && "and its processes",
     entry.note,
   ], " · ");
   if (changes.length <= CHANGES_UNFOLDED_MAX) {

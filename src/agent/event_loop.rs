@@ -3,6 +3,7 @@
 //! Each turn waits for events or the next deadline, turns them into inputs of the node, carries out
 //! its effects, and then moves the bytes of connections. No other step of a turn waits.
 
+mod audit;
 mod meet;
 mod reload;
 mod signals;
@@ -137,6 +138,7 @@ impl Agent<'_> {
         self.reap();
         self.effects();
         self.read_tokens("the tokens were read");
+        self.audit_access();
         self.apply_socket_roles();
         self.watch_certificate();
         self.watch_clock();
@@ -157,6 +159,7 @@ impl Agent<'_> {
             }
             self.turn();
         }
+        self.audit_stop();
         let Self { disk, audit, dir, lock, peers, failed, .. } = self;
         // After this, nothing writes to the directory.
         drop((disk, audit));
@@ -321,9 +324,7 @@ impl Agent<'_> {
                 self.input(Input::Request { id, peer, request });
             }
             ConnRequest::Revoke(id, refusal) => self.input(Input::Revoked(id, refusal)),
-            ConnRequest::Refused(peer, request, status) => {
-                self.input(Input::Refused { peer, request, status });
-            }
+            ConnRequest::Refused(who, request) => self.input(Input::Refused(who, request)),
             ConnRequest::Body(id, piece) => self.input(Input::Body(id, piece)),
             ConnRequest::Piece(token, stream) => {
                 let mut piece = Vec::new();
@@ -447,7 +448,9 @@ impl Agent<'_> {
             let mut events = Vec::new();
             self.link_has_more = self.link.read(&mut events);
             // First, because it names the user of the runs that have just started.
+            let mut has_policy = false;
             if let Some(status) = self.link.take_policy() {
+                has_policy = true;
                 self.input(Input::Policy(Box::new(status)));
             }
             if let Some(method) = self.link.take_tracking() {
@@ -463,7 +466,11 @@ impl Agent<'_> {
                 {
                     self.process_gone(run, None);
                 }
+                has_policy |= matches!(event, LauncherEvent::AnyWriter(_));
                 self.input(Input::Launcher(event));
+            }
+            if has_policy {
+                self.audit_policy();
             }
         }
     }

@@ -22,7 +22,8 @@ pub const ENTRY_MAX_BYTES: usize = 128 * 1024;
 /// How long [`Journald::send`] waits until journald takes an entry.
 pub const SEND_WAIT: Duration = Duration::from_secs(1);
 
-const SOCKET: &str = "/run/systemd/journal/socket";
+/// Where journald receives entries.
+pub(super) const SOCKET: &str = "/run/systemd/journal/socket";
 /// Where journald receives messages of syslog(3).
 const SYSLOG_SOCKET: &str = "/run/systemd/journal/dev-log";
 /// The facilities of syslog(3).

@@ -42,6 +42,7 @@ use log::{error, info, warn};
 
 use bellwether_api::HostRule;
 use bellwether_consensus::mesh::Beginning;
+use bellwether_core::audit::AccessRule;
 use bellwether_core::settings::Settings;
 use bellwether_notification::NotificationSettings;
 use bellwether_sys::logger;
@@ -69,6 +70,8 @@ pub struct AgentSettings {
     pub hosts: HostRule,
     /// Who may call the API besides root and the user of the agent.
     pub guests: Guests<Account>,
+    /// The settings that give access to this node, for the audit log.
+    pub access_rules: Vec<AccessRule>,
     /// The node's name.
     pub node_name: String,
     /// Whether that is the name of the host, which gives way to the one in the data directory.
@@ -189,7 +192,11 @@ fn run_until_the_end(
 ) -> Result<ExitCode, StartupError> {
     let mut opened = None;
     loop {
+        let is_first = opened.is_none();
         let agent = event_loop::Agent::start(&mut settings, opened, changed)?;
+        if is_first {
+            agent.audit_start(&settings);
+        }
         journald::start(&settings.node_name);
         match agent.run() {
             AgentExit::Exit(code) => return Ok(code),

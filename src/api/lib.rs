@@ -32,6 +32,7 @@ pub use auth::authorize::{
 };
 pub use auth::caller::{Caller, CallerOrigin, TokenError};
 pub use auth::name::{CallerName, Principal};
+pub use auth::refusal::RequestLine;
 pub use auth::role::{Role, SocketRole};
 pub use auth::scope::Scope;
 pub use auth::tokens::{
@@ -77,7 +78,7 @@ use router::route::ReplyBody;
 
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::audit::AuditQuery;
+use bellwether_core::audit::{AuditQuery, NodeAction};
 use bellwether_core::cron::Zones;
 use bellwether_core::job::NotificationRule;
 use bellwether_core::run::dispatch::Dispatch;
@@ -231,6 +232,18 @@ pub enum ApiAction {
     Forward,
     /// The same for a change that no record shows, so that the node must never repeat it.
     ForwardOnce,
+}
+
+impl ApiAction {
+    /// What the audit log of the node that carries this out says of it, since no record will.
+    pub fn node_action(&self) -> Option<NodeAction> {
+        match self {
+            Self::Leave => Some(NodeAction::Leave),
+            Self::Transfer(_) => Some(NodeAction::Transfer),
+            Self::Stream(_, stream) if stream.is_backup() => Some(NodeAction::Backup),
+            _ => None,
+        }
+    }
 }
 
 /// The object of a change. Changes of the same object are made one after another, so that each sees

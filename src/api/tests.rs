@@ -5,6 +5,7 @@
 //! streams.
 
 mod attention;
+mod audit;
 mod auth;
 mod authorization;
 mod backup;

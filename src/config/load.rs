@@ -296,6 +296,7 @@ impl Sum {
             },
             tls,
             guests,
+            access_rules: values.access_rules(),
             notifications: NotificationSettings { node_name: node_name.clone(), ..notifications },
             mail_password_file: values.text("mail-password-file").map(PathBuf::from),
             node_name,

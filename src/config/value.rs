@@ -7,6 +7,7 @@ use std::time::Duration;
 use bellwether_api::SocketRole;
 use bellwether_base::ident;
 use bellwether_base::text::{character, escape_control, is_invisible, quoted};
+use bellwether_core::audit::AccessRule;
 use bellwether_core::cron::duration;
 use bellwether_core::job::spec;
 use bellwether_core::settings::Settings;
@@ -82,6 +83,19 @@ impl Values {
     pub(super) fn differences(&self, other: &Self) -> Vec<&'static str> {
         let differs = |setting: &&Setting| self.effective(setting) != other.effective(setting);
         settings::all().filter(differs).map(|setting| setting.name).collect()
+    }
+
+    /// The values that give access to the node, unless they are the default.
+    pub(super) fn access_rules(&self) -> Vec<AccessRule> {
+        let mut rules = Vec::new();
+        for (given, value) in self.chosen.values().flatten() {
+            let setting = given.setting;
+            let default = default_text(setting).and_then(|text| read(&setting.kind, text).ok());
+            if setting.gives_access && default.as_ref() != Some(value) {
+                rules.push(AccessRule::new(setting.name, given.text.trim()));
+            }
+        }
+        rules
     }
 
     /// The values of `setting`, or else its default.

@@ -215,7 +215,7 @@ fn changes_of_recovery(state: &State) -> Vec<AuditedChange> {
 /// The other servers that may have the entries of `log`.
 fn servers_with(log: LogName, view: View<'_>) -> BTreeSet<NodeId> {
     let mut others = BTreeSet::new();
-    if log == LogName::Refusals {
+    if !log.is_shared() {
         return others;
     }
     let servers = view.state().servers();

@@ -143,6 +143,11 @@ impl Node {
         self.leader.is_some()
     }
 
+    /// What the launcher has reported, and the problems of the configuration.
+    pub fn host(&self) -> &bellwether_api::HostStatus {
+        self.health.host()
+    }
+
     /// Sets how the node finds out that a program is missing on its host, and warns of recipients
     /// in the settings that need such a program.
     pub fn check_programs_with(&mut self, is_missing: Box<dyn Fn(&str) -> bool>) {

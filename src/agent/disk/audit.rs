@@ -22,6 +22,7 @@ use bellwether_core::store::AuditCounts;
 use bellwether_sys::clock;
 use bellwether_sys::file::{Access, Dir};
 
+use super::audit_copy::JournaldCopy;
 use super::storage::FileStorage;
 
 /// The directory of the audit log in a data directory.
@@ -74,6 +75,7 @@ struct Worker {
     store: StoreId,
     storage: Result<FileStorage, StorageError>,
     archive: Archive,
+    copy: Option<JournaldCopy>,
     status: ArchiveStatus,
     flush_at: Option<Mono>,
     events: Sender<ArchiveEvent>,
@@ -85,9 +87,13 @@ impl AuditWriter {
     /// through `waker` when it has events.
     pub(in crate::agent) fn start(
         (dir, store): (Dir, StoreId),
-        archive: Archive,
+        mut archive: Archive,
+        copy: Option<JournaldCopy>,
         waker: &Arc<Waker>,
     ) -> io::Result<Self> {
+        if copy.is_some() {
+            archive.keep_written();
+        }
         let (work, work_in) = unbounded();
         let (events_out, events) = unbounded();
         let (taken_out, taken) = bounded(1);
@@ -98,6 +104,7 @@ impl AuditWriter {
             store,
             storage: Err(StorageError::NotFound),
             archive,
+            copy,
             status: ArchiveStatus::default(),
             flush_at: None,
             events: events_out,
@@ -225,6 +232,9 @@ impl Worker {
         }
         let storage = self.storage.as_mut().map_err(|error| error.clone());
         let error = storage.and_then(|storage| self.archive.flush(storage)).err();
+        if let Some(copy) = &mut self.copy {
+            copy.send(&self.archive.take_written(), clock::mono());
+        }
         self.flush_at = if error.is_some() { Some(clock::mono() + FLUSH_AFTER) } else { None };
         let status = self.archive.status(error.map(|error| error.to_string()));
         if status != self.status {

@@ -11,6 +11,7 @@
 //! a thread of its own, which a snapshot waits for.
 
 pub(super) mod audit;
+pub(super) mod audit_copy;
 pub(super) mod datadir;
 mod group_commit;
 pub(super) mod read;
@@ -491,7 +492,8 @@ mod tests {
         let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).unwrap());
         let retention = Retention { age: Duration::MAX, bytes: u64::MAX };
         let dir = (files.storage.top().try_clone().unwrap(), files.hard.store);
-        let audit = AuditWriter::start(dir, Archive::new("n".into(), retention), &waker).unwrap();
+        let audit =
+            AuditWriter::start(dir, Archive::new("n".into(), retention), None, &waker).unwrap();
         let disk = Disk::start(files, room, audit.queue(), &waker).unwrap();
         let done = disk.done.clone();
         // More than the queue holds, so that the sender has to wait.

@@ -24,6 +24,7 @@ impl Agent<'_> {
         report.errors.extend(self.read_mail_password());
         self.read_tls_files(&mut report);
         self.review_rights();
+        self.audit_access();
         report.send(&self.dir, RELOAD_SOCKET);
     }
 

@@ -24,6 +24,7 @@ use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
 use crate::agent::disk::audit::AuditWriter;
+use crate::agent::disk::audit_copy::JournaldCopy;
 use crate::agent::disk::datadir::{Files, OpenDirectory};
 use crate::agent::disk::space::Room;
 use crate::agent::metrics::Meter;
@@ -39,7 +40,7 @@ use crate::agent::renewal::CertificateWatch;
 use crate::agent::secrets::Reader;
 use crate::agent::systemd::ServiceManager;
 use crate::agent::timezone::FileZones;
-use crate::agent::{programs, startup};
+use crate::agent::{journald, programs, startup};
 use crate::tls::Server;
 
 /// Number of descriptors that are reserved for everything except API connections.
@@ -159,7 +160,8 @@ fn disk_threads(
     let retention = Retention { age: values.audit_age, bytes: values.audit_bytes };
     let archive = Archive::new(settings.node_name.clone(), retention);
     let dir = (files.storage.top().try_clone()?, files.hard.store);
-    let audit = AuditWriter::start(dir, archive, waker)?;
+    let copy = values.audit_journald.then(|| JournaldCopy::new(journald::SOCKET.into()));
+    let audit = AuditWriter::start(dir, archive, copy, waker)?;
     let room = Room::open(&mut files.storage, values.ballast_bytes);
     Ok((Disk::start(files, room, audit.queue(), waker)?, audit))
 }

@@ -4,9 +4,10 @@ use std::io::ErrorKind;
 
 use mio::{Interest, Registry, Token};
 
-use bellwether_api::{self as api, Caller, ForeignPage, Role};
+use bellwether_api::{self as api, Caller, CallerName, ForeignPage, RequestLine, Role};
 use bellwether_base::ident::{RequestId, StreamId};
 use bellwether_base::time::{Mono, Now};
+use bellwether_core::audit::RefusedRequest;
 use bellwether_http::{BodyPiece, Connection, Request, Response};
 
 use super::access::{ApiAccess, Credentials};
@@ -67,8 +68,8 @@ pub(in crate::agent) enum ConnRequest {
     Respond(RequestId, Caller, Box<Request>),
     /// That this request gets this response, because its caller has lost its rights.
     Revoke(RequestId, Box<Response>),
-    /// Nothing. The connection itself has refused this request, with this status.
-    Refused(Caller, Box<Request>, u16),
+    /// Nothing. The connection itself has refused this request.
+    Refused(CallerName, RefusedRequest),
     /// Nothing. The connection delivers the piece of the body that the node waits for, or `None` if
     /// the body was truncated.
     Body(RequestId, Option<BodyPiece>),
@@ -147,8 +148,8 @@ impl Conn {
         let request = self.http.poll_request(now)?;
         self.has_head = false;
         if let Admission::Refused(response) = admission {
-            let caller = self.caller.clone();
-            wanted.push(ConnRequest::Refused(caller, Box::new(request), response.status));
+            let refused = RequestLine::of(&request).refused_by(&response);
+            wanted.push(ConnRequest::Refused(self.caller.who.clone(), refused));
             self.http.respond(response, now);
             return None;
         }

@@ -12,6 +12,7 @@ use bellwether_api::{self as api, SocketRole};
 use bellwether_base::ident::RequestId;
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_base::timer::TimerQueue;
+use bellwether_core::audit::AccessRule;
 use bellwether_http::{Body, Connection, Limits, ListenerSettings, Response};
 
 use super::access::{ApiAccess, Credentials, SocketUser};
@@ -99,6 +100,11 @@ impl Conns {
             check.narrow_to(&file.tokens);
         }
         check.count()
+    }
+
+    /// The tokens that are accepted, for the audit log.
+    pub(in crate::agent) fn token_rules(&self) -> Vec<AccessRule> {
+        self.access.tokens.as_ref().map(api::TokenCheck::access_rules).unwrap_or_default()
     }
 
     /// Replaces the roles of the clients of the Unix sockets.

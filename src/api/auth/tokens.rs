@@ -15,6 +15,7 @@ use ring::digest::{SHA256, digest};
 use bellwether_base::ident;
 use bellwether_base::text::from_base64;
 use bellwether_base::time::{Mono, Wall};
+use bellwether_core::audit::AccessRule;
 use bellwether_core::cron::civil::{format_utc, parse_rfc3339_strict};
 use bellwether_http::Request;
 
@@ -36,6 +37,9 @@ const WINDOW: Duration = Duration::from_secs(1);
 const ADDRESSES_MAX: usize = 4_096;
 /// How long before a token expires the agent warns of it, in milliseconds.
 const WARNING_MS: i64 = 7 * 24 * 3_600_000;
+
+/// How much of the hash of a token the audit log shows.
+const HASH_SHOWN_BYTES: usize = 4;
 
 /// The SHA-256 of a token.
 type TokenHash = [u8; 32];
@@ -80,6 +84,22 @@ impl TokenRights {
             ));
         }
         Ok(())
+    }
+
+    /// What follows the name in a line of a token file.
+    fn with_hash(&self, hash: &[u8]) -> String {
+        let hash: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
+        let mut line = format!("{} {hash}", self.role.name());
+        if !self.scope.patterns().is_empty() {
+            line += &format!(" jobs={}", self.scope.patterns().join(","));
+        }
+        if let Some(user) = self.scope.user() {
+            line += &format!(" user={user}");
+        }
+        if let Some(at) = self.expires {
+            line += &format!(" expires={}", format_utc(at));
+        }
+        line
     }
 
     /// What both allow; `None` if they have different scopes.
@@ -210,19 +230,7 @@ pub fn token_line(
     token: &str,
 ) -> Result<String, String> {
     check_token_name(name)?;
-    let hash: String = hash_of(token).iter().map(|byte| format!("{byte:02x}")).collect();
-    let TokenRights { role, scope, expires } = rights.into();
-    let mut line = format!("{name} {} {hash}", role.name());
-    if !scope.patterns().is_empty() {
-        line += &format!(" jobs={}", scope.patterns().join(","));
-    }
-    if let Some(user) = scope.user() {
-        line += &format!(" user={user}");
-    }
-    if let Some(at) = expires {
-        line += &format!(" expires={}", format_utc(at));
-    }
-    Ok(line)
+    Ok(format!("{name} {}", rights.into().with_hash(&hash_of(token))))
 }
 
 fn check_token_name(name: &str) -> Result<(), String> {
@@ -312,6 +320,17 @@ impl TokenCheck {
         }
         self.expiring.clone_from(&found);
         Some(found)
+    }
+
+    /// The tokens that are accepted, for the audit log. The start of its hash tells a token from
+    /// another one of the same name.
+    pub fn access_rules(&self) -> Vec<AccessRule> {
+        let mut rules = Vec::new();
+        for token in &self.tokens {
+            let value = token.rights.with_hash(&token.hash[..HASH_SHOWN_BYTES]);
+            rules.push(AccessRule::new(format!("token {}", token.name), value));
+        }
+        rules
     }
 
     /// How many tokens are accepted.

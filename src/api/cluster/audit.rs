@@ -61,6 +61,10 @@ pub(crate) fn refusals(call: &Call<'_>) -> Handled {
     search(call, LogName::Refusals)
 }
 
+pub(crate) fn node(call: &Call<'_>) -> Handled {
+    search(call, LogName::Node)
+}
+
 /// The response to a search of the audit log, which has found `page` or could not read the files.
 pub fn audit_page(page: Result<AuditPage, String>) -> Response {
     let AuditPage { lines, next, last, pending } = match page {
@@ -100,7 +104,7 @@ fn search(call: &Call<'_>, log: LogName) -> Handled {
         since,
         until: call.end_time(&LOGGED_UNTIL, Direction::Past, since)?,
     };
-    if log != LogName::Refusals && !call.view.state.has_audit_log() {
+    if log.is_shared() && !call.view.state.has_audit_log() {
         let message = "the audit log begins when all servers have version 0.2.0 or later";
         return Err(ApiError::new(ErrorCode::NotUpgraded, message));
     }
@@ -131,7 +135,10 @@ fn item(entry: &AuditEntry) -> AuditItem<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use bellwether_base::codec::Codec as _;
+    use bellwether_core::audit::NodeAction;
     use bellwether_core::store::AuditAction;
 
     use crate::router::params::ACTIONS;
@@ -139,6 +146,8 @@ mod tests {
     #[test]
     fn each_action_can_be_asked_for() {
         let all = (0..=u8::MAX).filter_map(|kind| AuditAction::from_bytes(&[kind]).ok());
-        assert_eq!(all.map(|action| action.name()).chain(["refuse"]).collect::<Vec<_>>(), ACTIONS);
+        let of_node = (0..=u8::MAX).filter_map(|kind| NodeAction::from_bytes(&[kind]).ok());
+        let names = all.map(|it| it.name()).chain(of_node.map(|it| it.name())).chain(["refuse"]);
+        assert_eq!(BTreeSet::from_iter(names), BTreeSet::from(ACTIONS));
     }
 }

@@ -131,6 +131,10 @@ pub(super) fn spend_on_run(
 }
 
 impl ResponseStream {
+    pub(crate) fn is_backup(&self) -> bool {
+        matches!(self.items, Items::Backup(_))
+    }
+
     /// Creates the stream for an array of `items`, or for the lines of a backup.
     pub(crate) fn new(items: Items) -> Self {
         Self {

@@ -274,8 +274,8 @@ pub(crate) const OLD: Param = text("old", "The voter to replace");
 pub(crate) const NEW: Param = text("new", "The server that replaces it");
 pub(crate) const TO: Param = text("to", "The voter that is to lead; by default any");
 
-/// The names of [`bellwether_core::store::AuditAction`], and that of a refused request.
-pub(crate) const ACTIONS: [&str; 24] = [
+/// The actions of the entries in all parts of the audit log.
+pub(crate) const ACTIONS: [&str; 32] = [
     "create",
     "change",
     "enable",
@@ -299,6 +299,14 @@ pub(crate) const ACTIONS: [&str; 24] = [
     "clear_versions",
     "leave",
     "recover",
+    "join",
+    "change_node",
+    "start",
+    "stop",
+    "grant",
+    "revoke",
+    "backup",
+    "transfer",
     bellwether_core::audit::REFUSE,
 ];
 

@@ -398,6 +398,9 @@ fn audit_routes() -> Vec<Route> {
         Route { on_worker: true, ..searches("/v1/audit/refusals", audit::refusals) }
             .does("Search the audit log for requests that this node has refused", Refused)
             .served_by(Source::Node),
+        Route { on_worker: true, ..searches("/v1/audit/node", audit::node) }
+            .does("Search the audit log for starts, backups and changes of access here", Refused)
+            .served_by(Source::Node),
     ]
 }
 

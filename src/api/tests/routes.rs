@@ -73,6 +73,7 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
     ("GET /v1/audit/changes", "audit", 200, "GET, HEAD"),
     ("GET /v1/audit/runs", "audit", 200, "GET, HEAD"),
     ("GET /v1/audit/refusals", "audit", 200, "GET, HEAD"),
+    ("GET /v1/audit/node", "audit", 200, "GET, HEAD"),
     ("GET /v1/voters", "read", 200, "GET, HEAD, POST"),
     ("POST /v1/voters", "admin", 400, ""),
     ("DELETE /v1/voters/n2", "admin", 404, "DELETE"),

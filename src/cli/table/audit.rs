@@ -5,8 +5,9 @@ use crate::cli::command::{Arg, Kind, Opt};
 use crate::cli::commands::audit;
 
 const LOG: Opt =
-    Opt::value("log", "LOG").kind(Kind::Choice(&["changes", "runs", "refusals"])).help(
-        "Only this part of the audit log: changes, runs or refusals. A worker has only refusals.",
+    Opt::value("log", "LOG").kind(Kind::Choice(&["changes", "runs", "refusals", "node"])).help(
+        "Only this part of the audit log: changes, runs, refusals or node. A worker has only the \
+         last two.",
     );
 
 pub(super) const AUDIT: &[Row] = &[

@@ -57,6 +57,7 @@ fn nothing_given_is_a_node_on_loopback() {
             tls: None,
             hosts: HostRule::default(),
             guests: Guests::default(),
+            access_rules: Vec::new(),
             node_name: "alpha.example".into(),
             is_named_by_host: true,
             tags: Vec::new(),
@@ -120,6 +121,9 @@ fn everything_given_arrives() {
             },
             tls: None,
             guests: Guests::default(),
+            access_rules: ["https://D.example:443", "http://c.example:81", "https://d.example"]
+                .map(|origin| bellwether_core::audit::AccessRule::new("cors-origin", origin))
+                .into(),
             node_name: "beta".into(),
             is_named_by_host: false,
             tags: vec![pair("a", "2"), pair("m", ""), pair("z", "1")],

@@ -1,4 +1,4 @@
-//! The three logs of one node. The node sends tasks, and a thread of the agent carries them out.
+//! The logs of one node. The node sends tasks, and a thread of the agent carries them out.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -10,6 +10,7 @@ use bellwether_consensus::journal::storage::{Storage, Stored};
 
 use super::entry::{AuditedChange, EXPIRED, LOST, LogEntry};
 use super::files::{Body, Log, Retention, lines, parse};
+use super::node::{NodeEvent, NodeEvents};
 use super::read::{AuditFilter, AuditPage, AuditQuery, Bound};
 use super::{LogName, Refusal};
 use crate::store::AuditCounts;
@@ -17,7 +18,8 @@ use crate::store::AuditCounts;
 /// The audit log of one node.
 #[derive(Debug)]
 pub struct Archive {
-    logs: [Log; 3],
+    logs: [Log; LogName::ALL.len()],
+    events: NodeEvents,
     retention: Retention,
     node: String,
 }
@@ -29,6 +31,8 @@ pub enum AuditTask {
     Append(Box<AuditedChange>),
     /// Add an entry for refused requests.
     Refuse(Refusal),
+    /// Add the entries for what has happened on this node at this time.
+    Note(Wall, NodeEvent),
     /// The state has come from a snapshot, and these entries exist.
     Expect(AuditCounts),
     /// Respond with [`ArchiveEvent::Page`].
@@ -96,7 +100,24 @@ pub struct ArchiveStatus {
 impl Archive {
     /// An archive whose files are not read yet. `node` is the name of its node.
     pub fn new(node: String, retention: Retention) -> Self {
-        Self { logs: LogName::ALL.map(Log::new), retention, node }
+        Self { logs: LogName::ALL.map(Log::new), events: NodeEvents::default(), retention, node }
+    }
+
+    /// Keeps each line that becomes durable from now on, until [`Archive::take_written`].
+    pub fn keep_written(&mut self) {
+        for log in &mut self.logs {
+            log.written = Some(Vec::new());
+        }
+    }
+
+    /// The lines that have become durable since the last call, without their newlines. Those that
+    /// were copied from another server are left out.
+    pub fn take_written(&mut self) -> Vec<Vec<u8>> {
+        let mut all = Vec::new();
+        for written in self.logs.iter_mut().filter_map(|log| log.written.as_mut()) {
+            all.append(written);
+        }
+        all
     }
 
     /// The numbers of the newest entries in the files.
@@ -126,7 +147,11 @@ impl Archive {
                     log.add(number, Body::of(&change.into_entry()));
                 }
             }
-            AuditTask::Refuse(refusal) => self.refuse(refusal),
+            AuditTask::Refuse(refusal) => {
+                let entry = refusal.into_entry(self.node.clone());
+                self.log_mut(LogName::Refusals).add_next(entry);
+            }
+            AuditTask::Note(wall, event) => self.events.push(wall, event),
             AuditTask::Expect(AuditCounts { changes, runs }) => {
                 self.log_mut(LogName::Changes).announce(changes);
                 self.log_mut(LogName::Runs).announce(runs);
@@ -150,7 +175,9 @@ impl Archive {
     /// The first error of `storage`. The entries stay in memory, and the call may be repeated.
     pub fn flush(&mut self, storage: &mut dyn Storage) -> Stored<()> {
         let results = self.logs.each_mut().map(|log| log.flush(storage, self.retention));
-        results.into_iter().collect()
+        let [.., of_node] = &results;
+        let noted = if of_node.is_ok() { self.write_events(storage) } else { Ok(()) };
+        results.into_iter().chain([noted]).collect()
     }
 
     /// Removes the oldest segment of each log if its entries are old enough at `now`.
@@ -173,7 +200,7 @@ impl Archive {
 
     /// Whether the entries of all changes so far are durable, so that the journal may drop them.
     pub fn is_complete(&self) -> bool {
-        let mut logs = self.logs.iter().filter(|log| log.name != LogName::Refusals);
+        let mut logs = self.logs.iter().filter(|log| log.name.is_shared());
         logs.all(|log| log.tip.number >= log.expected)
     }
 
@@ -187,13 +214,11 @@ impl Archive {
         }
     }
 
-    fn refuse(&mut self, refusal: Refusal) {
-        let node = self.node.clone();
-        let log = self.log_mut(LogName::Refusals);
-        let Some(number) = log.next_number() else { return };
-        if log.announce(number) {
-            log.add(number, Body::of(&refusal.into_entry(number, node)));
-        }
+    fn write_events(&mut self, storage: &mut dyn Storage) -> Stored<()> {
+        let [.., log] = &mut self.logs;
+        self.events.add_to(log, storage, &self.node)?;
+        log.flush(storage, self.retention)?;
+        self.events.save(storage)
     }
 
     fn excerpt(&self, storage: &dyn Storage, Reader { log, after, .. }: Reader) -> Option<Excerpt> {

@@ -33,7 +33,7 @@ json_struct! {
     pub struct LogEntry {
         /// The number of the entry in its log, from 1. A gap has the last number that it covers.
         pub number: u64,
-        /// changes, runs or refusals.
+        /// changes, runs, refusals or node.
         pub log: JsonStr<'static>,
         /// When it happened. A gap has the time of the entry before it, if that is known.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -50,7 +50,7 @@ json_struct! {
         pub from: JsonStr<'static>,
         /// What was done, refuse, or gap.
         pub action: JsonStr<'static>,
-        /// The job, the job and its run, the node, or the note of a pause.
+        /// The job, the job and its run, the node, the note of a pause, or a rule of access.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub name: JsonStr<'static>,
         /// The version of the job after the change; the journal index for other changes.
@@ -70,10 +70,20 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub until: Option<Wall>,
-        /// The note of a silence.
+        /// The time from which an enabled job owes its due times, if that is in the past.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub since: Option<Wall>,
+        /// What a run or rerun has overridden: pause or lost_run.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub force: JsonStr<'static>,
+        /// Whether a deletion has also ended the processes of the job.
+        #[serde(skip_serializing_if = "is_default")]
+        pub kill: bool,
+        /// The note of a silence, what a rule of access gives, or more about the action.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub note: JsonStr<'static>,
-        /// The node that has refused the request.
+        /// The node whose own log has the entry.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub node: JsonStr<'static>,
         /// The method and the path of a refused request; missing if there were various ones.
@@ -85,7 +95,7 @@ json_struct! {
         /// How many requests were refused, or how many entries a gap covers.
         #[serde(skip_serializing_if = "is_default")]
         pub count: u64,
-        /// Why there is a gap: expired, lost or damaged.
+        /// Why a request was refused; or why there is a gap: expired, lost or damaged.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub reason: JsonStr<'static>,
         /// The SHA-256 of the line before this one. A gap that is not stored has none.
@@ -149,6 +159,9 @@ impl AuditedChange {
             rolled_back_to: self.details.rolled_back_to,
             scheduled_for: self.details.due.map(Second::wall),
             until: self.details.until.map(Second::wall),
+            since: self.details.since.map(Second::wall),
+            force: self.details.force.map_or("", |force| force.name()).into(),
+            kill: self.details.kill,
             note: self.details.note.into(),
             ..LogEntry::by(&actor, log, self.number, wall)
         }

@@ -50,6 +50,8 @@ pub(super) struct Log {
     waiting_bytes: usize,
     /// Whether a segment was removed because of the limit on the size.
     pub(super) has_overflowed: bool,
+    /// The lines that have become durable, except copied ones; `None` if nobody takes them.
+    pub(super) written: Option<Vec<Vec<u8>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -79,20 +81,21 @@ pub(super) struct Body {
     json: Vec<u8>,
     /// The hash that the entry names on the server that it was copied from. An empty log continues
     /// from it, so that both servers have the same hashes.
-    previous: Digest,
+    previous: Option<Digest>,
 }
 
 impl Body {
     pub(super) fn of(entry: &LogEntry) -> Self {
         let mut json = entry.to_json();
         json.pop();
-        Self { number: entry.number, time: entry.time, json, previous: ORIGIN }
+        Self { number: entry.number, time: entry.time, json, previous: None }
     }
 
     /// The body of `line`, which is `entry` on another server; `None` if it is not in a chain.
     pub(super) fn copied(entry: &LogEntry, line: &[u8]) -> Option<Self> {
         let (json, previous) = chain::unlink(line)?;
-        Some(Self { number: entry.number, time: entry.time, json: json.to_vec(), previous })
+        let json = json.to_vec();
+        Some(Self { number: entry.number, time: entry.time, json, previous: Some(previous) })
     }
 }
 
@@ -107,13 +110,18 @@ impl Log {
             waiting: BTreeMap::new(),
             waiting_bytes: 0,
             has_overflowed: false,
+            written: None,
         }
     }
 
-    /// The number for a new entry of a log that numbers its own; `None` before the files are read.
-    pub(super) fn next_number(&self) -> Option<u64> {
+    /// Gives `entry` the next number of a log that is not shared, and adds it. Before the files
+    /// are read, that number is not known, and the entry is dropped.
+    pub(super) fn add_next(&mut self, entry: LogEntry) {
         let newest = self.tip.number.max(self.expected);
-        (self.is_loaded || newest > 0).then(|| newest.saturating_add(1))
+        let number = newest.saturating_add(1);
+        if (self.is_loaded || newest > 0) && self.announce(number) {
+            self.add(number, Body::of(&LogEntry { number, ..entry }));
+        }
     }
 
     /// Notes that the entry `number` exists, and returns whether it is wanted here.
@@ -259,11 +267,17 @@ impl Log {
             tip.begun = None;
         }
         let mut out = Vec::new();
+        let mut own = Vec::new();
         while let Some(body) = self.waiting.get(&(tip.number + 1)) {
             if !out.is_empty() && is_full(segment.bytes + out.len() as u64, tip.begun, body) {
                 break;
             }
-            let hash = chain::link(&body.json, &tip.hash.unwrap_or(body.previous), &mut out);
+            let start = out.len();
+            let previous = tip.hash.or(body.previous).unwrap_or(ORIGIN);
+            let hash = chain::link(&body.json, &previous, &mut out);
+            if self.written.is_some() && body.previous.is_none() {
+                own.push(out[start..out.len() - 1].to_vec());
+            }
             let time = body.time;
             let begun = tip.begun.or(body.time);
             tip = Tip { number: body.number, hash: Some(hash), time, begun };
@@ -276,6 +290,9 @@ impl Log {
             storage.create_new(&file)?;
             append(storage, &file, 0, &out)?;
             storage.sync_dir_of(&file)?;
+        }
+        if let Some(written) = &mut self.written {
+            written.append(&mut own);
         }
         segment.bytes += out.len() as u64;
         self.segments.push_back(segment);

@@ -5,13 +5,15 @@
 //! has skipped records copies the lines from another one. The rules are in `docs/audit.md`.
 //!
 //! `entry` defines a line, and `chain` its hash. `archive`, `files` and `read` write and search the
-//! files. `refusals` limits the entries of refused requests, and `verify` checks a chain.
+//! files. `refusals` limits the entries of refused requests, `node` makes those about one node, and
+//! `verify` checks a chain.
 
 mod actor;
 mod archive;
 mod chain;
 mod entry;
 mod files;
+mod node;
 mod positions;
 mod read;
 mod refusals;
@@ -21,9 +23,10 @@ pub use actor::Actor;
 pub use archive::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Excerpt, Gap, Reader};
 pub use entry::{AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes};
 pub use files::Retention;
+pub use node::{AccessRule, AccessSource, NodeAction, NodeEvent};
 pub use positions::{Position, Positions, PositionsKind};
 pub use read::{AuditFilter, AuditPage, AuditQuery, Bound, PAGE_BYTES};
-pub use refusals::{Refusal, Refusals};
+pub use refusals::{Refusal, Refusals, RefusedRequest};
 pub use verify::{Finding, Verifier};
 
 use bellwether_base::codec::variants;
@@ -38,17 +41,25 @@ pub enum LogName {
     Runs,
     /// Requests that this node has refused.
     Refusals,
+    /// Starts and stops of this node, changes of access to it, and requests without a record.
+    Node,
 }
 
 variants!(LogName "audit log" {
     Changes = 0 "changes",
     Runs = 1 "runs",
     Refusals = 2 "refusals",
+    Node = 3 "node",
 });
 
 impl LogName {
     /// All logs.
-    pub const ALL: [Self; 3] = [Self::Changes, Self::Runs, Self::Refusals];
+    pub const ALL: [Self; 4] = [Self::Changes, Self::Runs, Self::Refusals, Self::Node];
+
+    /// Whether all servers have the same entries. Each node numbers those of the other logs itself.
+    pub fn is_shared(self) -> bool {
+        matches!(self, Self::Changes | Self::Runs)
+    }
 
     /// The log with this name; `None` if there is none.
     pub fn from_name(name: &str) -> Option<Self> {

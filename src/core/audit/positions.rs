@@ -19,7 +19,7 @@ use super::{LogEntry, LogName};
 pub struct Positions {
     /// What they are for.
     pub kind: PositionsKind,
-    /// The name of the node, to which the log of refusals belongs; empty if it is not known.
+    /// The name of the node, to which the logs that are not shared belong; empty if unknown.
     pub node: String,
     /// The logs that have a position.
     pub logs: BTreeMap<LogName, Position>,

@@ -48,7 +48,7 @@ pub enum Bound {
 pub struct AuditFilter {
     /// The name of the user or token, the ID of the user, or the address.
     pub who: Option<String>,
-    /// The job or the node. A refused request is about the job in its path.
+    /// The job or the node. A refused request of version 0.2.0 has its job only in the path.
     pub name: Option<String>,
     /// The action.
     pub action: Option<&'static str>,

@@ -25,42 +25,50 @@ pub struct Refusal {
     pub wall: Wall,
     /// The caller, as the journal would name it; empty for various callers.
     pub actor: String,
-    /// The method and the path; empty for various requests.
-    pub request: String,
-    /// The status of the response; 0 for various requests.
-    pub status: u16,
+    /// What was refused; empty for various requests.
+    pub request: RefusedRequest,
     /// The number of requests.
     pub count: u64,
+}
+
+/// A kind of refused request.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct RefusedRequest {
+    /// The method and the path. The query is left out, because it may contain a secret.
+    pub line: String,
+    /// The status of the response.
+    pub status: u16,
+    /// The job that the request was about; empty if there is none, or it is not known.
+    pub job: String,
+    /// Why it was refused, for people.
+    pub reason: String,
 }
 
 /// The refused requests of the current window.
 #[derive(Debug, Default)]
 pub struct Refusals {
     ends: Option<Mono>,
-    /// How many requests have no entry yet, by caller, request and status.
-    counted: BTreeMap<String, BTreeMap<(String, u16), u64>>,
+    /// How many requests have no entry yet, by caller and kind.
+    counted: BTreeMap<String, BTreeMap<RefusedRequest, u64>>,
 }
 
 impl Refusals {
     /// Notes a refused request, and returns its entry if it gets one at once.
-    pub fn add(&mut self, actor: &str, request: &str, status: u16, now: Now) -> Option<Refusal> {
+    pub fn add(&mut self, actor: &str, request: RefusedRequest, now: Now) -> Option<Refusal> {
         self.ends.get_or_insert(now.mono + WINDOW);
         let is_known = self.counted.len() < CALLERS_MAX || self.counted.contains_key(actor);
         let caller = if is_known { actor } else { "" };
         let requests = self.counted.entry(caller.into()).or_default();
-        let kind = (request.to_owned(), status);
-        if let Some(count) = requests.get_mut(&kind) {
+        if let Some(count) = requests.get_mut(&request) {
             *count += 1;
             return None;
         }
         if !is_known || requests.len() >= REQUESTS_MAX {
-            *requests.entry((String::new(), 0)).or_default() += 1;
+            *requests.entry(RefusedRequest::default()).or_default() += 1;
             return None;
         }
-        requests.insert(kind, 0);
-        let actor = actor.to_owned();
-        let request = request.to_owned();
-        Some(Refusal { wall: now.wall, actor, request, status, count: 1 })
+        requests.insert(request.clone(), 0);
+        Some(Refusal { wall: now.wall, actor: actor.to_owned(), request, count: 1 })
     }
 
     /// When [`Refusals::end_window`] is due; `None` if nothing was refused.
@@ -72,8 +80,8 @@ impl Refusals {
     pub fn end_window(&mut self, wall: Wall) -> Vec<Refusal> {
         let mut all = Vec::new();
         for (actor, requests) in std::mem::take(self).counted {
-            for ((request, status), count) in requests.into_iter().filter(|(_, count)| *count > 0) {
-                all.push(Refusal { wall, actor: actor.clone(), request, status, count });
+            for (request, count) in requests.into_iter().filter(|(_, count)| *count > 0) {
+                all.push(Refusal { wall, actor: actor.clone(), request, count });
             }
         }
         all
@@ -81,14 +89,17 @@ impl Refusals {
 }
 
 impl Refusal {
-    pub(super) fn into_entry(self, number: u64, node: String) -> LogEntry {
+    pub(super) fn into_entry(self, node: String) -> LogEntry {
+        let RefusedRequest { line, status, job, reason } = self.request;
         LogEntry {
             action: REFUSE.into(),
             node: node.into(),
-            request: self.request.into(),
-            status: self.status,
+            name: job.into(),
+            request: line.into(),
+            status,
+            reason: reason.into(),
             count: self.count,
-            ..LogEntry::by(&self.actor, LogName::Refusals, number, self.wall)
+            ..LogEntry::by(&self.actor, LogName::Refusals, 0, self.wall)
         }
     }
 }

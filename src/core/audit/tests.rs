@@ -1,5 +1,7 @@
 //! Tests of the archive on a simulated disk, and of what is computed from its lines.
 
+mod node;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -97,6 +99,10 @@ impl Server {
             self.archive.flush(&mut self.disk).unwrap();
         }
     }
+}
+
+fn refused(path: i32) -> RefusedRequest {
+    RefusedRequest { line: format!("GET /{path}"), status: 401, ..RefusedRequest::default() }
 }
 
 /// The change `number`, on the day of that number, by ann if it is even.
@@ -326,14 +332,8 @@ fn runs_and_refusals_displace_only_their_own_kind() {
     for number in 1..=500 {
         server.task(AuditTask::Append(change(number, AuditAction::Run).into()));
         let actor = "eve".to_owned();
-        let request = "GET /".to_owned();
-        server.task(AuditTask::Refuse(Refusal {
-            wall: Wall(0),
-            actor,
-            request,
-            status: 401,
-            count: 1,
-        }));
+        let request = refused(0);
+        server.task(AuditTask::Refuse(Refusal { wall: Wall(0), actor, request, count: 1 }));
     }
     assert_eq!(numbers(&server.all()), "1 2 3");
     assert!(server.disk.used_bytes() <= 2 * SMALL.bytes + 1_000);
@@ -462,8 +462,7 @@ fn a_flood_of_refusals_is_counted_in_few_entries_and_hides_no_other_caller() {
     let mut requests: Vec<_> = (0..5_000).map(|path| ("eve".to_owned(), path)).collect();
     requests.extend([0; 3].map(|path| ("ann".to_owned(), path)));
     requests.extend((0..5_000).map(|caller| (format!("host{caller}"), 0)));
-    let add =
-        |(actor, path): &(String, i32)| refusals.add(actor, &format!("GET /{path}"), 401, now);
+    let add = |(actor, path): &(String, i32)| refusals.add(actor, refused(*path), now);
     let mut entries: Vec<Refusal> = requests.iter().filter_map(add).collect();
     assert_eq!(entries.len(), REQUESTS_MAX + CALLERS_MAX - 1);
     assert_eq!(refusals.poll_timeout(), Some(now.mono + WINDOW));

@@ -59,6 +59,9 @@ pub enum Feature {
     Accounts,
     /// A leader drops a forwarded request whose caller has lost its rights.
     Revocation,
+    /// The audit log has the nodes that join or change, what a deletion ends, the deletions of
+    /// ephemeral jobs, and what a request has overridden.
+    FullAudit,
 }
 
 impl Feature {
@@ -83,7 +86,8 @@ impl Feature {
             | Self::Leftovers
             | Self::Conditions
             | Self::Accounts
-            | Self::Revocation => 9,
+            | Self::Revocation
+            | Self::FullAudit => 9,
         }
     }
 

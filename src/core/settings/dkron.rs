@@ -58,5 +58,14 @@ const fn refused(name: &'static str, why: &'static str) -> Setting {
 const fn row(name: &'static str, kind: ValueKind, status: Support) -> Setting {
     let values_max = ANY_NUMBER;
     let fallback = Fallback::Nothing;
-    Setting { name, value: "VALUE", kind, values_max, fallback, help: "", status }
+    Setting {
+        name,
+        value: "VALUE",
+        kind,
+        values_max,
+        fallback,
+        help: "",
+        status,
+        gives_access: false,
+    }
 }

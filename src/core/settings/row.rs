@@ -72,6 +72,11 @@ impl<T> Row<T> {
         self
     }
 
+    pub(super) const fn gives_access(mut self) -> Self {
+        self.setting.gives_access = true;
+        self
+    }
+
     pub(super) const fn up_to(mut self, values_max: usize) -> Self {
         self.setting.values_max = values_max;
         self

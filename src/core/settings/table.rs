@@ -117,7 +117,10 @@ settings! {
         "Serves the API at the Unix socket PATH, too. Every user can connect to it, and has the \
          role that socket-role gives. The directory must exist.",
     ) => socket: Option<PathBuf>;
-    text("socket-role", "WHO ROLE", ValueKind::SocketRole).up_to(SOCKET_ROLES_MAX).help(
+    text("socket-role", "WHO ROLE", ValueKind::SocketRole)
+    .up_to(SOCKET_ROLES_MAX)
+    .gives_access()
+    .help(
         "The role of a user or of the members of a group at the Unix sockets, as in \
          \"user:alice write\" or \"group:ops run\". Several roles add up. The roles are those of \
          anonymous, audit and own. audit is read with the audit log. own may see and change \
@@ -130,7 +133,7 @@ settings! {
          without a dot, and names that end in .localhost, .internal, .svc or .svc.cluster.local \
          are always accepted; all others are rejected.",
     );
-    text("cors-origin", "ORIGIN", ValueKind::Origin).up_to(HOSTS_MAX).help(
+    text("cors-origin", "ORIGIN", ValueKind::Origin).up_to(HOSTS_MAX).gives_access().help(
         "Lets the web pages of another site, such as https://dashboard.example.com, use the API. A \
          page has the rights of the user who looks at it or, with token-file, of the token that it \
          sends.",
@@ -166,6 +169,7 @@ settings! {
         => client_cert_auth: Option<bool>;
     text("anonymous", "ROLE", ValueKind::Word(&["none", "read", "run", "write", "admin"], &[]))
     .or("none")
+    .gives_access()
     .help(
         "The role of everyone who can reach a TCP address of the API. read can view everything, \
          run can also start existing jobs, write can also change jobs, admin can also change the \
@@ -237,7 +241,7 @@ settings! {
         "A file with the key of this worker, as bellwether keygen --worker prints it. Required if \
          the servers have a server-key. Requires encrypt-file.",
     );
-    flag("insecure").or("false").help(
+    flag("insecure").or("false").gives_access().help(
         "Communicates with other hosts without a key. Anyone who can reach this node can then run \
          any command on every node.",
     ) => insecure: bool = false;
@@ -347,9 +351,12 @@ settings! {
         .help("Keeps the entries of the audit log for at least DURATION, unless it is full.")
         => audit_age: Duration = DAY * 366;
     size("audit-size", 64 * KIB..=TIB).or("256MiB").help(
-        "Keeps at most SIZE of each part of the audit log: changes, runs and refusals. The \
+        "Keeps at most SIZE of each part of the audit log: changes, runs, refusals and node. The \
          oldest entries of that part are removed first.",
     ) => audit_bytes: u64 = 256 * MIB;
+    flag("audit-journald").or("false").help(
+        "Also sends each entry of the audit log to systemd-journald(8) when it is on the disk.",
+    ) => audit_journald: bool = false;
     size("spool-bytes", 0..=SPOOL_MAX_BYTES)
         .or_else("a tenth of the file system, at most 32GiB")
         .help(

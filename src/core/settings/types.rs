@@ -25,6 +25,8 @@ pub struct Setting {
     pub help: &'static str,
     /// Whether it has an effect.
     pub status: Support,
+    /// Whether its values give access to the node, so that the audit log has their changes.
+    pub gives_access: bool,
 }
 
 /// Which values a setting accepts. Ranges include both bounds.
@@ -125,7 +127,7 @@ impl Setting {
     pub const fn new(name: &'static str, value: &'static str, kind: ValueKind) -> Self {
         let fallback = Fallback::Nothing;
         let status = Support::Works;
-        Self { name, value, kind, values_max: 1, fallback, help: "", status }
+        Self { name, value, kind, values_max: 1, fallback, help: "", status, gives_access: false }
     }
 
     /// Sets the text for the help and the man page.

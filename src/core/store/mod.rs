@@ -25,7 +25,7 @@ mod snapshot;
 mod unapplied;
 
 pub use crate::job::{Counts, Feature, Status};
-pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent};
+pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overridden};
 pub use audit::{AUDIT_MAX, AuditCounts};
 pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use interruptions::{
@@ -174,7 +174,7 @@ impl State {
         );
         assert!(entry.epoch >= self.epoch, "invariant: epochs never decrease along the journal");
         self.epoch = entry.epoch;
-        let audited = self.audited(&entry.record);
+        let audited = self.audited(&entry.record, entry.wall);
         let wall = rules::time_of(&entry);
         self.events = RecordEvents { actor: entry.actor, audited, ..RecordEvents::default() };
         if let Record::EpochStart { leader } = entry.record {

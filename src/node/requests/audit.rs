@@ -1,9 +1,9 @@
-//! Writes refused requests to the audit log, and lets clients search that log.
+//! Writes the requests that leave no record to the audit log, and lets clients search that log.
 
-use bellwether_api::{self as api, Caller};
+use bellwether_api::{self as api, ApiAction, CallerName};
 use bellwether_base::ident::RequestId;
-use bellwether_core::audit::{AuditQuery, AuditTask};
-use bellwether_http::{Request, Response};
+use bellwether_core::audit::{AuditQuery, AuditTask, NodeEvent, RefusedRequest};
+use bellwether_http::Response;
 
 use super::table::{Attempt, Origin};
 use super::{Requests, Responder};
@@ -11,8 +11,6 @@ use crate::effect::Effect;
 
 /// Most searches that wait for the archive.
 const SEARCHES_MAX: usize = 16;
-/// The statuses of responses that refuse the caller, whatever the request is about.
-const REFUSING: [u16; 4] = [401, 403, 421, 429];
 
 impl Requests {
     /// Notes that the client of a request is gone, so that no response refuses it.
@@ -26,9 +24,20 @@ impl Requests {
 }
 
 impl Responder<'_> {
-    /// Logs a request that has not reached the API.
-    pub(crate) fn audit_refusal(&mut self, caller: &Caller, request: &Request, status: u16) {
-        self.add_refusal(&Attempt::new(caller, request), status);
+    /// Logs a refused request.
+    pub(crate) fn audit_refusal(&mut self, who: &CallerName, request: RefusedRequest) {
+        if let Some(entry) = self.requests.refusals.add(&who.to_string(), request, self.view.now) {
+            self.effects.push(Effect::Audit(AuditTask::Refuse(entry)));
+        }
+    }
+
+    /// Logs `action`, which this node is about to carry out, if the journal will not show it.
+    pub(crate) fn audit_action(&mut self, who: &CallerName, action: &ApiAction) {
+        if let Some(action) = action.node_action() {
+            let actor = Some(who.to_string());
+            let event = NodeEvent::Action { actor, action, note: String::new() };
+            self.effects.push(Effect::Audit(AuditTask::Note(self.view.now.wall, event)));
+        }
     }
 
     /// Writes the entries for the refused requests that were only counted so far, if that is due.
@@ -57,31 +66,21 @@ impl Responder<'_> {
         self.reply(id, page);
     }
 
-    /// Logs a request if its response, which has this status, refuses the caller.
-    pub(super) fn audit_response(&mut self, attempt: &Attempt, status: u16) {
-        if REFUSING.contains(&status) {
-            self.add_refusal(attempt, status);
-        }
-    }
-
-    fn add_refusal(&mut self, attempt: &Attempt, status: u16) {
-        let Attempt { actor, line } = attempt;
-        if let Some(entry) =
-            self.requests.refusals.add(&actor.to_string(), line, status, self.view.now)
-        {
-            self.effects.push(Effect::Audit(AuditTask::Refuse(entry)));
+    /// Logs a request if its response refuses the caller.
+    pub(super) fn audit_response(&mut self, attempt: &Attempt, response: &Response) {
+        if let Some(request) = attempt.line.refusal(response, &attempt.scope, self.view.state()) {
+            self.audit_refusal(&attempt.actor, request);
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use bellwether_api::CallerOrigin;
+    use bellwether_api::{Caller, CallerOrigin};
     use bellwether_core::audit::Refusal;
-    use bellwether_http::{Body, Method};
+    use bellwether_http::{Body, Method, Request};
 
     use super::*;
-    use crate::requests::table::PATH_MAX_BYTES;
     use crate::requests::{ClientRequest, REQUESTS_MAX};
     use crate::testing::{answered, ask, at, every_second, node_after, records_of, sync};
     use crate::{Input, Node};
@@ -112,7 +111,7 @@ mod tests {
         let mut node = node();
         let request = Request {
             method: Method::Delete,
-            path: "/".repeat(2 * PATH_MAX_BYTES),
+            path: "/".repeat(400),
             query: vec![("token".into(), "secret".into())],
             headers: bellwether_http::Headers::default(),
             body: Vec::new(),
@@ -131,9 +130,9 @@ mod tests {
             node.responder().reply(RequestId(id), Response::new(status, Body::Empty));
         }
         assert_eq!(node.requests.open_count(), REQUESTS_MAX - 4);
-        let request = format!("DELETE {}", "/".repeat(PATH_MAX_BYTES));
-        let refusal =
-            Refusal { wall: at(0).wall, actor: "eve".into(), request, status: 403, count: 1 };
+        let line = format!("DELETE {}", "/".repeat(200));
+        let request = RefusedRequest { line, status: 403, ..RefusedRequest::default() };
+        let refusal = Refusal { wall: at(0).wall, actor: "eve".into(), request, count: 1 };
         assert_eq!(tasks(&mut node), [AuditTask::Refuse(refusal.clone())]);
         node.handle(Input::Stop, at(0));
         assert_eq!(tasks(&mut node), [AuditTask::Refuse(refusal)], "the repetition is not lost");

@@ -257,7 +257,7 @@ impl<'a> Responder<'a> {
             self.effects.log(Level::Error, "internal error in a request", fields);
         }
         if let Some(attempt) = attempt {
-            self.audit_response(&attempt, response.status);
+            self.audit_response(&attempt, &response);
         }
         self.effects.push(Effect::Reply(id, response));
     }

@@ -3,13 +3,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use bellwether_api::{self as api, Caller, CallerName, ErrorCode, IncrementalRead, RunWait};
+use bellwether_api::{
+    self as api, Caller, CallerName, ErrorCode, IncrementalRead, RequestLine, RunWait, Scope,
+};
 use bellwether_base::ident::{Epoch, NodeId, RequestId};
-use bellwether_base::text::shortened;
 use bellwether_http::{Request, Response};
-
-/// Maximum length of the path in the entry of a refused request, in bytes.
-pub(super) const PATH_MAX_BYTES: usize = 200;
 
 /// A request with its sender.
 #[derive(Debug)]
@@ -51,8 +49,8 @@ pub(super) enum Origin {
 #[derive(Debug)]
 pub(super) struct Attempt {
     pub(super) actor: CallerName,
-    /// The method and the path. The query is left out, because it may contain a secret.
-    pub(super) line: String,
+    pub(super) scope: Scope,
+    pub(super) line: RequestLine,
 }
 
 /// The node that has forwarded a request.
@@ -109,8 +107,8 @@ impl Default for Origin {
 
 impl Attempt {
     pub(super) fn new(caller: &Caller, request: &Request) -> Self {
-        let line = [request.method.name(), " ", shortened(&request.path, PATH_MAX_BYTES)].concat();
-        Self { actor: caller.who.clone(), line }
+        let line = RequestLine::of(request);
+        Self { actor: caller.who.clone(), scope: caller.scope.clone(), line }
     }
 }
 

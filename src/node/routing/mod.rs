@@ -43,9 +43,7 @@ impl Node {
             }
             Input::Revoked(id, refusal) => self.responder().revoke(id, refusal),
             Input::Body(id, piece) => self.receive_body(id, piece),
-            Input::Refused { peer, request, status } => {
-                self.responder().audit_refusal(&peer, &request, status);
-            }
+            Input::Refused(who, request) => self.responder().audit_refusal(&who, request),
             Input::Audit(event) => self.audit_event(event),
             Input::StreamClosed(id) => self.responder().close_stream(id),
             Input::Durable(durable) => self.batch_durable(durable),

@@ -70,6 +70,7 @@ impl Node {
 
     fn carry_out(&mut self, client: ClientRequest, action: ApiAction) {
         let id = client.id;
+        self.responder().audit_action(&client.caller.who, &action);
         match action {
             ApiAction::Now(response) => self.responder().reply(id, response),
             ApiAction::Stream(head, body) => self.responder().reply_stream(id, head, body),

@@ -16,7 +16,7 @@ mod success_codes;
 mod surroundings;
 mod suspended;
 mod upgrades;
-mod users;
+pub(crate) mod users;
 
 use crate::common::{Agent, DEADLINE, Pid, alive, wait_until};
 use serde_json::{Value, json};

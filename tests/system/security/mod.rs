@@ -9,7 +9,7 @@ mod files;
 mod revocation;
 mod scopes;
 mod strangers;
-mod tokens;
+pub(crate) mod tokens;
 mod users;
 
 use crate::common::{Agent, Client, Reply};

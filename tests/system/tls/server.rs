@@ -134,6 +134,8 @@ fn a_client_certificate_is_a_gate_before_the_token() {
 
     let refusals = agent.unix().get("/v1/audit/refusals").expect(200).text();
     assert!(refusals.contains(r#""request":"GET /metrics","status":403"#), "{refusals}");
+    let node = agent.unix().get("/v1/audit/node?action=grant").expect(200).text();
+    assert!(node.contains(r#""name":"client "#), "{node}");
 
     let mut without = site.certificate.client(None).connect(at).expect("a handshake");
     assert!(get(&mut *without, "/health").starts_with("200"));

@@ -34,6 +34,21 @@ pub(super) fn selected(cx: &Context<'_>) -> Vec<LogName> {
     LogName::ALL.into_iter().filter(|log| wanted.is_none_or(|name| name == log.name())).collect()
 }
 
+/// The selected logs that the agent has. One of version 0.2.0 lacks the log `node`, and a worker
+/// has no shared ones; that is an error only if the command line names such a log.
+pub(super) fn offered(cx: &Context<'_>) -> Vec<LogName> {
+    let mut logs = selected(cx);
+    if !cx.line.has("log") {
+        logs.retain(|log| {
+            let target = format!("/v1/audit/{}?count=1&before=0", log.name());
+            let Err(failure) = cx.client.send(Request::get(&target)) else { return true };
+            let is_newer = *log == LogName::Node && failure.is(ErrorCode::NotFound);
+            !is_newer && !failure.is(ErrorCode::NotAServer)
+        });
+    }
+    logs
+}
+
 /// Requests at most `count` entries, with the filters of the command line.
 pub(super) fn page(
     cx: &Context<'_>,
@@ -52,7 +67,11 @@ pub(super) fn page(
     }
     let response = cx.client.send(Request::get(&target)).map_err(|failure| {
         if failure.is(ErrorCode::NotFound) {
-            Failure::refused("the agent has no audit log; it needs version 0.2.0 or later")
+            let version = if log == LogName::Node { "0.3.0" } else { "0.2.0" };
+            let log = log.name();
+            Failure::refused(format!(
+                "the agent has no audit log {log}; it needs version {version} or later"
+            ))
         } else {
             failure
         }

@@ -64,7 +64,7 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let is_whole = cursor.is_some() || cx.line.has("all") || cx.line.has("since");
     let count = if is_whole { count } else { count.or(Some(COUNT)) };
     let mut feeds = Vec::new();
-    for log in feed::selected(cx) {
+    for log in feed::offered(cx) {
         feeds.push(match count {
             Some(count) => Feed::of_last(cx, log, count)?,
             None => Feed::at(log, cursor.as_ref().map_or(Bound::Oldest, |it| bound_of(it, log))),
@@ -210,13 +210,13 @@ fn bound_of(cursor: &Positions, log: LogName) -> Bound {
     Bound::After(cursor.logs.get(&log).map_or(0, |position| position.number))
 }
 
-/// Each node numbers its own refusals, so a cursor belongs to one node.
+/// Each node numbers the entries of its own logs, so a cursor belongs to one node.
 fn check_node(cursor: &mut Positions, page: &Page) -> Result<(), Failure> {
-    if cursor.node != page.node && cursor.logs.contains_key(&LogName::Refusals) {
+    if cursor.node != page.node && cursor.logs.keys().any(|log| !log.is_shared()) {
         let ours = quoted(&cursor.node);
         let theirs = quoted(&page.node);
         return Err(Failure::refused(format!(
-            "the cursor is for the refusals of the node {ours}, but this is {theirs}; use one \
+            "the cursor is for the logs of the node {ours}, but this is {theirs}; use one \
              file for each node"
         )));
     }
@@ -280,10 +280,21 @@ fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
         entry.rolled_back_to.map(|version| format!(" to version {version}")),
         entry.scheduled_for.map(|at| format!(" {preposition} {}", shown(at))),
         entry.until.map(|until| format!(" until {}", shown(until))),
+        entry.since.map(|since| format!(" with its due times since {}", shown(since))),
     ];
     let mut details: String = details.into_iter().flatten().collect();
+    if !entry.force.is_empty() {
+        details += &format!(" despite a {}", entry.force.to_string().replace('_', " "));
+    }
+    if entry.kill {
+        details += " and its processes";
+    }
     if !entry.note.is_empty() {
         details += &format!(": {}", entry.note);
+    }
+    if !entry.reason.is_empty() {
+        let job = if name.is_empty() { String::new() } else { format!("job {name}: ") };
+        details += &format!("\n    {job}{}", entry.reason);
     }
     let head = format!("{time}  {caller}  {action}  {object}{details}");
     let changes = entry.changes.iter().map(|change| format!("\n    {}", key_change(change)));

@@ -13,8 +13,8 @@ use crate::cli::client::failure::Failure;
 use crate::cli::context::Context;
 
 pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let logs = feed::selected(cx);
     let has_files = !cx.line.args.is_empty();
+    let logs = if has_files { feed::selected(cx) } else { feed::offered(cx) };
     if has_files && cx.line.has("log") {
         return Err(Failure::usage("--log cannot be combined with FILE"));
     }
@@ -22,8 +22,11 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if !has_files {
         let node = feed::page(cx, logs[0], Bound::Before(0), 1)?.node;
         let is_of_other = !head.node.is_empty() && head.node != node;
-        if is_of_other && head.logs.remove(&LogName::Refusals).is_some() {
-            log::warn!("refusals: the head has those of {}, not of this node", quoted(&head.node));
+        for log in LogName::ALL {
+            if is_of_other && !log.is_shared() && head.logs.remove(&log).is_some() {
+                let other = quoted(&head.node);
+                log::warn!("{}: the head has the entries of {other}, not of this node", log.name());
+            }
         }
         head.node = node;
     }

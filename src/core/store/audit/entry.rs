@@ -44,13 +44,30 @@ pub struct AuditEvent {
 pub struct AuditDetails {
     /// The end of a pause or a silence.
     pub until: Option<Second>,
-    /// The note of a silence.
+    /// The note of a silence, or more about the change.
     pub note: String,
+    /// The time after which an enabled job owes its due times, if that is in the past.
+    pub since: Option<Second>,
+    /// What a manual run or a rerun has overridden.
+    pub force: Option<Overridden>,
+    /// Whether a deletion also ends the processes of the job.
+    pub kill: bool,
     /// The due time of a rerun, or the start of a planned silence.
     pub due: Option<Second>,
     /// The version that a rollback stores again.
     pub rolled_back_to: Option<u64>,
 }
+
+/// What keeps a job from being started, unless the client forces it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Overridden {
+    /// The cluster is paused.
+    Pause,
+    /// A run of the same due time is lost, and may still be alive.
+    LostRun,
+}
+
+variants!(Overridden "obstacle" { Pause = 0 "pause", LostRun = 1 "lost_run" });
 
 /// What a record is going to do, if it has an effect.
 #[derive(Debug)]
@@ -110,6 +127,10 @@ pub enum AuditAction {
     Leave,
     /// A new cluster has continued the journal of one server.
     Recover,
+    /// A node has joined the cluster, or has come back with a new data directory.
+    Join,
+    /// A node has another name, address or task, or other tags.
+    ChangeNode,
 }
 
 variants!(AuditAction "action" {
@@ -136,6 +157,8 @@ variants!(AuditAction "action" {
     ClearVersions = 20 "clear_versions",
     Leave = 21 "leave",
     Recover = 22 "recover",
+    Join = 23 "join",
+    ChangeNode = 24 "change_node",
 });
 
 impl AuditAction {

@@ -1,29 +1,26 @@
 //! The audit trail: who changed what, and when.
 //!
-//! Each change that a client requested adds an entry. Decisions of the scheduler and reports of
-//! nodes add none. The state keeps the newest entries without their details. It also numbers all
-//! entries, and hands them to the node for the audit log. A cluster does each of these only if all
-//! of its servers can, because they must all have the same state.
+//! Each change of a job or of the cluster adds an entry; `describe` says which. Scheduled runs add
+//! none. The state keeps the newest entries without their details. It also numbers all entries, and
+//! hands them to the node for the audit log. A cluster does each of these only if all of its
+//! servers can, because they must all have the same state.
 
+mod describe;
 pub(super) mod entry;
 
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::record::{FireTrigger, MemberState, Operation, Reason, Record};
 use super::{State, StateChange};
 use crate::job::Feature;
 use bellwether_base::codec::fields;
-use bellwether_base::ident::{Index, JobId, NodeId, RunId};
-use bellwether_base::text::shortened;
+use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::Wall;
-use entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Audited};
+use entry::{AuditAction, AuditEntry, AuditEvent, Audited};
 
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
 /// Before [`Feature::AuditLog`], this limits their sum.
 pub const AUDIT_MAX: usize = 10_000;
-/// Maximum length of the note of a pause in an entry, in bytes.
-const NOTE_MAX_BYTES: usize = 256;
 
 /// How many entries were numbered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -80,27 +77,6 @@ fn is_first(one: Option<&Rc<AuditEntry>>, other: Option<&Rc<AuditEntry>>) -> boo
     one.is_some_and(|one| other.is_none_or(|other| one.index < other.index))
 }
 
-fn details_of(record: &Record) -> AuditDetails {
-    let none = AuditDetails::default();
-    match record {
-        Record::Keyed(keyed) => details_of(&keyed.record),
-        Record::Rollback(rollback) => AuditDetails { rolled_back_to: Some(rollback.to), ..none },
-        Record::Claim(claim) if claim.trigger == FireTrigger::Rerun => {
-            AuditDetails { due: claim.due, ..none }
-        }
-        Record::Operation(Operation::PauseUntil(_, until)) => {
-            AuditDetails { until: Some(*until), ..none }
-        }
-        Record::Operation(Operation::Silence(_, until, note)) => {
-            AuditDetails { until: Some(*until), note: note.clone(), ..none }
-        }
-        Record::Operation(Operation::PlanSilence(_, start, until, note)) => {
-            AuditDetails { due: Some(*start), until: Some(*until), note: note.clone(), ..none }
-        }
-        _ => none,
-    }
-}
-
 impl State {
     /// The audit trail, oldest entry first; at most twice [`AUDIT_MAX`] entries.
     pub fn audit(&self) -> impl ExactSizeIterator<Item = &AuditEntry> {
@@ -152,115 +128,14 @@ impl State {
         self.audit.runs.iter().rev().find(is_meant).map(|entry| entry.wall)
     }
 
-    /// What `record`, which is about to be applied, does. `None` if nobody asked for it.
-    pub(super) fn audited(&self, record: &Record) -> Option<Audited> {
-        let (action, subject) = self.action_of(record)?;
-        Some(Audited { details: details_of(record), ..self.about_to(action, subject) })
-    }
-
-    /// What storing the job `name` does, as a part of a restore. `None` if the definition `spec` is
-    /// the stored one, or the restore has only one entry.
-    pub(super) fn audited_put(&self, name: &str, spec: &[u8], disabled: bool) -> Option<Audited> {
-        let is_same = self.job_named(name).is_some_and(|job| *job.spec == *spec);
-        let is_audited = self.has_audit_log() && !is_same;
-        is_audited.then(|| self.about_to(self.put_action(name, disabled), name.to_owned()))
-    }
-
-    /// The same for deleting the job `name`.
-    pub(super) fn audited_removal(&self, name: &str) -> Option<Audited> {
-        self.has_audit_log().then(|| self.about_to(AuditAction::Delete, name.to_owned()))
-    }
-
-    fn about_to(&self, action: AuditAction, subject: String) -> Audited {
-        let is_definition = action.defines_job() || action == AuditAction::Delete;
-        let job = if is_definition { self.job_named(&subject) } else { None };
-        let before = job.map(|job| Rc::clone(&job.spec));
-        Audited { action, before, subject, details: AuditDetails::default() }
-    }
-
-    fn put_action(&self, name: &str, disabled: bool) -> AuditAction {
-        match (self.job_named(name).map(|job| job.facts.disabled), disabled) {
-            (None, _) => AuditAction::Create,
-            (Some(true), false) => AuditAction::Enable,
-            (Some(false), true) => AuditAction::Disable,
-            (Some(_), _) => AuditAction::Change,
-        }
-    }
-
-    fn action_of(&self, record: &Record) -> Option<(AuditAction, String)> {
-        match record {
-            Record::Keyed(keyed) => self.action_of(&keyed.record),
-            Record::JobPut(put) => {
-                Some((self.put_action(&put.name, put.facts.disabled), put.name.clone()))
-            }
-            Record::Rollback(rollback) => Some((AuditAction::Rollback, rollback.put.name.clone())),
-            Record::Claim(claim) if claim.trigger == FireTrigger::Rerun => {
-                Some((AuditAction::Rerun, self.job(claim.job)?.name.to_string()))
-            }
-            Record::JobDelete { job, .. } => {
-                Some((AuditAction::Delete, self.job(*job)?.name.to_string()))
-            }
-            Record::Claim(claim) if claim.trigger == FireTrigger::Manual => {
-                Some((AuditAction::Run, self.job(claim.job)?.name.to_string()))
-            }
-            Record::HistoryCleared(job) => {
-                Some((AuditAction::ClearHistory, self.job(*job)?.name.to_string()))
-            }
-            Record::Finished(finished) if finished.ending.reason == Some(Reason::Forgotten) => {
-                Some((AuditAction::Forget, self.run_text(finished.run)))
-            }
-            Record::RestoreCommit(commit) => {
-                commit.jobs.map(|jobs| (AuditAction::Restore, format!("{jobs} jobs")))
-            }
-            Record::Config(servers) if servers.wanted != self.servers.wanted => {
-                let names: Vec<String> =
-                    servers.wanted.iter().map(|&node| self.node_text(node)).collect();
-                Some((AuditAction::ChangeVoters, names.join(", ")))
-            }
-            // With another store, its name is taken over, or the cluster is recovered.
-            Record::Node(member) if member.state == MemberState::Left => {
-                let before = self.member(member.id)?;
-                let leaves =
-                    before.state == MemberState::Registered && before.store == member.store;
-                (leaves && self.supports(Feature::Conditions))
-                    .then(|| (AuditAction::Leave, member.name.clone()))
-            }
-            Record::Operation(operation) => Some(self.audited_operation(operation)),
-            _ => None,
-        }
-    }
-
-    fn audited_operation(&self, operation: &Operation) -> (AuditAction, String) {
-        let name = |job: Option<&JobId>| {
-            let job = job.and_then(|&job| self.job_or_deleted(job));
-            job.map(|job| job.name.to_string()).unwrap_or_default()
-        };
-        match operation {
-            Operation::Silence(job, ..) | Operation::PlanSilence(job, ..) => {
-                (AuditAction::Silence, name(Some(job)))
-            }
-            Operation::Unsilence(job) => (AuditAction::Unsilence, name(Some(job))),
-            Operation::ClearVersions(jobs) => (AuditAction::ClearVersions, name(jobs.last())),
-            Operation::Kill(run) => (AuditAction::Kill, self.run_text(*run)),
-            Operation::KillLeftovers(job, run) => {
-                (AuditAction::Kill, format!("{job}/{}", self.run_id_text(*run)))
-            }
-            Operation::Remove(node) => (AuditAction::RemoveNode, self.node_text(*node)),
-            Operation::Drain(node, true) => (AuditAction::Drain, self.node_text(*node)),
-            Operation::Drain(node, false) => (AuditAction::Undrain, self.node_text(*node)),
-            Operation::Pause(note) | Operation::PauseUntil(note, _) => {
-                (AuditAction::Pause, shortened(note, NOTE_MAX_BYTES).to_owned())
-            }
-            Operation::Unpause => (AuditAction::Unpause, String::new()),
-        }
-    }
-
     /// Adds the record that was just applied to the audit trail, if a client requested it and it
     /// has had an effect.
     pub(super) fn keep_audit(&mut self, change: &StateChange, index: Index, wall: Wall) {
-        let audited = self.events.audited.take();
+        let all = std::mem::take(&mut self.events.audited);
         if !matches!(change, StateChange::Void(_) | StateChange::Unlinked(_)) {
-            self.add_audit(audited, index, wall);
+            for audited in all {
+                self.add_audit(Some(audited), index, wall);
+            }
         }
     }
 
@@ -287,21 +162,5 @@ impl State {
             self.audit.pop();
         }
         self.audit.push(entry);
-    }
-
-    fn node_text(&self, node: NodeId) -> String {
-        self.member(node).map_or_else(|| format!("node {}", node.get()), |node| node.name.clone())
-    }
-
-    fn run_text(&self, run: RunId) -> String {
-        let job = [self.open_run(run), self.owed_retry(run), self.lost_run(run)];
-        let job = job.into_iter().flatten().find_map(|job| self.job_or_deleted(job));
-        let id = self.run_id_text(run);
-        job.map_or_else(|| id.clone(), |job| format!("{}/{id}", job.name))
-    }
-
-    fn run_id_text(&self, run: RunId) -> String {
-        let node = self.name_at(run.node, run.group).unwrap_or_default();
-        format!("{}-{node}-{}", run.group, run.attempt)
     }
 }

@@ -125,7 +125,7 @@ pub(in crate::store) struct RecordEvents {
     /// Who requested the record.
     pub(in crate::store) actor: String,
     /// What the audit trail says about the record if that has an effect.
-    pub(in crate::store) audited: Option<Audited>,
+    pub(in crate::store) audited: Vec<Audited>,
     /// The numbered entries that the record has added to the audit trail.
     pub(in crate::store) audit_events: Vec<AuditEvent>,
     pub(in crate::store) enqueued: Vec<(JobId, RunId)>,

@@ -242,6 +242,8 @@ impl State {
         if deleted {
             self.drop_if_over(id);
         } else if has_succeeded && job.facts.ends.is_ephemeral() {
+            let name = Rc::clone(&job.name);
+            self.audit_completion(&name);
             self.remove_job(id, wall);
         } else {
             let name = Rc::clone(&job.name);

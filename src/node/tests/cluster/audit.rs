@@ -48,7 +48,8 @@ impl AuditLog {
     pub(super) fn whole(&mut self, counts: AuditCounts) -> String {
         self.flush();
         let files = self.disk.list().expect("the disk has no faults");
-        let shared = files.iter().filter(|file| !file.starts_with("refusals"));
+        let shared =
+            files.iter().filter(|file| file.starts_with("changes") || file.starts_with("runs"));
         let bytes: Vec<u8> =
             shared.flat_map(|file| self.disk.bytes(file)).flatten().copied().collect();
         let text = String::from_utf8(bytes).expect("JSON is text");

@@ -1,5 +1,7 @@
 //! Tests the audit log of real agents through the commands of its manual.
 
+mod access;
+
 use crate::common::{Agent, DEADLINE, Net, leader_of, make_key, program, wait_until};
 use serde_json::{Value, json};
 use std::fs;
@@ -7,7 +9,7 @@ use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-const MANUAL: &str = include_str!("../../docs/audit.md");
+const MANUAL: &str = include_str!("../../../docs/audit.md");
 
 /// A shell in the home of `agent`, in which `bellwether` talks to it and `$DIR` is its directory.
 fn shell(agent: &Agent, script: &str) -> Command {
@@ -92,7 +94,7 @@ fn the_log_says_who_changed_which_keys_and_what_was_refused() {
         "create  a2",
         "delete  a2",
         "run  a1",
-        "DELETE /v1/jobs/a1 with 403\n",
+        "DELETE /v1/jobs/a1 with 403\n    job a1: cross-site changes are not allowed",
         "403, 2 more times",
     ];
     check(&agent, "bellwether audit", 0, &parts);
@@ -140,7 +142,7 @@ fn an_export_continues_at_its_cursor_and_says_what_has_expired() {
     }
     check(
         &agent,
-        "wc -l < audit.jsonl; bellwether audit verify audit.jsonl",
+        "grep -c changes audit.jsonl; bellwether audit verify audit.jsonl",
         0,
         &["2\n", "1 to 2"],
     );
