@@ -39,7 +39,8 @@ run_cluster() {
 }
 
 [ $# -gt 0 ] ||
-    set -- vm-inside.sh vm-boot.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh
+    set -- vm-inside.sh vm-boot.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh \
+        vm-login.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
         build_released 035225a

@@ -101,9 +101,12 @@ const entryTable = (entries) => table(["Action", "Object", "Time", "User", "Deta
     objectOf(entry),
     time(entry.time),
     entry.action !== "gap"
-      && [entry.user || "anonymous", entry.from && h("small.below", entry.from)],
+      && [entry.user || "anonymous", sourceOf(entry) && h("small.below", sourceOf(entry))],
     detailsOf(entry),
   ]));
+
+const sourceOf = ({ login, via, from }) =>
+  (login && `for ${login}`) || (via && `via ${via}`) || from;
 
 function objectOf({ action, name, request: refused }) {
   if (refused) return [h("code", refused), name && h("small.below", name)];

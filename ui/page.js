@@ -146,9 +146,10 @@ export function notice(text, command, button) {
  */
 export async function showIdentity() {
   if (Date.now() - identityReadAt < IDENTITY_MAX_AGE_MS) return;
-  const { name, roles } = await readIdentity();
+  const { name, login, roles } = await readIdentity();
+  const caller = login ? `${name} for ${login}` : name;
   identityReadAt = Date.now();
-  update($("caller"), [h("span", `${name} · ${roles.map(({ role }) => role).join(", ")}`)]);
+  update($("caller"), [h("span", `${caller} · ${roles.map(({ role }) => role).join(", ")}`)]);
   $("audit-link").hidden = !mayForAll("audit");
 }
 

@@ -18,7 +18,7 @@ let identity = { name: "", roles: [] };
 
 /**
  * Asks the agent who the caller is.
- * @returns {Promise<{name: string, roles: object[]}>}
+ * @returns {Promise<{name: string, login?: string, roles: object[]}>}
  */
 export async function readIdentity() {
   identity = await get("/whoami");

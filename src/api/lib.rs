@@ -30,11 +30,12 @@ pub use auth::authorize::{
     EPOCH_FIELD, ForeignPage, HostRule, RESPONSE_FIELDS, SENT_FIELDS, check_origin,
     for_older_leader, forwarded, revocation, revoked,
 };
-pub use auth::caller::{Caller, CallerOrigin, TokenError};
+pub use auth::caller::{Caller, CallerOrigin, SignOnError, TokenError};
 pub use auth::name::{CallerName, Principal};
 pub use auth::refusal::RequestLine;
 pub use auth::role::{Role, SocketRole};
 pub use auth::scope::Scope;
+pub use auth::sign_on::{ProxyRole, signed_on};
 pub use auth::tokens::{
     ApiToken, CheckedToken, TokenCheck, TokenFileError, TokenRights, read_tokens, token_line,
 };
@@ -352,13 +353,14 @@ pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAct
     }
 }
 
-/// `peer` with the first of its roles that allows `request`. Only local users have several.
+/// `peer` with the first of its roles that allows `request`. A token has only one.
 pub fn caller_for(peer: &Caller, request: &Request) -> Caller {
     if !peer.others.is_empty()
         && let Ok(found) = table::find(request)
         && let Some(role) = found.route.role
     {
-        return peer.acting_as(role);
+        let job = if found.route.path.contains("{job}") { found.segments.first() } else { None };
+        return peer.acting_as(role, job.map(String::as_str));
     }
     peer.clone()
 }

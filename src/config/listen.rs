@@ -3,7 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use bellwether_api::Role;
+use bellwether_api::{Role, SocketRole};
 
 use super::given::{Findings, GivenSetting};
 use super::value::{Address, Value, Values};
@@ -69,6 +69,40 @@ impl Findings {
         addresses
     }
 
+    /// Who may call the API besides root and the user of the agent.
+    pub(super) fn guests(&mut self, values: &Values, anonymous: Option<Role>) -> Guests<Account> {
+        let mut guests = Guests { anonymous, ..Guests::default() };
+        let mut proxy = None;
+        for (given, value) in values.all("socket-role") {
+            let Value::SocketRole(account, role) = value else { continue };
+            if *role == SocketRole::Proxy && proxy.replace(given).is_some() {
+                self.add_error(given, "only one user can have the role proxy");
+            }
+            guests.of_socket.push((account.clone(), *role));
+        }
+        for (_, value) in values.all("proxy-role") {
+            if let Value::ProxyRole(role) = value {
+                guests.of_proxy.push(role.clone());
+            }
+        }
+        // A setting that cannot be read must not also be reported as missing.
+        let is_broken =
+            ["socket-role", "proxy-role"].iter().any(|name| values.broken.contains(name));
+        match (proxy, values.given("proxy-role")) {
+            (Some(given), None) if !is_broken => {
+                self.add_error(given, "the role proxy requires proxy-role");
+            }
+            (None, Some(given)) if !is_broken => {
+                self.add_error(
+                    given,
+                    "requires the user of the proxy: socket-role = user:NAME proxy",
+                );
+            }
+            _ => {}
+        }
+        guests
+    }
+
     fn warn_of_tokens(&mut self, given: &GivenSetting, addresses: &[SocketAddr], has_tls: bool) {
         if addresses.is_empty() {
             self.warn(format!("{given}: has no effect without http-addr"));
@@ -95,17 +129,6 @@ impl Findings {
             ));
         }
     }
-}
-
-/// Who may call the API besides root and the user of the agent.
-pub(super) fn guests(values: &Values, anonymous: Option<Role>) -> Guests<Account> {
-    let mut of_socket = Vec::new();
-    for (_, value) in values.all("socket-role") {
-        if let Value::SocketRole(account, role) = value {
-            of_socket.push((account.clone(), *role));
-        }
-    }
-    Guests { anonymous, of_socket }
 }
 
 pub(super) fn is_loopback(address: SocketAddr) -> bool {

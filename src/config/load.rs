@@ -23,7 +23,7 @@ use bellwether_notification::NotificationSettings;
 use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::notify_value::split_headers;
 use super::value::{Value, Values};
-use super::{World, credentials, dkron, file, listen, pass_env, value};
+use super::{World, credentials, dkron, file, pass_env, value};
 use crate::agent;
 use crate::agent::AgentSettings;
 
@@ -261,7 +261,7 @@ impl Sum {
     fn settings(mut self, values: &Values, world: &World) -> Result<AgentSettings, Vec<String>> {
         let tls = self.found.tls_files(values);
         let http_addrs = self.found.http_addrs(values, role(values), tls.as_ref());
-        let guests = listen::guests(values, role(values));
+        let guests = self.found.guests(values, role(values));
         if let Some(given) = values.given("timezone").filter(|g| !(world.knows_zone)(&g.text)) {
             let what = format!("{} is not a time zone of this system", quoted(&given.text));
             self.found.add_error(given, what);

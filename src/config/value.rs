@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use bellwether_api::SocketRole;
+use bellwether_api::{ProxyRole, SocketRole};
 use bellwether_base::ident;
 use bellwether_base::text::{character, escape_control, is_invisible, quoted};
 use bellwether_core::audit::AccessRule;
@@ -31,6 +31,7 @@ pub(crate) enum Value {
     HostPort(String, u16),
     Pair(String, String),
     SocketRole(Account, SocketRole),
+    ProxyRole(ProxyRole),
     Count(u64),
     /// `None` means never.
     Duration(Option<Duration>),
@@ -161,6 +162,7 @@ pub(crate) fn read(kind: &ValueKind, text: &str) -> Result<Value, String> {
         ValueKind::SocketRole => {
             socket_role(text).map(|(account, role)| Value::SocketRole(account, role))
         }
+        ValueKind::ProxyRole => text.parse().map(Value::ProxyRole),
         ValueKind::Count(range) => count(text, range).map(Value::Count),
         ValueKind::Size(range) => size(text, range).map(Value::Count),
         ValueKind::Duration(range) => time(text, range).map(|time| Value::Duration(Some(time))),
@@ -365,6 +367,10 @@ fn pair(text: &str) -> Result<(String, String), String> {
     Ok((key.into(), value.into()))
 }
 
+fn may_be_proxy(account: &Account) -> bool {
+    matches!(account, Account::User(name) if name != "root" && name != "0")
+}
+
 fn socket_role(text: &str) -> Result<(Account, SocketRole), String> {
     // A name may contain spaces, as many do in Active Directory.
     let Some((who, role)) = text.trim().rsplit_once(char::is_whitespace) else {
@@ -376,7 +382,12 @@ fn socket_role(text: &str) -> Result<(Account, SocketRole), String> {
         _ => return Err(format!("{} is neither user:NAME nor group:NAME", quoted(who))),
     };
     match SocketRole::from_name(role) {
+        Some(SocketRole::Proxy) if !may_be_proxy(&account) => {
+            Err(format!("the proxy must be one user, and not root; {} is not", quoted(who)))
+        }
         Some(role) => Ok((account, role)),
-        None => Err(format!("{} is none of own, read, audit, run, write, admin", quoted(role))),
+        None => {
+            Err(format!("{} is none of own, read, audit, run, write, admin, proxy", quoted(role)))
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::fs::Permissions;
 use std::io;
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -75,14 +75,8 @@ pub fn peer_uid(stream: &impl AsFd) -> io::Result<u32> {
 /// Those of getsockopt(2).
 pub fn peer_groups(stream: &impl AsFd) -> io::Result<Vec<u32>> {
     let mut groups = vec![0u32; user::GROUPS_MAX];
-    let mut length = size_of_val(groups.as_slice()) as libc::socklen_t;
-    let level = libc::SOL_SOCKET;
-    let option = libc::SO_PEERGROUPS;
-    let fd = stream.as_fd().as_raw_fd();
-    let value = groups.as_mut_ptr().cast();
-    // SAFETY: the kernel writes at most `length` bytes, which is the size of `groups`.
-    check(unsafe { libc::getsockopt(fd, level, option, value, &raw mut length) })?;
-    groups.truncate(length as usize / size_of::<u32>());
+    let count = read_option(stream, libc::SO_PEERGROUPS, &mut groups)?;
+    groups.truncate(count);
     groups.push(peer_credentials(stream)?.gid);
     Ok(groups)
 }
@@ -96,16 +90,31 @@ pub fn peer_process(stream: &impl AsFd) -> io::Result<Option<Pid>> {
     peer_credentials(stream).map(|found| Pid::new(found.pid.unsigned_abs()))
 }
 
+/// A descriptor that is readable once the process of [`peer_process`] has ended.
+///
+/// # Errors
+/// Those of getsockopt(2): `ENOPROTOOPT` before Linux 6.5.
+pub fn peer_pidfd(stream: &impl AsFd) -> io::Result<OwnedFd> {
+    let mut fd = [-1];
+    read_option(stream, libc::SO_PEERPIDFD, &mut fd)?;
+    // SAFETY: the kernel has opened the descriptor for this call, so nothing else owns it.
+    Ok(unsafe { OwnedFd::from_raw_fd(fd[0]) })
+}
+
 fn peer_credentials(stream: &impl AsFd) -> io::Result<libc::ucred> {
-    let mut found = libc::ucred { pid: 0, uid: 0, gid: 0 };
-    let mut length = size_of::<libc::ucred>() as libc::socklen_t;
-    let level = libc::SOL_SOCKET;
-    let option = libc::SO_PEERCRED;
+    let mut found = [libc::ucred { pid: 0, uid: 0, gid: 0 }];
+    read_option(stream, libc::SO_PEERCRED, &mut found)?;
+    Ok(found[0])
+}
+
+/// Reads an option whose value is a list of `T`, which consists of numbers. Returns its length.
+fn read_option<T>(stream: &impl AsFd, option: libc::c_int, values: &mut [T]) -> io::Result<usize> {
+    let mut length = size_of_val(values) as libc::socklen_t;
     let fd = stream.as_fd().as_raw_fd();
-    let value = (&raw mut found).cast();
-    // SAFETY: the kernel writes at most `length` bytes, which is the size of `found`.
-    check(unsafe { libc::getsockopt(fd, level, option, value, &raw mut length) })?;
-    Ok(found)
+    let start = values.as_mut_ptr().cast();
+    // SAFETY: the kernel writes at most `length` bytes, which is the size of `values`.
+    check(unsafe { libc::getsockopt(fd, libc::SOL_SOCKET, option, start, &raw mut length) })?;
+    Ok(length as usize / size_of::<T>())
 }
 
 fn path_of(dir: &Dir, name: &str) -> io::Result<PathBuf> {

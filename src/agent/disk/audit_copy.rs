@@ -73,6 +73,7 @@ fn send_line(journald: &Journald, line: &[u8]) -> io::Result<()> {
         ("BELLWETHER_AUDIT", entry.log.raw()),
         ("BELLWETHER_ACTION", entry.action.raw()),
         ("BELLWETHER_USER", entry.user.raw()),
+        ("BELLWETHER_LOGIN", entry.login.raw()),
         ("BELLWETHER_NAME", entry.name.raw()),
     ];
     fields.retain(|(_, value)| !value.is_empty());

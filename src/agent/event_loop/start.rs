@@ -212,7 +212,8 @@ fn connections(
         ..http::ListenerSettings::default()
     };
     // No token and no account is accepted until the event loop has read them.
-    let guests = Guests { anonymous: settings.guests.anonymous, of_socket: Vec::new() };
+    let Guests { anonymous, of_proxy, .. } = settings.guests.clone();
+    let guests = Guests { anonymous, of_socket: Vec::new(), of_proxy };
     let tokens = settings.values.token_file.as_ref().map(|_| TokenCheck::default());
     let users = LocalUsers::new(&settings.node_name, waker);
     let hosts = settings.hosts.clone();

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use bellwether_api::{
-    Caller, CallerName, CallerOrigin, CheckedToken, HostRule, Role, SocketRole, TokenCheck,
-    TokenError,
+    self as api, Caller, CallerName, CallerOrigin, CheckedToken, HostRule, ProxyRole, Role,
+    SignOnError, SocketRole, TokenCheck, TokenError,
 };
 use bellwether_base::time::{Mono, Now};
 use bellwether_http::Request;
@@ -26,11 +26,13 @@ pub struct Guests<A = SocketUser> {
     pub anonymous: Option<Role>,
     /// The roles of users and groups of this host at the Unix sockets.
     pub of_socket: Vec<(A, SocketRole)>,
+    /// The roles of the people whom the sign-on proxy names.
+    pub of_proxy: Vec<ProxyRole>,
 }
 
 impl<A> Default for Guests<A> {
     fn default() -> Self {
-        Self { anonymous: None, of_socket: Vec::new() }
+        Self { anonymous: None, of_socket: Vec::new(), of_proxy: Vec::new() }
     }
 }
 
@@ -77,6 +79,8 @@ pub(super) struct LocalPeer {
     pub(super) is_admin: bool,
     /// Its groups, if they can give it a role.
     pub(super) groups: Vec<u32>,
+    /// The other user who has logged in.
+    pub(super) login: Option<u32>,
 }
 
 /// What the head of a request says of its caller.
@@ -84,6 +88,8 @@ pub(super) struct LocalPeer {
 pub(super) enum Credentials {
     None,
     Token(CheckedToken),
+    /// The caller that the fields of a sign-on proxy name, whoever has sent them.
+    SignOn(Box<Caller>),
 }
 
 impl ApiAccess {
@@ -92,6 +98,10 @@ impl ApiAccess {
         match (peer, &mut self.tokens) {
             (Peer::NeedsToken(from), Some(tokens)) => {
                 Credentials::Token(tokens.check(request, *from, now))
+            }
+            (Peer::Socket(_), _) if !self.guests.of_proxy.is_empty() => {
+                let named = api::signed_on(request, &self.guests.of_proxy);
+                named.map_or(Credentials::None, |caller| Credentials::SignOn(Box::new(caller)))
             }
             _ => Credentials::None,
         }
@@ -116,7 +126,7 @@ impl ApiAccess {
                 let role = if local.is_admin { Some(Role::Admin) } else { self.guests.anonymous };
                 Some(Caller::new(role, CallerName { principal, ..nobody.who }, nobody.origin))
             }
-            Peer::Socket(Some(local)) => self.socket_caller(local, now.mono),
+            Peer::Socket(Some(local)) => self.socket_caller(local, credentials, now.mono),
         }
     }
 
@@ -130,11 +140,29 @@ impl ApiAccess {
         }
     }
 
-    fn socket_caller(&mut self, local: &LocalPeer, now: Mono) -> Option<Caller> {
+    fn socket_caller(
+        &mut self,
+        local: &LocalPeer,
+        credentials: &Credentials,
+        now: Mono,
+    ) -> Option<Caller> {
+        // Both lookups begin before either is waited for.
+        let login = local.login.map(|uid| self.users.account(uid, now));
         let account = self.users.account(local.uid, now)?;
+        let login = match login {
+            Some(account) => Some(account?.principal()),
+            None => None,
+        };
+        let who = CallerName::at_socket(account.principal(), login);
         let roles = self.guests.roles_at_socket(local, &account.groups);
-        let who = CallerName { principal: account.principal(), ..CallerName::anonymous(None) };
-        Some(Caller::at_socket(who, &roles, account.own.clone()))
+        let refusal = match (roles.contains(&SocketRole::Proxy), credentials) {
+            (true, Credentials::SignOn(person)) => return Some(Caller::clone(person)),
+            (true, _) => SignOnError::NoUser,
+            // A proxy that runs as the wrong user must not give everybody the role of that user.
+            (false, Credentials::SignOn(_)) => SignOnError::NotTheProxy,
+            (false, _) => return Some(Caller::at_socket(who, &roles, account.own.clone())),
+        };
+        Some(Caller::new(None, who, CallerOrigin::NotSignedOn(refusal)))
     }
 }
 
@@ -154,7 +182,7 @@ impl LocalPeer {
     /// A process of the user `uid`, without groups.
     pub(super) fn of(uid: u32) -> Self {
         let is_admin = (uid == 0 || uid == user::uid()) && is_distinct(uid);
-        Self { uid, is_admin, groups: Vec::new() }
+        Self { uid, is_admin, groups: Vec::new(), login: None }
     }
 }
 
@@ -190,7 +218,7 @@ mod tests {
             (SocketUser::Group(8), run),
             (SocketUser::Members(9), audit),
         ];
-        let guests = Guests { of_socket, anonymous: Some(Role::Admin) };
+        let guests = Guests { of_socket, anonymous: Some(Role::Admin), ..Guests::default() };
         for (uid, groups, listed, roles) in [
             (1_000, vec![], vec![], vec![read]),
             (1_000, vec![8], vec![], vec![read, run]),

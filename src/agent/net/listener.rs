@@ -10,6 +10,7 @@ use bellwether_base::time::Mono;
 use bellwether_sys::{tcp, unix_socket};
 
 use super::access::{ApiAccess, LocalPeer, Peer};
+use super::login::login_of;
 use super::owner::{SocketOwner, owner_of_peer};
 use super::socket::ClientSocket;
 use super::tls::TlsSocket;
@@ -69,6 +70,7 @@ impl Listener {
 
 fn local_peer(stream: &UnixStream) -> Option<LocalPeer> {
     let mut local = LocalPeer::of(unix_socket::peer_uid(stream).ok()?);
+    local.login = login_of(stream, local.uid);
     if !local.is_admin {
         local.groups = unix_socket::peer_groups(stream).unwrap_or_default();
         local.groups.shrink_to_fit();

@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_http::{Headers, Method, Request, Response};
 
-use super::caller::{Caller, CallerOrigin, TokenError};
+use super::caller::{Caller, CallerOrigin, SignOnError, TokenError};
 use super::role::Role;
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode};
@@ -182,6 +182,21 @@ fn unknown_caller(origin: CallerOrigin) -> ApiError {
         CallerOrigin::Nameless => {
             let message = "socket-role gives you your own jobs, but the agent has found no name \
                             for your user that a job can have in run_as_user";
+            return ApiError::new(ErrorCode::Forbidden, message);
+        }
+        // With 401, the dashboard would ask for a token.
+        CallerOrigin::NotSignedOn(why) => {
+            let message = match why {
+                SignOnError::NotTheProxy => {
+                    "only the user with the socket-role proxy may send X-Remote-User and \
+                     X-Remote-Groups; that cannot be root or the user of the agent"
+                }
+                SignOnError::NoUser => {
+                    "the sign-on proxy must send one X-Remote-User, with up to 100 ASCII \
+                     characters and no space, and at most one X-Remote-Groups"
+                }
+                SignOnError::NoRole => "the setting proxy-role names neither you nor your groups",
+            };
             return ApiError::new(ErrorCode::Forbidden, message);
         }
         CallerOrigin::WithoutToken(TokenError::Expired(at)) => {

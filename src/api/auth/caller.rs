@@ -13,7 +13,7 @@ pub struct Caller {
     pub role: Option<Role>,
     /// The jobs for which it has this role.
     pub scope: Scope,
-    /// The other roles of a local user who has several. They count only when
+    /// The other roles of a user who has several. They count only when
     /// [`caller_for`](crate::caller_for) chooses one.
     pub others: Vec<(Role, Scope)>,
     /// Who it is.
@@ -37,6 +37,8 @@ pub enum CallerOrigin {
     UnixSocket,
     /// The same from a user with `own` whose name is not known, so that no job is theirs.
     Nameless,
+    /// The same from the sign-on proxy, or with its header fields, and without a role.
+    NotSignedOn(SignOnError),
     /// From another node, which has already checked the request.
     Forwarded,
 }
@@ -52,6 +54,17 @@ pub enum TokenError {
     Expired(Wall),
     /// Too many wrong tokens have come from the same address.
     TooMany,
+}
+
+/// Why a request of the sign-on proxy, or one that claims to be, is not authorised.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SignOnError {
+    /// Another user has sent it.
+    NotTheProxy,
+    /// It does not name exactly one person.
+    NoUser,
+    /// The person has no role.
+    NoRole,
 }
 
 impl Caller {
@@ -70,33 +83,46 @@ impl Caller {
     /// The client of a Unix socket to whom `roles` apply. `own` is the scope of the user's own
     /// jobs; `None` if the name of the user is not known.
     pub fn at_socket(who: CallerName, roles: &[SocketRole], own: Option<Scope>) -> Self {
-        let mut all: Vec<(Role, Scope)> = Vec::new();
-        for role in Role::ALL.into_iter().rev() {
-            let is_new = !all.iter().any(|(other, _)| other.includes(role));
-            if is_new && roles.contains(&SocketRole::All(role)) {
-                all.push((role, Scope::default()));
+        let mut all = Vec::new();
+        for role in roles {
+            match (role, &own) {
+                (SocketRole::All(role), _) => all.push((*role, Scope::default())),
+                (SocketRole::Own, Some(scope)) => all.push((Role::Write, scope.clone())),
+                (SocketRole::Own, None) | (SocketRole::Proxy, _) => {}
             }
         }
-        let has_own = roles.contains(&SocketRole::Own);
-        // It comes last, so that it serves only the requests that no other role allows.
-        if has_own && let Some(scope) = own {
-            all.push((Role::Write, scope));
+        if all.is_empty() && roles.contains(&SocketRole::Own) {
+            return Self::new(None, who, CallerOrigin::Nameless);
         }
-        if all.is_empty() {
-            let origin = if has_own { CallerOrigin::Nameless } else { CallerOrigin::UnixSocket };
-            return Self::new(None, who, origin);
-        }
-        let (role, scope) = all.remove(0);
-        Self { scope, others: all, ..Self::new(Some(role), who, CallerOrigin::UnixSocket) }
+        Self::with_roles(who, all)
     }
 
-    /// The caller with the first of its roles that includes `needed`.
-    pub(crate) fn acting_as(&self, needed: Role) -> Self {
-        let mut caller = self.clone();
-        if self.has(needed) {
-            return caller;
+    /// The client of a Unix socket that has all these roles.
+    pub(super) fn with_roles(who: CallerName, mut roles: Vec<(Role, Scope)>) -> Self {
+        // A role with a scope serves only the requests that no role for all jobs allows.
+        let rank = |role: Role| Role::ALL.iter().rev().position(|other| *other == role);
+        roles.sort_by_key(|(role, scope)| (scope.is_limited(), rank(*role)));
+        let mut caller = Self::new(None, who, CallerOrigin::UnixSocket);
+        for (role, scope) in roles {
+            if caller.role.is_none() {
+                caller.role = Some(role);
+                caller.scope = scope;
+            } else if scope.is_limited() || !caller.covers(role, &scope) {
+                caller.others.push((role, scope));
+            }
         }
-        let other = caller.others.iter_mut().find(|(role, _)| role.includes(needed));
+        caller
+    }
+
+    /// The caller with the first of its roles that includes `needed`, if possible for the `job`
+    /// that the request names.
+    pub(crate) fn acting_as(&self, needed: Role, job: Option<&str>) -> Self {
+        let is_for_job = |scope: &Scope| job.is_none_or(|job| scope.allows_name(job));
+        let chosen =
+            self.roles().position(|(role, scope)| role.includes(needed) && is_for_job(scope));
+        let chosen = chosen.or_else(|| self.roles().position(|(role, _)| role.includes(needed)));
+        let mut caller = self.clone();
+        let other = chosen.and_then(|at| caller.others.get_mut(at.checked_sub(1)?));
         if let Some(((role, scope), first)) = other.zip(caller.role.as_mut()) {
             std::mem::swap(role, first);
             std::mem::swap(scope, &mut caller.scope);

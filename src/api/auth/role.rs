@@ -59,11 +59,17 @@ pub enum SocketRole {
     All(Role),
     /// The role `write` for the jobs that run as the caller on this node.
     Own,
+    /// No role, whatever else it is given: it names people, who have roles of their own.
+    Proxy,
 }
 
 impl SocketRole {
     /// The value with this name; `None` if there is none.
     pub fn from_name(name: &str) -> Option<Self> {
-        if name == "own" { Some(Self::Own) } else { Role::from_name(name).map(Self::All) }
+        match name {
+            "own" => Some(Self::Own),
+            "proxy" => Some(Self::Proxy),
+            _ => Role::from_name(name).map(Self::All),
+        }
     }
 }

@@ -11,7 +11,9 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let Caller { who, expires, .. } = call.peer;
     let roles = call.peer.roles().map(shown).collect();
     let name = who.short().into();
-    let identity = Identity { name, roles, expires_at: *expires };
+    let login = who.login.as_ref().map(|login| login.to_string().into());
+    let via = who.via().map(Into::into);
+    let identity = Identity { name, login, via, roles, expires_at: *expires };
     Ok(ApiAction::Now(Response::json(200, identity.to_json())))
 }
 

@@ -32,8 +32,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let subject = subject(call)?;
     let action = call.word(&ACTION)?;
     let is_wanted = |entry: &&AuditEntry| {
-        let is_by = |actor: Actor<'_>, who| actor.who == who || actor.user == who;
-        who.is_none_or(|who| is_by(Actor::of(&entry.actor), who))
+        who.is_none_or(|who| Actor::of(&entry.actor).is(who))
             && subject.is_none_or(|name| entry.subject.split('/').next() == Some(name))
             && action.is_none_or(|action| entry.action.name() == action)
     };
@@ -121,12 +120,14 @@ fn subject<'a>(call: &Call<'a>) -> Result<Option<&'a str>, ApiError> {
 }
 
 fn item(entry: &AuditEntry) -> AuditItem<'_> {
-    let Actor { who, user, from } = Actor::of(&entry.actor);
+    let Actor { who, user, from, login, via, .. } = Actor::of(&entry.actor);
     AuditItem {
         version: entry.index.0,
         time: entry.wall,
         who: who.into(),
         user: user.into(),
+        login: login.into(),
+        via: via.into(),
         from: from.into(),
         action: entry.action.name().into(),
         name: (&*entry.subject).into(),

@@ -259,3 +259,49 @@ fn a_request_is_revoked_unless_its_caller_keeps_all_rights_that_it_had() {
         assert_eq!(refusal.map(|refusal| refusal.status), status, "{before:?} {after:?}");
     }
 }
+
+#[test]
+fn the_fields_of_a_proxy_give_a_person_the_roles_of_its_name_and_its_groups() {
+    let rules = [
+        "group:domain admins  admin",
+        "group:staff read",
+        "group:shop write jobs=shop-* jobs=cart user=shop",
+        "group:pay write user=pay jobs=pay-*",
+        "group:ci run jobs=a",
+        "group:cd run jobs=b",
+        "user:eve audit",
+    ];
+    let rules = rules.map(|text| text.parse::<ProxyRole>().unwrap());
+    let shop = "write jobs named shop-* or cart that run as shop";
+    let pay = "write jobs named pay-* that run as pay";
+    let longest = format!("X-Remote-User: {}", "x".repeat(100));
+    let ann = |groups: &str| format!("X-Remote-User: ann\nx-remote-groups: {groups}");
+    for (line, fields, wanted) in [
+        ("GET /v1", "X-User: ann".into(), "None"),
+        ("GET /v1", ann("x, domain admins,staff"), "admin all jobs"),
+        ("GET /v1", "X-Remote-User: eve".into(), "audit all jobs"),
+        ("GET /v1/jobs", ann("shop,staff"), "read all jobs"),
+        ("POST /v1/jobs", ann("shop,staff"), shop),
+        ("GET /v1/jobs", ann("ci,cd"), "run jobs named a or b"),
+        ("DELETE /v1/jobs/cart", ann("pay,shop"), shop),
+        ("DELETE /v1/jobs/pay-1", ann("pay,shop"), pay),
+        ("DELETE /v1/jobs/other", ann("pay,ci"), pay),
+        ("GET /v1", ann("Staff,eve,staff x,"), "NotSignedOn(NoRole)"),
+        ("GET /v1", "X-Remote-User: staff".into(), "NotSignedOn(NoRole)"),
+        ("GET /v1", longest.clone(), "NotSignedOn(NoRole)"),
+        ("GET /v1", longest + "x", "NotSignedOn(NoUser)"),
+        ("GET /v1", "X-Remote-Groups: staff".into(), "NotSignedOn(NoUser)"),
+        ("GET /v1", "X-Remote-User: uid 0 (root)".into(), "NotSignedOn(NoUser)"),
+        ("GET /v1", "X-Remote-User: \u{435}ve".into(), "NotSignedOn(NoUser)"),
+        ("GET /v1", ann("staff\nX-Remote-User: ann"), "NotSignedOn(NoUser)"),
+        ("GET /v1", ann("staff\nX-Remote-Groups: staff"), "NotSignedOn(NoUser)"),
+    ] {
+        let request = request(&format!("{line}\n{fields}"));
+        let shown = match signed_on(&request, &rules).map(|caller| caller_for(&caller, &request)) {
+            Some(Caller { role: Some(role), scope, .. }) => format!("{} {scope}", role.name()),
+            Some(caller) => format!("{:?}", caller.origin),
+            None => "None".into(),
+        };
+        assert_eq!(shown, wanted, "{line} {fields}");
+    }
+}

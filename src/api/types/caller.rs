@@ -11,7 +11,13 @@ json_struct! {
     pub struct Identity<'a> {
         /// The name of the token, the user as in `uid 1000 (ann)`, or an address.
         pub name: JsonStr<'a>,
-        /// The roles. Only a local user can have several; the first that allows a request counts.
+        /// The user who has logged in and then become that user, as with sudo.
+        #[serde(skip_serializing_if = "is_default")]
+        pub login: Option<JsonStr<'a>>,
+        /// proxy, if the sign-on proxy has named the caller.
+        #[serde(skip_serializing_if = "is_default")]
+        pub via: Option<JsonStr<'a>>,
+        /// The roles. A token has one; of several, the first that allows a request counts.
         pub roles: Vec<CallerRole<'a>>,
         /// When the token expires, if it does.
         #[serde(skip_serializing_if = "is_default")]

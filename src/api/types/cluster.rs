@@ -221,6 +221,12 @@ json_struct! {
         pub who: JsonStr<'a>,
         /// The name of that token or user; empty for an anonymous client.
         pub user: JsonStr<'a>,
+        /// The user who has logged in and then become that user, as with sudo.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub login: JsonStr<'a>,
+        /// proxy, if the sign-on proxy has named the user.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub via: JsonStr<'a>,
         /// The address that the request came from; empty for a local socket.
         pub from: JsonStr<'a>,
         /// What was done.

@@ -21,6 +21,8 @@ pub(in crate::cli) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let identity: Identity<'_> = read_json(response)?;
     let mut lines = vec![format!("name     {}\n", identity.name)];
+    lines.extend(identity.login.iter().map(|login| format!("login    {login}\n")));
+    lines.extend(identity.via.iter().map(|via| format!("via      {via}\n")));
     lines.extend(identity.roles.iter().map(|role| format!("role     {}\n", in_words(role))));
     let expires = identity.expires_at.map(|at| format_in(at.second(), cx.zone()));
     lines.extend(expires.map(|at| format!("expires  {at}\n")));

@@ -73,6 +73,7 @@ fn sentences(setting: &Setting) -> Vec<String> {
         | ValueKind::Pair
         | ValueKind::Tag(_)
         | ValueKind::SocketRole
+        | ValueKind::ProxyRole
         | ValueKind::Notification(_)
         | ValueKind::Size(_)
         | ValueKind::Duration(_)
@@ -116,6 +117,7 @@ fn example(setting: &Setting) -> &'static str {
         ValueKind::Variable => "LANG",
         ValueKind::Zone => "Europe/Paris",
         ValueKind::SocketRole => "group:adm read",
+        ValueKind::ProxyRole => "group:ops write",
         ValueKind::Notification(kind) => crate::config::notify_value::example(*kind),
         ValueKind::Path if setting.name == "socket" => "/run/bellwether/api.sock",
         ValueKind::Path if setting.name == "token-file" => "/etc/bellwether/tokens",

@@ -88,6 +88,9 @@ fn the_example_of_a_configuration_sets_nothing_and_each_of_its_lines_can_be_used
         for used in [line, "encrypt-file = ", "cert-file = ", "key-file = ", beside] {
             text = text.replacen(&format!("\n#{used}"), &format!("\n{used}"), 1);
         }
+        if name == "proxy-role" {
+            text += "socket-role = user:www-data proxy\n";
+        }
         let mut file = tempfile::NamedTempFile::new().unwrap();
         file.write_all(text.as_bytes()).unwrap();
         let world = World { find_account: |_| Ok(Some(7)), ..world(&[("LANG", "C")]) };

@@ -553,6 +553,27 @@ fn in_a_container_jobs_end_with_the_agent() {
 }
 
 #[test]
+fn the_roles_behind_a_proxy_need_its_one_user() {
+    for (users, role, error) in [
+        ("user:web proxy", "group:a b run jobs=a* jobs=b user=c", ""),
+        ("user:web proxy, user:www proxy", "group:a run", "only one user can have the role proxy"),
+        ("user:web read", "group:a run", "requires the user of the proxy"),
+        ("user:web proxy", "group:a own", "\"own\" is none of read,"),
+        ("user:web proxy", "group:a admin jobs=a", "cannot be limited to some jobs"),
+        ("user:web proxy", "group:a run jobs=a,b", "\"b\" is not WHO ROLE"),
+        ("user:web proxy", "group:a run job=a", "\"job=a\" is neither jobs= nor"),
+        ("user:web proxy", "group:a run user=a user=b", "nor the only user="),
+        ("user:web proxy", "group:a run jobs=", "jobs must be names of jobs"),
+        ("user:web proxy", "ops run", "neither user:NAME nor group:NAME"),
+    ] {
+        let errors = load(&["--socket-role", users, "--proxy-role", role], &[]).err();
+        let errors = errors.unwrap_or_default();
+        assert_eq!(errors.len(), usize::from(!error.is_empty()), "{role}: {errors:?}");
+        assert!(errors.concat().contains(error), "{role}: {errors:?}");
+    }
+}
+
+#[test]
 fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
     let settings = load(
         &["--socket", "/run/a.sock", "--socket-role", "user:alice write, group:domain admins  run"],
@@ -572,7 +593,10 @@ fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
         ("alice write", "\"alice\" is neither user:NAME nor group:NAME"),
         ("user: write", "\"user:\" is neither user:NAME nor group:NAME"),
         ("user:alice", "\"user:alice\" is not WHO ROLE, as in user:alice write"),
-        ("user:alice none", "\"none\" is none of own, read, audit, run, write, admin"),
+        ("user:alice none", "\"none\" is none of own, read, audit, run, write, admin, proxy"),
+        ("user:root proxy", "the proxy must be one user, and not root; \"user:root\" is not"),
+        ("group:web proxy", "the proxy must be one user, and not root; \"group:web\" is not"),
+        ("user:web proxy", "the role proxy requires proxy-role"),
     ] {
         let refused = load(&["--socket-role", role], &[]).unwrap_err();
         assert_eq!(refused, [format!("--socket-role: {error}")], "{role}");

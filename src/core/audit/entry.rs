@@ -45,6 +45,15 @@ json_struct! {
         /// The ID of a local user.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub uid: Option<u32>,
+        /// The user who has logged in and then become `user`, as with sudo.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub login: JsonStr<'static>,
+        /// The ID of that user.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub login_uid: Option<u32>,
+        /// proxy, if the sign-on proxy has named the user.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub via: JsonStr<'static>,
         /// The address that the request came from; missing for a Unix socket.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub from: JsonStr<'static>,
@@ -171,13 +180,16 @@ impl AuditedChange {
 impl LogEntry {
     /// An entry without an action.
     pub(super) fn by(actor: &str, log: LogName, number: u64, time: Wall) -> Self {
-        let Actor { who, user, from } = Actor::of(actor);
+        let Actor { who, user, from, login, login_uid, via } = Actor::of(actor);
         Self {
             number,
             log: log.name().into(),
             time: Some(time),
             user: user.to_owned().into(),
             uid: who.strip_prefix("uid ").and_then(|uid| uid.parse().ok()),
+            login: login.to_owned().into(),
+            login_uid,
+            via: via.to_owned().into(),
             from: (if user.is_empty() { who } else { from }).to_owned().into(),
             ..Self::default()
         }

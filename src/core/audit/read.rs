@@ -83,7 +83,9 @@ impl AuditFilter {
         let is_by = |who: &String| {
             let who = Actor::of(who).who;
             let uid = who.strip_prefix("uid ").unwrap_or(who).parse().ok();
-            entry.user == who || entry.from == who || (uid.is_some() && entry.uid == uid)
+            let is_uid = uid.is_some() && (entry.uid == uid || entry.login_uid == uid);
+            let is_login = entry.login_uid.is_some() && entry.login == who;
+            entry.user == who || entry.from == who || is_uid || is_login
         };
         let is_about = |name: &String| {
             let path = entry.request.raw().split_once(" /v1/jobs/");

@@ -220,6 +220,11 @@ fn an_entry_names_the_user_and_the_source() {
         ("uid 0 (root) from ::1", "uid 0", r#""user":"root","uid":0,"from":"::1""#),
         ("uid 7 (a (b))", "uid 7", r#""user":"a (b)","uid":7"#),
         ("192.0.2.7", "192.0.2.7", r#""from":"192.0.2.7""#),
+        ("uid 0 for uid 9 (a)", "uid 0", r#""user":"uid 0","uid":0,"login":"a","login_uid":9"#),
+        ("uid 0 (r) for uid 9", "uid 0", r#""user":"r","uid":0,"login":"uid 9","login_uid":9"#),
+        ("192.0.2.7 via proxy", "192.0.2.7", r#""user":"192.0.2.7","via":"proxy""#),
+        ("for via proxy", "for", r#""user":"for","via":"proxy""#),
+        ("proxy:ann", "proxy:ann", r#""user":"proxy:ann""#),
     ] {
         let json = LogEntry::by(actor, LogName::Runs, 1, Wall(0)).to_json();
         let json = String::from_utf8(json).unwrap();

@@ -62,6 +62,8 @@ pub enum Feature {
     /// The audit log has the nodes that join or change, what a deletion ends, the deletions of
     /// ephemeral jobs, and what a request has overridden.
     FullAudit,
+    /// The author of a record may name the user who has logged in, or the sign-on proxy.
+    Persons,
 }
 
 impl Feature {
@@ -87,7 +89,8 @@ impl Feature {
             | Self::Conditions
             | Self::Accounts
             | Self::Revocation
-            | Self::FullAudit => 9,
+            | Self::FullAudit
+            | Self::Persons => 9,
         }
     }
 

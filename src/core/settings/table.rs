@@ -18,6 +18,7 @@ const TAGS_MAX: usize = crate::job::spec::KEYS_MAX;
 const ADDRESSES_MAX: usize = 16;
 const HOSTS_MAX: usize = 64;
 const SOCKET_ROLES_MAX: usize = 64;
+const PROXY_ROLES_MAX: usize = 256;
 const VARIABLES_MAX: usize = 256;
 const HEADERS_MAX: usize = 8;
 /// The port of mail servers.
@@ -126,7 +127,14 @@ settings! {
          anonymous, audit and own. audit is read with the audit log. own may see and change \
          only the jobs that run as the caller on this node. root and the user of the agent always \
          have the role admin. A name may contain spaces. Names are looked up every 30 seconds; one \
-         that is not found has no role.",
+         that is not found has no role. \"user:NAME proxy\" names the user of a sign-on proxy, \
+         which has no role of its own; see proxy-role.",
+    );
+    text("proxy-role", "WHO ROLE", ValueKind::ProxyRole).up_to(PROXY_ROLES_MAX).gives_access().help(
+        "The role of a person or a group that the sign-on proxy names in the headers \
+         X-Remote-User and X-Remote-Groups, as in \"group:ops write\". The roles are those of \
+         tokens, and so are the limits that may follow: user=NAME, and jobs=PATTERN for each \
+         pattern. Requires a socket-role with the role proxy.",
     );
     text("http-host", "NAME", ValueKind::Host).up_to(HOSTS_MAX).help(
         "Also accepts requests whose Host header is NAME. Addresses, the node's own name, names \

@@ -68,6 +68,8 @@ pub enum ValueKind {
     DurationOrNever,
     /// `user:NAME ROLE` or `group:NAME ROLE`.
     SocketRole,
+    /// The same with limits, for the people that a proxy names.
+    ProxyRole,
     /// A text for notifications.
     Notification(NotificationValue),
     /// One of these words, or a synonym for one of them.

@@ -17,7 +17,7 @@ use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::{Mono, Now};
 use bellwether_consensus::cluster::Config;
 use bellwether_core::audit::{ArchiveEvent, Reader};
-use bellwether_core::store::Record;
+use bellwether_core::store::{Feature, Record};
 
 use crate::audit::Auditor;
 use crate::effect::{DiskSpace, Effects, Input, PeerMessage};
@@ -35,7 +35,11 @@ impl Node {
         match input {
             Input::Tick | Input::ClockSet => {}
             Input::Request { id, peer, request } => {
-                let client = ClientRequest { id, caller: peer, request };
+                let mut client = ClientRequest { id, caller: peer, request };
+                // Here, so that this node knows the author of the records that the request causes.
+                if self.local.settings.server && !self.state().supports(Feature::Persons) {
+                    client.caller.who.simplify();
+                }
                 // No other work waits for an immediate response, and what is due has its tick.
                 if self.responder().open(&client) && self.handle_request(client) && is_calm {
                     return;

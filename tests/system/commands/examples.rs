@@ -14,7 +14,9 @@ const PAGE: &str = include_str!("../../../man/bellwether.1");
 const ID: &str = "8123-db1-1";
 
 /// What differs from run to run, and what the record has instead.
-const VARIES: [(&str, &str); 14] = [
+const VARIES: [(&str, &str); 15] = [
+    // Someone may run the tests with sudo.
+    (r"(root\)?) for (uid \d+ \(\S+\)|\S+)|login    uid .*\n", "$1"),
     // The width of its time and duration decides at which word this sentence is wrapped.
     (r"(It ran at .*)\n    (.*)", "$1 $2 (WRAPPED)"),
     (r"\x1b\[(\d+)m", "<$1>"),

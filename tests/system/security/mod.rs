@@ -6,6 +6,7 @@
 
 mod browser;
 mod files;
+mod login;
 mod revocation;
 mod scopes;
 mod strangers;

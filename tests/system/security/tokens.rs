@@ -139,7 +139,9 @@ fn the_journal_says_who_has_changed_something_and_from_where() {
     ] {
         let name = format!("\"name\":\"{name}\"");
         let line = dump.lines().find(|line| line.contains(&name)).expect("the job is there");
-        assert!(line.contains(&format!("\"actor\":\"{who}\"")), "{line}");
+        // Someone may run the tests with sudo.
+        let ends = ["\"", " for uid "].map(|end| format!("\"actor\":\"{who}{end}"));
+        assert!(ends.iter().any(|actor| line.contains(actor)), "{line}");
     }
 }
 

@@ -264,6 +264,8 @@ fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
     let LogEntry { user, from, action, name, request, status, count, .. } = entry;
     let caller = match (user.is_empty(), from.is_empty()) {
         (true, true) => "various".to_owned(),
+        _ if !entry.login.is_empty() => format!("{user} for {}", entry.login),
+        _ if !entry.via.is_empty() => format!("{user} via {}", entry.via),
         (false, false) => format!("{user} from {from}"),
         _ => format!("{user}{from}"),
     };

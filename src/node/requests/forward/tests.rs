@@ -2,12 +2,12 @@ mod reads;
 mod revocation;
 
 use bellwether_api::{Caller, Role};
-use bellwether_base::ident::Epoch;
+use bellwether_base::ident::{ClusterId, Epoch};
 use bellwether_consensus::cluster::wire::FRAME_MAX_BYTES;
 use bellwether_consensus::cluster::{Append, Envelope, Message};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_core::job::Spec;
-use bellwether_core::store::{Member, Record};
+use bellwether_core::store::{Member, Record, Servers};
 use bellwether_http::{BodyPiece, Headers, Method};
 
 use super::*;
@@ -502,5 +502,22 @@ fn a_scope_reaches_the_leader_or_the_request_does_not() {
         assert!(
             matches!(message, Ok(PeerMessage::Forward(_, sent)) if sent.caller.role == Some(role))
         );
+    }
+}
+
+#[test]
+fn a_person_is_forwarded_only_if_all_servers_read_that_author_alike() {
+    let new = Feature::Persons.schema();
+    for (schema, wanted) in [(new, "uid 0 for uid 7"), (new - 1, "uid 0")] {
+        let mut node = follower_of(schema);
+        let servers = Servers::of(ClusterId(1), vec![other(), node_id()]);
+        replicate(&mut node, 99, vec![Record::Config(servers)]);
+        sync(&mut node);
+        let [user, login] = [0, 7].map(|uid| api::Principal::User { uid, name: None });
+        let who = api::CallerName::at_socket(user, Some(login));
+        let peer = Caller::new(Some(Role::Admin), who, api::CallerOrigin::UnixSocket);
+        let request = Box::new(request("/v1/pause", ""));
+        node.handle(Input::Request { id: RequestId(1), peer, request }, at(0));
+        assert_eq!(forwards(&mut node)[0].1.caller.who.to_string(), wanted);
     }
 }
