@@ -29,6 +29,9 @@ fn check(agent: &Agent, script: &str, code: i32, parts: &[&str]) -> String {
     let out = String::from_utf8_lossy(&got.stdout).into_owned();
     let all = format!("{out}{}", String::from_utf8_lossy(&got.stderr));
     assert_eq!(got.status.code(), Some(code), "{script}: {all}");
+    // Someone may run the tests with sudo.
+    let login = regex_lite::Regex::new(r"  root for \S+").expect("it is valid");
+    let all = login.replace_all(&all, "  root");
     parts.iter().for_each(|part| assert!(all.contains(part), "{script}: no {part:?} in {all}"));
     out
 }
