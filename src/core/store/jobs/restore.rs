@@ -27,8 +27,8 @@ use crate::store::{JOBS_MAX, RequestKey, State};
 pub const STAGED_MAX_BYTES: usize = 1024 * 1024 * 1024 + JOBS_MAX * 512;
 
 /// How many jobs an agent commits, removes or discards in one step of [`State::step`]: a few
-/// milliseconds of work.
-pub const RESTORED_AT_ONCE: usize = 4_096;
+/// milliseconds of work, also if each has a long definition that must be searched.
+pub const RESTORED_AT_ONCE: usize = 512;
 
 /// The staged jobs of a restore that is not committed, by the index of the record that staged them.
 #[derive(PartialEq, Eq, Debug, Default)]
