@@ -41,7 +41,7 @@ pub use auth::tokens::{
 };
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
-pub use backup::{Restore, streamed};
+pub use backup::{Restore, Uploader, streamed};
 pub use cluster::audit::{LAST_FIELD, NEXT_FIELD, PENDING_FIELD, audit_page};
 pub use cluster::health::{
     LastHeard, NO_COMMIT, NODE_FAILED, NODE_IMPAIRED, Quorum, REDUNDANCY_LOST, listed,
@@ -489,7 +489,7 @@ fn dispatch(
     }
     upgrade::check(view, found.route, request)?;
     let key = if found.route.changes && !is_dry {
-        idempotency::key_of(request, &peer.scope, &found.object(), found.route.is_streamed)?
+        idempotency::key_of(view, request, found.path())?
     } else {
         None
     };
@@ -526,7 +526,7 @@ fn dispatch(
     if let ApiAction::Stream(_, stream) = &mut action {
         stream.limit_to(&peer.scope);
     }
-    attach_key(&mut action, key);
+    attach_key(&mut action, key.map(|sent| sent.key));
     Ok(action)
 }
 

@@ -313,6 +313,7 @@ impl World {
                 ReadStep::Done => break,
             }
         }
+        restore.check_key(&self.view())?;
         while !restore.settle(&self.view())? {}
         if restore.is_dry() {
             let (mut head, mut stream) = restore.answer(Vec::new());

@@ -28,7 +28,7 @@ use super::jobs::suspension::Terms;
 use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::router::idempotency;
 use super::router::params::{PARTIAL, REPLACE};
-use super::{ApiAction, ApiView, Call, Handled, JobStyle};
+use super::{ApiAction, ApiView, Call, Handled, JobStyle, Scope};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::{StableHash, mix};
 use bellwether_base::text::escape_control;
@@ -58,6 +58,19 @@ const FREED_AT_ONCE: usize = 16 * 1024;
 /// Most jobs of one restore whose unknown keys and similar mistakes the response names. Warnings
 /// that also show on the job itself are not limited.
 pub(super) const WARNED_MAX: usize = 1_000;
+/// The memory that a restore is taken to need for an invalid job, in bytes.
+const REFUSED_BYTES: usize = 512;
+
+/// The rights of the caller of a restore, as far as they decide whose restore comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Uploader {
+    /// A caller with the role `admin`.
+    Admin,
+    /// A caller with the role `write` for all jobs.
+    Writer,
+    /// A caller with a scope.
+    Scoped,
+}
 
 /// A restore whose body is being read.
 #[derive(Debug)]
@@ -164,6 +177,28 @@ impl Restore {
         }
     }
 
+    /// The rights of the caller.
+    pub fn uploader(&self) -> Uploader {
+        if self.plan.editor.is_admin {
+            Uploader::Admin
+        } else if self.scope().is_limited() {
+            Uploader::Scoped
+        } else {
+            Uploader::Writer
+        }
+    }
+
+    /// The scope of the caller.
+    pub fn scope(&self) -> &Scope {
+        &self.plan.editor.scope
+    }
+
+    /// About how much memory the jobs so far and the response about them take, in bytes.
+    pub fn bytes(&self) -> usize {
+        let refused = self.refused.len() + self.refused_more;
+        self.staged_bytes + self.plan.rows_bytes + refused * REFUSED_BYTES
+    }
+
     /// The number of jobs staged so far.
     pub fn jobs(&self) -> usize {
         self.staged
@@ -205,6 +240,18 @@ impl Restore {
     /// delete it, and 400 if a parent job is wrong.
     pub fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
         self.plan.settle(view)
+    }
+
+    /// Looks for the idempotency key. Call this before [`Restore::settle`], which would take the
+    /// changes of an earlier attempt for those of somebody else.
+    ///
+    /// # Errors
+    /// The response to the restore that this one repeats, or 409 if the key was used for another
+    /// request.
+    pub fn check_key(&self, view: &ApiView<'_>) -> Result<(), Response> {
+        let Some(key) = self.key.clone() else { return Ok(()) };
+        let style = JobStyle { secrets: true };
+        idempotency::repeat(&view.within(self.scope()), &key.into(), style).map_or(Ok(()), Err)
     }
 
     /// Whether jobs have to be deleted when the others are in force.
@@ -262,15 +309,8 @@ impl Restore {
     /// The record that applies all jobs of the restore.
     ///
     /// # Errors
-    /// 409 if there would be too many jobs, or if the idempotency key was used for another request.
-    /// If this is a repetition of a completed restore, the response to that restore.
+    /// 409 if there would be too many jobs.
     pub fn commit(&self, view: &ApiView<'_>, id: u64) -> Result<RestoreCommit, Response> {
-        let style = JobStyle { secrets: true };
-        let view = &view.within(&self.plan.editor.scope);
-        let repeat = self.key.as_ref().and_then(|key| idempotency::repeat(view, key, style));
-        if let Some(response) = repeat {
-            return Err(response);
-        }
         self.check_count(view)?;
         let jobs = u32::try_from(self.jobs()).ok();
         Ok(RestoreCommit { restore: id, jobs, replace: self.replace })

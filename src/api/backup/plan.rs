@@ -80,7 +80,7 @@ pub(super) struct RestorePlan {
     pub(super) differences: BTreeMap<String, Vec<JobDifference>>,
     /// What a dry run says about each job, as JSON.
     rows: BTreeMap<String, Vec<u8>>,
-    rows_bytes: usize,
+    pub(super) rows_bytes: usize,
     pub(crate) pruned: Pruned,
 }
 
@@ -181,11 +181,15 @@ impl RestorePlan {
     /// # Errors
     /// If the job belongs to another set, or exists without this one.
     pub(crate) fn own(
-        &self,
+        &mut self,
         view: &ApiView<'_>,
         name: &str,
         draft: &mut Draft,
     ) -> Result<(), ApiError> {
+        // Another restore may give the job to its own set before the commit.
+        if self.set.is_some() && !self.adopt {
+            self.depend_on(view, name);
+        }
         let Some(set) = &self.set else { return Ok(()) };
         if let Some(other) = draft.set_label(SET.key, set).filter(|other| other != set) {
             let detail = format!("is {}, but the request is for \"{set}\"", quoted(&other));

@@ -5,16 +5,19 @@
 //! a repetition is handled like a new request. The node ensures that two changes with the same key
 //! are never in progress at the same time.
 //!
+//! A key is stored with a hash of its request. Up to version 0.2.0, that hash left out most fixed
+//! segments of the path. It is still accepted, and written while such a server may have to read it.
+//!
 //! Each scope has keys of its own, so that no caller can find or occupy those of another scope.
 
 use std::borrow::Cow;
 
 use bellwether_base::codec::Encoder;
 use bellwether_base::ident::NodeId;
-use bellwether_base::rng::stable_hash;
+use bellwether_base::rng::{mix, stable_hash};
 use bellwether_base::text::to_base64;
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::{KEY_MAX_BYTES, Record, RequestKey};
+use bellwether_core::store::{Feature, KEY_MAX_BYTES, Record, RequestKey};
 use bellwether_http::{Body, Method, Request, Response};
 
 use crate::auth::tokens::hash_of;
@@ -29,6 +32,31 @@ use crate::{ApiView, OnApplied, Scope, WAIT};
 const HEADER: &str = "Idempotency-Key";
 /// What the keys of [`add_key`] begin with.
 const OF_NODE: &str = "forwarded:";
+
+/// What the table of routes says of the path of a request.
+#[derive(Clone, Copy)]
+pub(crate) struct RoutedPath<'r> {
+    /// The path of the route, with the names of its variable segments.
+    pub(crate) pattern: &'static str,
+    /// The values of these segments.
+    pub(crate) segments: &'r [String],
+    pub(crate) is_streamed: bool,
+}
+
+/// The checked idempotency key of a request.
+#[derive(Debug)]
+pub(crate) struct SentKey {
+    /// The key as it is to be stored.
+    pub(crate) key: RequestKey,
+    /// The hashes with which this request may have been stored before.
+    prints: [u64; 2],
+}
+
+impl From<RequestKey> for SentKey {
+    fn from(key: RequestKey) -> Self {
+        Self { prints: [key.print; 2], key }
+    }
+}
 
 /// Gives a key to a request that has none, so that `node` can find the change after a failover.
 /// `number` is unique for that node.
@@ -67,17 +95,16 @@ fn sent_key(request: &Request) -> Option<&str> {
     }
 }
 
-/// The checked idempotency key of `request`, with a hash of the request. `object` is what the path
-/// says of it. The hash includes the body unless the body is streamed.
+/// The idempotency key of `request`, with a hash of the request. The hash includes the body unless
+/// the body is streamed.
 ///
 /// # Errors
 /// 400 if the key is invalid or given more than once.
 pub(crate) fn key_of(
+    view: &ApiView<'_>,
     request: &Request,
-    scope: &Scope,
-    object: &[String],
-    is_streamed: bool,
-) -> Result<Option<RequestKey>, ApiError> {
+    path: RoutedPath<'_>,
+) -> Result<Option<SentKey>, ApiError> {
     let Some(text) = sent_key(request) else { return Ok(None) };
     let visible = text.bytes().all(|byte| byte.is_ascii_graphic());
     let alone = request.headers.all(HEADER).count() == 1;
@@ -87,15 +114,21 @@ pub(crate) fn key_of(
         );
         return Err(ApiError::new(ErrorCode::BadIdempotencyKey, message));
     }
-    let body = if is_streamed { &[] } else { request.body.as_slice() };
-    let print = print(request, object, body);
-    Ok(Some(RequestKey { text: stored_key(text, scope).into_owned(), print, status: 200 }))
+    let text = stored_key(text, &view.scope).into_owned();
+    let partial = partial_print(request, path);
+    // Only a restore is streamed. The way in which it adds its body tells it from other routes.
+    if path.is_streamed {
+        return Ok(Some(RequestKey { text, print: partial, status: 200 }.into()));
+    }
+    let whole = mix(partial ^ stable_hash(path.pattern.as_bytes()));
+    let print = if view.state.supports(Feature::WholeKeys) { whole } else { partial };
+    Ok(Some(SentKey { key: RequestKey { text, print, status: 200 }, prints: [whole, partial] }))
 }
 
 /// The response to a repeated request; `None` if no change with this key is known.
-pub(crate) fn repeat(view: &ApiView<'_>, key: &RequestKey, style: JobStyle) -> Option<Response> {
-    let (index, stored) = view.state.stored_response(&key.text, view.now.wall)?;
-    if stored.key.print != key.print {
+pub(crate) fn repeat(view: &ApiView<'_>, sent: &SentKey, style: JobStyle) -> Option<Response> {
+    let (index, stored) = view.state.stored_response(&sent.key.text, view.now.wall)?;
+    if !sent.prints.contains(&stored.key.print) {
         let message = format!("{HEADER} was used for another request less than an hour ago");
         return Some(ApiError::new(ErrorCode::IdempotencyKeyReused, message).into());
     }
@@ -129,9 +162,15 @@ pub(crate) fn status_of(then: &OnApplied) -> u16 {
     }
 }
 
-/// A hash of everything that determines the effect of the request. Each part is hashed with its
-/// length, so that different requests can't give the same bytes.
-fn print(request: &Request, object: &[String], body: &[u8]) -> u64 {
+/// A hash of the request without its route, as released versions compute it. Each part is hashed
+/// with its length, so that different requests can't give the same bytes.
+fn partial_print(request: &Request, path: RoutedPath<'_>) -> u64 {
+    let mut object: Vec<&str> = path.segments.iter().map(String::as_str).collect();
+    let last = path.pattern.rsplit('/').next().unwrap_or_default();
+    if ["executions", "rerun", "rollback"].contains(&last) {
+        object.push(last);
+    }
+    let body = if path.is_streamed { &[] } else { request.body.as_slice() };
     let mut all = Encoder::new();
     all.str(request.method.name());
     all.list(object.iter(), |out, segment| {

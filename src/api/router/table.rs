@@ -9,6 +9,7 @@ use bellwether_core::job::Feature;
 use bellwether_core::json::object::ToJson;
 use bellwether_http::{Method, Request, Response};
 
+use super::idempotency::RoutedPath;
 use super::openapi;
 use super::params::{
     ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER,
@@ -43,15 +44,9 @@ pub(crate) struct RouteMatch {
 }
 
 impl RouteMatch {
-    /// The object that the request changes. The released version names only the variable segments,
-    /// and its keys are still valid after an upgrade. So only newer routes can add others.
-    pub(crate) fn object(&self) -> Vec<String> {
-        let last = self.route.path.rsplit('/').next().unwrap_or_default();
-        let mut object = self.segments.clone();
-        if ["executions", "rerun", "rollback"].contains(&last) {
-            object.push(last.to_owned());
-        }
-        object
+    pub(crate) fn path(&self) -> RoutedPath<'_> {
+        let Route { path, is_streamed, .. } = *self.route;
+        RoutedPath { pattern: path, segments: &self.segments, is_streamed }
     }
 }
 

@@ -1,5 +1,9 @@
 //! Tests of idempotency keys: a repeated request makes its change only once.
 
+use bellwether_base::codec::Encoder;
+use bellwether_base::rng::stable_hash;
+use bellwether_http::Method;
+
 use super::*;
 
 fn with_key(text: &str, key: &str) -> String {
@@ -96,4 +100,101 @@ fn a_repeated_request_needs_the_same_role() {
     world.talk(&[(&text, "201")]);
     world.peer = peer(Some(Role::Read));
     world.talk(&[(&text, "403")]);
+}
+
+/// The requests of the routes that change something and take a key, which GET does not.
+fn changing_requests() -> Vec<&'static str> {
+    let mut all = Vec::new();
+    for (text, ..) in routes::ROUTES {
+        let route = table::find(&request(text)).ok().unwrap().route;
+        if route.changes && route.method != Method::Get {
+            all.push(*text);
+        }
+    }
+    all
+}
+
+/// `text` with the key `k`, and with a body that all routes have in common.
+fn bare(text: &str) -> Request {
+    let line = text.split(['\n', '?']).next().unwrap();
+    request(&format!("{line}\nIdempotency-Key: k"))
+}
+
+/// Stores the key `k` with `print`, for a change that starts no run.
+fn store_key(world: &mut World, print: u64) {
+    let job = world.state.job_named("a").unwrap().id;
+    let key = RequestKey { text: "k".into(), print, status: 200 };
+    world.apply(keyed(Record::HistoryCleared(job), Some(key)));
+}
+
+/// The hash with which the key of `request` would be stored.
+fn print_of(world: &World, request: &Request) -> u64 {
+    if let ApiAction::Restore(mut restore) = handle(world.view(), request, &world.peer) {
+        restore.feed(&BodyPiece { bytes: request.body.clone(), is_last: true });
+        return restore.key.unwrap().print;
+    }
+    let found = table::find(request).ok().unwrap();
+    idempotency::key_of(&world.view(), request, found.path()).unwrap().unwrap().key.print
+}
+
+#[test]
+fn the_key_of_a_request_is_refused_on_every_other_route() {
+    let with_body = |text| Request { body: b"[]".to_vec(), ..bare(text) };
+    let all = changing_requests();
+    assert!(all.len() > 30, "{}", all.len());
+    for first in &all {
+        let mut world = routes::world();
+        let print = print_of(&world, &with_body(first));
+        store_key(&mut world, print);
+        for second in &all {
+            let response = world.answer(&with_body(second));
+            let is_replayed = header(&response, "Idempotent-Replayed").is_some();
+            let is_refused = body_text(&response).contains("idempotency_key_reused");
+            let is_same = first == second;
+            assert_eq!((is_replayed, is_refused), (is_same, !is_same), "{first}, then {second}");
+        }
+    }
+}
+
+#[test]
+fn a_key_stands_for_the_method_the_path_the_query_and_the_body() {
+    let first = "POST /v1/jobs/a/disable?extend\nIdempotency-Key: k\n\n{}";
+    let mut world = routes::world();
+    world.talk(&[(&put("b", ""), "201"), (first, "200")]);
+    for (old, new) in [("disable", "enable"), ("/a/", "/b/"), ("?extend", ""), ("{}", "{ }")] {
+        world.talk(&[(&first.replace(old, new), "409 | ~ idempotency_key_reused")]);
+    }
+    world.talk(&[(first, "200 | Idempotent-Replayed: true | ~ \"disabled\":true")]);
+}
+
+/// The hash of a request without query and body in the released versions.
+fn released_print(method: &str, object: &[&str]) -> u64 {
+    let mut all = Encoder::new();
+    all.str(method).list(object.iter(), |out, segment| {
+        out.str(segment);
+    });
+    all.list([(); 0].iter(), |_, ()| {}).bytes(&[]);
+    stable_hash(&all.into_bytes())
+}
+
+#[test]
+fn the_keys_of_released_versions_are_known_and_are_written_while_such_a_server_is_left() {
+    for (text, object) in [
+        ("POST /v1/jobs/a", &["a"][..]),
+        ("POST /v1/jobs/a/run", &["a"]),
+        ("POST /v1/jobs/a/toggle", &["a"]),
+        ("DELETE /v1/jobs/a", &["a"]),
+        ("DELETE /v1/jobs/a/executions", &["a", "executions"]),
+        ("POST /v1/jobs/a/rollback", &["a", "rollback"]),
+        ("POST /v1/jobs/a/executions/4-n1-1/rerun", &["a", "4-n1-1", "rerun"]),
+    ] {
+        let request = bare(text);
+        let released = released_print(request.method.name(), object);
+        assert_eq!(print_of(&World::new(), &request), released, "{text}");
+        let mut upgraded = routes::world();
+        store_key(&mut upgraded, released);
+        let before = upgraded.state.applied();
+        assert_eq!(header(&upgraded.answer(&request), "Idempotent-Replayed"), Some("true"));
+        assert_eq!(upgraded.state.applied(), before, "{text}");
+    }
 }

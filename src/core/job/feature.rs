@@ -64,6 +64,8 @@ pub enum Feature {
     FullAudit,
     /// The author of a record may name the user who has logged in, or the sign-on proxy.
     Persons,
+    /// The hash of a request with an idempotency key includes its whole path.
+    WholeKeys,
 }
 
 impl Feature {
@@ -90,7 +92,8 @@ impl Feature {
             | Self::Accounts
             | Self::Revocation
             | Self::FullAudit
-            | Self::Persons => 9,
+            | Self::Persons
+            | Self::WholeKeys => 9,
         }
     }
 

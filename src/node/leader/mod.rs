@@ -15,7 +15,7 @@ mod workers;
 
 pub(crate) use context::Context;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bellwether_api::{ApiView, LeaderView};
@@ -71,7 +71,9 @@ pub(crate) struct Leader {
     /// The last checkpoint that this leader has appended.
     checkpoint: Index,
     changes: Changes,
+    /// The restore that may write to the journal, and the others in the order of their next turns.
     restoring: Option<Restoring>,
+    uploads: VecDeque<Restoring>,
     /// The disabled jobs that this leader can't enable, each with its version.
     unreadable: BTreeSet<(JobId, u64)>,
     metrics: LeaderMetrics,
@@ -105,6 +107,7 @@ impl Leader {
             checkpoint: Index(0),
             changes: Changes::default(),
             restoring: None,
+            uploads: VecDeque::new(),
             unreadable: BTreeSet::new(),
             metrics: LeaderMetrics::default(),
             notifier: Notifier::new(cx.view()),

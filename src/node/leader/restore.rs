@@ -1,17 +1,19 @@
 //! Restores: reads and stages the jobs of a restore over many turns, and then activates all of them
 //! at once.
 //!
-//! The node requests the next piece of the body when it has read the previous one, so a client has
-//! to wait if it sends faster than jobs are staged. Meanwhile the node does its other work. Before
-//! the restore takes effect, the node decides all due times up to the present, as before any change
-//! of a job. From then until the restore is in force, other changes wait.
+//! The state stages the jobs of only one restore, and a client may take days to send its body. So
+//! the leader keeps the jobs in memory, and a restore gets the journal when its body is complete.
+//! Only a large one gets it earlier, and its client then has to wait if it sends faster than jobs
+//! are staged. Before a restore takes effect, the node decides all due times up to the present, as
+//! before any change of a job. From then until the restore is in force, other changes wait.
 
+use std::collections::VecDeque;
 use std::rc::Rc;
 
-use bellwether_api::{self as api, ReadStep, Restore};
+use bellwether_api::{self as api, ApiError, ErrorCode, ReadStep, Restore, Uploader};
 use bellwether_base::ident::{Index, JobId, NodeId, RequestId};
 use bellwether_base::time::Mono;
-use bellwether_core::store::{Record, RestoreCommit, Restored, StateChange};
+use bellwether_core::store::{Record, RestoreCommit, RestorePart, Restored, StateChange};
 use bellwether_http::{BodyPiece, Response};
 
 use super::changes::has_undecided_due_times;
@@ -21,19 +23,27 @@ use crate::effect::{DiskSpace, Level};
 use crate::unavailable::{clock_untrusted, disk_full, no_leader, overloaded_by, stopping};
 use crate::view::View;
 
-/// Bytes of jobs that are staged in one turn, not counting the last job. This takes one or two
-/// milliseconds. Each turn waits for the disk, so shorter ones cost more.
+/// Bytes of jobs that are read or staged in one turn, not counting the last job. This takes one or
+/// two milliseconds. Each turn waits for the disk, so shorter ones cost more.
 const TURN_BYTES: usize = 32 * 1024;
 /// Most records that may wait to be applied while the node reads more of the body.
 const AHEAD_MAX: usize = 1_024;
 /// Most bytes of jobs in these records.
 const AHEAD_MAX_BYTES: usize = 1024 * 1024;
+/// Most memory of a restore that does not have the journal, in MiB. That is some 40,000 short jobs.
+const HELD_MAX_MIB: usize = 16;
+/// Most restores at once of each kind of [`Uploader`], so that none can use up those of another.
+const UPLOADS_MAX: usize = 16;
+/// Most of them with the same scope, or of the same writer.
+const UPLOADS_OF_CALLER_MAX: usize = 2;
 
-/// The restore that is under way. Its number is that of the request.
+/// A restore that is under way. Its number is that of the request.
 #[derive(Debug)]
 pub(super) struct Restoring {
     request: RequestId,
     restore: Box<Restore>,
+    /// The jobs that are read and not staged yet.
+    held: VecDeque<Box<RestorePart>>,
     phase: RestorePhase,
     /// The number of pieces of the body that have arrived.
     pieces: u64,
@@ -43,10 +53,12 @@ pub(super) struct Restoring {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum RestorePhase {
-    /// The node reads and stages jobs.
+    /// The node reads jobs.
     Reading,
     /// The node waits until this time for the next piece of the body.
     Waiting(Mono),
+    /// All jobs are read, and still have to be staged.
+    Read,
     /// The node decides all due times of the jobs up to the present.
     Settling,
     /// The restore is in force once this record is applied.
@@ -54,6 +66,70 @@ enum RestorePhase {
 }
 
 impl Restoring {
+    fn is_large(&self) -> bool {
+        self.restore.bytes() > HELD_MAX_MIB << 20
+    }
+
+    /// Whether the restore can't go on without the journal.
+    fn needs_journal(&self) -> bool {
+        self.phase == RestorePhase::Read || self.is_large()
+    }
+
+    /// Whether it is up to the client how long the restore takes.
+    fn is_open(&self) -> bool {
+        matches!(self.phase, RestorePhase::Reading | RestorePhase::Waiting(_))
+    }
+
+    /// Whether the restore can read more without the journal.
+    fn can_read(&self) -> bool {
+        self.phase == RestorePhase::Reading && !self.is_large()
+    }
+
+    /// Refuses a restore that this node can't finish.
+    fn check(&self, cx: &Context<'_>) -> Result<(), Response> {
+        if cx.requests.is_revoked(self.request) {
+            return Err(api::revoked());
+        }
+        if cx.lifecycle.is_leaving() {
+            return Err(stopping());
+        }
+        if cx.health.space() != DiskSpace::Enough {
+            return Err(disk_full());
+        }
+        if matches!(self.phase, RestorePhase::Waiting(until) if until <= cx.now.mono) {
+            let message =
+                "the rest of the restore did not arrive, and nothing was changed; try again";
+            return Err(api::unavailable(ErrorCode::Unreachable, message));
+        }
+        Ok(())
+    }
+
+    /// Stages the next of the jobs that are read.
+    fn stage_jobs(&mut self, cx: &mut Context<'_>) {
+        let mut staged = 0;
+        while staged < TURN_BYTES
+            && let Some(part) = self.held.pop_front()
+        {
+            staged += part.staged_bytes();
+            cx.append(Record::RestorePart(part), &self.restore.actor);
+        }
+        if self.held.is_empty() && self.phase == RestorePhase::Read {
+            self.phase = RestorePhase::Settling;
+        }
+    }
+
+    /// The response to another restore, which can't get the journal while this one is open.
+    fn in_the_way_of(&self, other: &Self) -> Response {
+        let of = match other.restore.uploader() {
+            Uploader::Admin | Uploader::Writer => &self.restore.actor,
+            Uploader::Scoped => "another caller",
+        };
+        overloaded_by(&format!(
+            "a restore of more than {HELD_MAX_MIB} MiB by {of} is under way, and nothing was \
+             changed; try again later"
+        ))
+    }
+
     /// Whether the record that puts the restore in force is on its way to the disk.
     fn is_committing(&self) -> bool {
         matches!(self.phase, RestorePhase::Committing(_))
@@ -97,8 +173,9 @@ impl Restoring {
 
     /// Ends the restore without any change of the jobs.
     fn give_up(self, cx: &mut Context<'_>, response: Response) {
-        let Self { request, restore, .. } = self;
-        if restore.jobs() > 0 {
+        let Self { request, restore, held, .. } = self;
+        // Any commit record discards what is staged, also for another restore.
+        if restore.jobs() > held.len() {
             let commit = RestoreCommit { restore: request.0, jobs: None, replace: false };
             cx.append(Record::RestoreCommit(commit), &restore.actor);
         }
@@ -107,7 +184,7 @@ impl Restoring {
 }
 
 impl Leader {
-    /// Begins a restore, unless another one is under way. `body` is empty if the body arrives in
+    /// Begins a restore, unless too many are under way. `body` is empty if the body arrives in
     /// pieces, and otherwise complete.
     pub(crate) fn begin_restore(
         &mut self,
@@ -116,25 +193,28 @@ impl Leader {
         mut restore: Box<Restore>,
         body: Vec<u8>,
     ) {
-        let refused = if self.restoring.is_some() {
-            overloaded_by("another restore is under way; try again later")
-        } else if !cx.clock.is_trusted() {
-            clock_untrusted()
-        } else {
-            if !body.is_empty() {
-                restore.feed(&BodyPiece { bytes: body, is_last: true });
-            }
-            let phase = RestorePhase::Reading;
-            let restored = Vec::new();
-            self.restoring = Some(Restoring { request, restore, phase, pieces: 0, restored });
-            return;
-        };
-        cx.reply(request, refused);
+        if let Err(why) = self.check_room(&restore) {
+            return cx.reply(request, overloaded_by(&format!("{why}; try again later")));
+        }
+        if !cx.clock.is_trusted() {
+            return cx.reply(request, clock_untrusted());
+        }
+        if !body.is_empty() {
+            restore.feed(&BodyPiece { bytes: body, is_last: true });
+        }
+        self.uploads.push_back(Restoring {
+            request,
+            restore,
+            held: VecDeque::new(),
+            phase: RestorePhase::Reading,
+            pieces: 0,
+            restored: Vec::new(),
+        });
     }
 
-    /// Whether the restore that is under way is this request.
+    /// Whether this request is a restore that is under way.
     pub(crate) fn restores(&self, request: RequestId) -> bool {
-        self.restoring.as_ref().is_some_and(|restoring| restoring.request == request)
+        self.all_restores().any(|restoring| restoring.request == request)
     }
 
     /// Handles the piece with the number `at` of a body that another node passes on. `sender` is
@@ -146,9 +226,11 @@ impl Leader {
         at: u64,
         piece: Option<BodyPiece>,
     ) {
-        let restoring = self.restoring.as_ref().filter(|restoring| restoring.pieces == at);
-        let request = restoring.map(|restoring| restoring.request);
-        if let Some(request) = request.filter(|&id| cx.requests.forwarder(id) == Some(sender)) {
+        let is_meant = |restoring: &&Restoring| {
+            restoring.pieces == at && cx.requests.forwarder(restoring.request) == Some(sender)
+        };
+        let request = self.all_restores().find(is_meant).map(|restoring| restoring.request);
+        if let Some(request) = request {
             self.receive_restore_piece(cx, request, piece);
         }
     }
@@ -160,20 +242,25 @@ impl Leader {
         request: RequestId,
         piece: Option<BodyPiece>,
     ) {
-        let waits = |restoring: &mut Restoring| {
+        let waits = |restoring: &Restoring| {
             restoring.request == request && matches!(restoring.phase, RestorePhase::Waiting(_))
         };
-        let Some(mut restoring) = self.restoring.take_if(waits) else { return };
         let Some(piece) = piece else {
+            let at = self.uploads.iter().position(waits);
+            let upload = at.and_then(|at| self.uploads.remove(at));
+            let Some(restoring) = upload.or_else(|| self.restoring.take_if(|it| waits(it))) else {
+                return;
+            };
             let jobs = restoring.restore.jobs().to_string();
             cx.effects.log(Level::Info, "a restore was interrupted", vec![("jobs", jobs)]);
             let message = "the restore was interrupted, and nothing was changed";
             return restoring.give_up(cx, Response::error(400, "incomplete", message));
         };
+        let mut all = self.restoring.iter_mut().chain(&mut self.uploads);
+        let Some(restoring) = all.find(|restoring| waits(restoring)) else { return };
         restoring.restore.feed(&piece);
         restoring.pieces += 1;
         restoring.phase = RestorePhase::Reading;
-        self.restoring = Some(restoring);
     }
 
     /// Whether other changes must wait for a restore.
@@ -182,11 +269,12 @@ impl Leader {
         matches!(phase, Some(RestorePhase::Settling | RestorePhase::Committing(_)))
     }
 
-    /// Whether the node can read more of a restore at once.
+    /// Whether the node can read or stage more of a restore at once.
     pub(super) fn can_read_restore(&self, view: View<'_>) -> bool {
-        self.restoring.as_ref().is_some_and(|restoring| restoring.phase == RestorePhase::Reading)
-            && view.replica.unapplied().len() < AHEAD_MAX
-            && view.replica.unapplied().staged_bytes() < AHEAD_MAX_BYTES
+        let can_read = !self.is_restoring() && self.uploads.iter().any(Restoring::can_read);
+        let can_begin =
+            self.restoring.is_none() && self.uploads.iter().any(Restoring::needs_journal);
+        can_read || can_begin || self.can_stage(view)
     }
 
     /// Whether a restore is checked before it takes effect, over several turns.
@@ -194,22 +282,29 @@ impl Leader {
         self.restoring.as_ref().is_some_and(|restoring| restoring.restore.is_settling())
     }
 
-    /// When the node stops waiting for the next piece of the body.
+    /// When the node first stops waiting for the next piece of a body.
     pub(super) fn restore_timeout(&self) -> Option<Mono> {
-        match self.restoring.as_ref()?.phase {
+        let deadline = |restoring: &Restoring| match restoring.phase {
             RestorePhase::Waiting(until) => Some(until),
-            RestorePhase::Reading | RestorePhase::Settling | RestorePhase::Committing(_) => None,
-        }
+            RestorePhase::Reading
+            | RestorePhase::Read
+            | RestorePhase::Settling
+            | RestorePhase::Committing(_) => None,
+        };
+        self.all_restores().filter_map(deadline).min()
     }
 
-    /// Continues the restore that is under way. It reads more only if `may_read` says that a turn
-    /// of the event loop has begun, as one turn may bring many inputs. Returns whether it has ended
-    /// without a commit, so that other changes need not wait any more.
+    /// Continues the restores that are under way. It reads more only if `may_read` says that a turn
+    /// of the event loop has begun, as one turn may bring many inputs. Returns whether a restore
+    /// has ended without a commit, so that other changes need not wait any more.
     pub(crate) fn continue_restore(&mut self, cx: &mut Context<'_>, may_read: bool) -> bool {
-        let may_read =
-            may_read && !cx.lifecycle.is_handing_over() && self.can_read_restore(cx.view());
+        let may_read = may_read && !cx.lifecycle.is_handing_over();
+        // No restore may read the jobs while another one changes them.
+        self.continue_uploads(cx, may_read && !self.is_restoring());
+        self.assign_journal(cx);
+        let may_stage = may_read && self.can_stage(cx.view());
         let Some(mut restoring) = self.restoring.take() else { return false };
-        match self.restore_step(cx, &mut restoring, may_read) {
+        match self.restore_step(cx, &mut restoring, may_stage) {
             Ok(false) => {
                 self.restoring = Some(restoring);
                 return false;
@@ -220,15 +315,16 @@ impl Leader {
         true
     }
 
-    /// Responds to the restore, because this node no longer leads.
+    /// Responds to all restores, because this node no longer leads.
     pub(super) fn end_restore(&mut self, cx: &mut Context<'_>) {
-        let Some(restoring) = self.restoring.take() else { return };
-        let response = if restoring.is_committing() {
-            api::outcome_unknown()
-        } else {
-            no_leader(NO_LONGER_LEADS)
-        };
-        cx.reply(restoring.request, response);
+        for restoring in self.restoring.take().into_iter().chain(self.uploads.drain(..)) {
+            let response = if restoring.is_committing() {
+                api::outcome_unknown()
+            } else {
+                no_leader(NO_LONGER_LEADS)
+            };
+            cx.reply(restoring.request, response);
+        }
     }
 
     /// Responds to the restore if the record at `index`, which has just been applied, put it in
@@ -259,33 +355,111 @@ impl Leader {
         }
     }
 
+    fn all_restores(&self) -> impl Iterator<Item = &Restoring> {
+        self.restoring.iter().chain(&self.uploads)
+    }
+
+    /// Says why `new` can't begin, if too many restores are under way.
+    fn check_room(&self, new: &Restore) -> Result<(), String> {
+        let uploader = new.uploader();
+        let all = self.all_restores().map(|restoring| &*restoring.restore);
+        let alike: Vec<&Restore> = all.filter(|other| other.uploader() == uploader).collect();
+        let (own, callers) = match uploader {
+            Uploader::Admin => (0, "administrators"),
+            Uploader::Writer => {
+                (alike.iter().filter(|it| it.actor == new.actor).count(), "the role write")
+            }
+            Uploader::Scoped => (
+                alike.iter().filter(|it| it.scope() == new.scope()).count(),
+                "callers with a scope",
+            ),
+        };
+        if own >= UPLOADS_OF_CALLER_MAX {
+            let scope = new.scope();
+            return Err(format!("{own} of your restores of {scope} are under way, the limit"));
+        }
+        if alike.len() >= UPLOADS_MAX {
+            return Err(format!("{UPLOADS_MAX} restores of {callers} are under way, the limit"));
+        }
+        Ok(())
+    }
+
+    /// Whether the restore that has the journal can go on at once.
+    fn can_stage(&self, view: View<'_>) -> bool {
+        let has_work = |restoring: &Restoring| {
+            matches!(restoring.phase, RestorePhase::Reading | RestorePhase::Read)
+                || !restoring.held.is_empty()
+        };
+        self.restoring.as_ref().is_some_and(has_work)
+            && view.replica.unapplied().len() < AHEAD_MAX
+            && view.replica.unapplied().staged_bytes() < AHEAD_MAX_BYTES
+    }
+
+    /// Ends those of the restores without the journal that can't succeed, and lets one of the
+    /// others read. That one comes last in the next turn.
+    fn continue_uploads(&mut self, cx: &mut Context<'_>, may_read: bool) {
+        let mut reader = None;
+        for _ in 0..self.uploads.len() {
+            let Some(upload) = self.uploads.pop_front() else { break };
+            match upload.check(cx) {
+                Err(response) => upload.give_up(cx, response),
+                Ok(()) if may_read && reader.is_none() && upload.can_read() => {
+                    reader = Some(upload);
+                }
+                Ok(()) => self.uploads.push_back(upload),
+            }
+        }
+        let Some(mut upload) = reader else { return };
+        match self.read_jobs(cx, &mut upload) {
+            Ok(()) => self.uploads.push_back(upload),
+            Err(response) => upload.give_up(cx, response),
+        }
+    }
+
+    /// Gives the journal to the first of the restores that need it and have the most rights. They
+    /// wait for a complete restore, but not for one whose client may never finish.
+    fn assign_journal(&mut self, cx: &mut Context<'_>) {
+        while self.restoring.as_ref().is_none_or(Restoring::is_open) {
+            let ready = self.uploads.iter().enumerate().filter(|(_, it)| it.needs_journal());
+            let first = ready.min_by_key(|(_, it)| it.restore.uploader()).map(|(at, _)| at);
+            let Some(next) = first.and_then(|at| self.uploads.remove(at)) else { return };
+            match self.restoring.take() {
+                None => self.restoring = Some(next),
+                Some(large) if next.restore.uploader() < large.restore.uploader() => {
+                    let message = format!(
+                        "a restore by {}, an administrator, has displaced this one, and nothing \
+                         was changed; try again later",
+                        next.restore.actor
+                    );
+                    large.give_up(cx, overloaded_by(&message));
+                    self.restoring = Some(next);
+                }
+                Some(large) => {
+                    let response = large.in_the_way_of(&next);
+                    next.give_up(cx, response);
+                    self.restoring = Some(large);
+                }
+            }
+        }
+    }
+
     /// Returns whether the restore is a dry run that has ended.
     fn restore_step(
         &self,
         cx: &mut Context<'_>,
         restoring: &mut Restoring,
-        may_read: bool,
+        may_stage: bool,
     ) -> Result<bool, Response> {
         if restoring.is_committing() {
             restoring.restore.free_names();
             return Ok(false);
         }
-        if cx.requests.is_revoked(restoring.request) {
-            return Err(api::revoked());
-        }
-        if cx.lifecycle.is_leaving() {
-            return Err(stopping());
-        }
-        if cx.health.space() != DiskSpace::Enough {
-            return Err(disk_full());
-        }
-        if matches!(restoring.phase, RestorePhase::Waiting(until) if until <= cx.now.mono) {
-            let message =
-                "the rest of the restore did not arrive, and nothing was changed; try again";
-            return Err(api::unavailable(api::ErrorCode::Unreachable, message));
-        }
-        if may_read {
-            self.stage_jobs(cx, restoring)?;
+        restoring.check(cx)?;
+        if may_stage {
+            if restoring.held.is_empty() && restoring.phase == RestorePhase::Reading {
+                self.read_jobs(cx, restoring)?;
+            }
+            restoring.stage_jobs(cx);
         }
         if restoring.phase == RestorePhase::Settling {
             if !cx.clock.is_trusted() {
@@ -295,6 +469,7 @@ impl Leader {
                 && !cx.replica.unapplied().affects_any_job(cx.replica.state())
             {
                 let Restoring { request, restore, phase, .. } = restoring;
+                restore.check_key(&self.api_view(cx))?;
                 let is_settled = restore.settle(&self.api_view(cx))?;
                 if !is_settled || restore.is_dry() {
                     return Ok(is_settled);
@@ -308,15 +483,15 @@ impl Leader {
         Ok(false)
     }
 
-    fn stage_jobs(&self, cx: &mut Context<'_>, restoring: &mut Restoring) -> Result<(), Response> {
-        let Restoring { request, restore, phase, pieces, .. } = restoring;
-        let mut staged = 0;
-        while staged < TURN_BYTES {
+    fn read_jobs(&self, cx: &mut Context<'_>, restoring: &mut Restoring) -> Result<(), Response> {
+        let Restoring { request, restore, held, phase, pieces, .. } = restoring;
+        let mut read = 0;
+        while read < TURN_BYTES {
             match restore.next(&self.api_view(cx), request.0)? {
                 ReadStep::Item(part) => {
-                    staged += part.staged_bytes();
+                    read += part.staged_bytes();
                     if restore.needs(&self.api_view(cx), &part)? {
-                        cx.append(Record::RestorePart(part), &restore.actor);
+                        held.push_back(part);
                     }
                 }
                 ReadStep::NeedsMore => {
@@ -325,10 +500,17 @@ impl Leader {
                     break;
                 }
                 ReadStep::Done => {
-                    *phase = RestorePhase::Settling;
+                    *phase = RestorePhase::Read;
                     break;
                 }
             }
+        }
+        if restoring.is_large() && restoring.restore.uploader() == Uploader::Scoped {
+            let message = format!(
+                "a caller with a scope stores at most {HELD_MAX_MIB} MiB of jobs at once; send \
+                 them in parts"
+            );
+            return Err(ApiError::new(ErrorCode::TooManyJobs, message).into());
         }
         Ok(())
     }
@@ -336,9 +518,11 @@ impl Leader {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_api::Caller;
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use bellwether_api::{Caller, CallerOrigin, Role, Scope};
     use bellwether_core::job::{Catchup, Spec};
-    use bellwether_http::{Method, Request};
+    use bellwether_http::{Body, Method, Request};
 
     use super::*;
     use crate::testing::{ask, at, every_second, get, node_after, records_of, sync, sync_one};
@@ -369,7 +553,7 @@ mod tests {
     }
 
     fn is_restoring(node: &Node) -> bool {
-        node.leader.as_ref().is_some_and(|leader| leader.restoring.is_some())
+        node.leader.as_ref().is_some_and(|leader| leader.all_restores().next().is_some())
     }
 
     fn can_read(node: &Node) -> bool {
@@ -469,7 +653,7 @@ mod tests {
     }
 
     #[test]
-    fn during_a_restore_changes_wait_and_another_restore_is_refused() {
+    fn during_a_restore_changes_and_other_restores_wait() {
         let mut node = leading(&every_second(), 0);
         sync(&mut node);
         restore(&mut node, &format!("[{},{}]", job("a"), job("b")));
@@ -479,7 +663,7 @@ mod tests {
         assert_eq!(get(&mut node, "/v1/jobs/b").0, 404, "it is not in force");
         restore(&mut node, "[]");
         // A job that is not in force cannot be deleted.
-        assert_eq!(statuses(&finish(&mut node)), [404, 503, 200, 201, 201]);
+        assert_eq!(statuses(&finish(&mut node)), [404, 200, 201, 201, 200]);
         let state = node.state();
         let a = state.job_named("a").unwrap();
         let spec = Spec::from_bytes(&a.spec).unwrap();
@@ -546,7 +730,7 @@ mod tests {
                 node.handle(Input::Tick, now);
             }
             let leader = node.leader.as_ref().expect("it leads");
-            assert_eq!(leader.restoring.as_ref().unwrap().is_committing(), is_committing);
+            assert_eq!(leader.all_restores().next().unwrap().is_committing(), is_committing);
             let mut answers = Vec::new();
             node.step_down();
             while let Some(effect) = node.poll_effect() {
@@ -639,7 +823,7 @@ mod tests {
     }
 
     fn admin() -> Caller {
-        Caller::new(Some(api::Role::Admin), "test", api::CallerOrigin::UnixSocket)
+        Caller::new(Some(Role::Admin), "test", CallerOrigin::UnixSocket)
     }
 
     /// Begins a restore whose body arrives in pieces.
@@ -702,6 +886,7 @@ mod tests {
         sync(&mut node);
         upload(&mut node);
         let note = "x".repeat(4_000);
+        let held = HELD_MAX_MIB << 20;
         let mut pieces = 0;
         loop {
             while can_read(&node) {
@@ -719,7 +904,8 @@ mod tests {
             pieces += 1;
         }
         let bytes = pieces * note.len();
-        assert!(pieces > 10 && bytes < 1_200_000, "{bytes} bytes in {pieces} pieces on the way");
+        assert!(held / 2 < bytes && bytes < held, "{bytes} bytes in {pieces} pieces on the way");
+        assert!(node.replica.unapplied().staged_bytes() < AHEAD_MAX_BYTES + 2 * TURN_BYTES);
         assert!(read_on(&mut node, &mut Vec::new()), "it goes on when that is durable");
     }
 
@@ -774,8 +960,221 @@ mod tests {
                 }
             }
             assert_eq!(statuses(&found), [status], "{what}");
-            let bellwether_http::Body::Bytes(body) = &found[0].body else { panic!("{found:?}") };
+            let Body::Bytes(body) = &found[0].body else { panic!("{found:?}") };
             assert!(String::from_utf8_lossy(body).contains(part), "{found:?}");
+        }
+    }
+
+    /// A leader, and the clients that send restores to it, by their numbers.
+    struct Clients {
+        node: Node,
+        /// The clients whose next piece the node has requested.
+        wanted: BTreeSet<u64>,
+        /// The status and the error of each response.
+        responses: BTreeMap<u64, String>,
+    }
+
+    impl Clients {
+        fn new() -> Self {
+            let mut node = leading(&every_second(), 0);
+            sync(&mut node);
+            Self { node, wanted: BTreeSet::new(), responses: BTreeMap::new() }
+        }
+
+        /// Runs turns until the node waits for its clients.
+        fn run(&mut self) {
+            loop {
+                let now = self.node.now;
+                self.node.handle(Input::Tick, now);
+                self.take_effects();
+                let has_synced = sync_one(&mut self.node, &mut Vec::new());
+                self.take_effects();
+                let leader = self.node.leader.as_ref().unwrap();
+                if !has_synced && !can_read(&self.node) && !leader.is_restoring() {
+                    return;
+                }
+            }
+        }
+
+        fn take_effects(&mut self) {
+            self.node.effects.queue().retain(|effect| match effect {
+                Effect::ReadBody(id) => {
+                    self.wanted.insert(id.0);
+                    false
+                }
+                Effect::Reply(id, response) => {
+                    let Body::Bytes(error) = &response.body else {
+                        self.responses.insert(id.0, response.status.to_string());
+                        return false;
+                    };
+                    let error = String::from_utf8_lossy(error);
+                    self.responses.insert(id.0, format!("{} {error}", response.status));
+                    false
+                }
+                _ => true,
+            });
+        }
+
+        fn open(&mut self, client: u64, peer: Caller, request: Request) {
+            let now = self.node.now;
+            let request = Box::new(request);
+            self.node.handle(Input::Request { id: RequestId(client), peer, request }, now);
+            self.run();
+        }
+
+        fn send(&mut self, client: u64, piece: Option<(&str, bool)>) {
+            assert!(self.wanted.remove(&client), "{client}: {:?}", self.responses);
+            let piece = piece.map(|(text, is_last)| BodyPiece { bytes: text.into(), is_last });
+            let now = self.node.now;
+            self.node.handle(Input::Body(RequestId(client), piece), now);
+            self.run();
+        }
+
+        /// Opens a restore and sends the job `name`, but not the end of the list.
+        fn begin(&mut self, client: u64, peer: Caller, name: &str) {
+            self.open(client, peer, request());
+            if !self.responses.contains_key(&client) {
+                self.send(client, Some((&format!("[{},", job(name)), false)));
+            }
+        }
+
+        /// Sends the job `name` as the last one, and returns the response.
+        fn end(&mut self, client: u64, name: &str) -> &str {
+            self.send(client, Some((&format!("{}]", job(name)), true)));
+            &self.responses[&client]
+        }
+
+        /// Sends jobs until the restore is large or refused.
+        fn enlarge(&mut self, client: u64) {
+            let command = "x".repeat(30_000);
+            for number in 0..=(HELD_MAX_MIB << 20) / command.len() {
+                if !self.responses.contains_key(&client) {
+                    let long = job(&format!("large{number}")).replace("true", &command) + ",";
+                    self.send(client, Some((&long, false)));
+                }
+            }
+        }
+
+        fn has(&self, name: &str) -> bool {
+            self.node.state().job_named(name).is_some()
+        }
+    }
+
+    fn writer(name: &str) -> Caller {
+        Caller::new(Some(Role::Write), name, CallerOrigin::UnixSocket)
+    }
+
+    fn scoped(user: &str) -> Caller {
+        Caller { scope: Scope::default().with_user(user).unwrap(), ..writer(user) }
+    }
+
+    #[track_caller]
+    fn check(response: &str, status: &str, part: &str) {
+        assert!(response.starts_with(status) && response.contains(part), "{response}");
+    }
+
+    #[test]
+    fn an_open_restore_blocks_no_other() {
+        let callers = [admin(), writer("ci"), scoped("ann")];
+        for slow in &callers {
+            for other in &callers {
+                let mut clients = Clients::new();
+                clients.begin(1, slow.clone(), "slow");
+                clients.begin(2, other.clone(), "gone");
+                clients.begin(3, admin(), "b");
+                clients.send(2, None);
+                clients.begin(4, other.clone(), "c");
+                assert_eq!(clients.end(4, "d"), "200");
+                assert!(clients.has("c") && clients.has("d") && !clients.has("slow"));
+                assert_eq!(clients.end(1, "e"), "200");
+                assert_eq!(clients.end(3, "f"), "200");
+                assert!(clients.has("slow") && clients.has("b") && !clients.has("gone"));
+            }
+        }
+    }
+
+    #[test]
+    fn no_kind_of_caller_uses_up_the_restores_of_another() {
+        let mut clients = Clients::new();
+        let mut numbers = 1..;
+        let mut open = |peer: Caller| {
+            let client = numbers.next().unwrap();
+            clients.open(client, peer, request());
+            clients.responses.get(&client).cloned()
+        };
+        for (kind, callers) in [(scoped as fn(&str) -> Caller, "a scope"), (writer, "role write")] {
+            for number in 0..UPLOADS_MAX / UPLOADS_OF_CALLER_MAX {
+                let caller = kind(&format!("user{number}"));
+                for _ in 0..UPLOADS_OF_CALLER_MAX {
+                    assert_eq!(open(caller.clone()), None);
+                }
+                check(&open(caller).unwrap(), "503", "2 of your restores");
+            }
+            check(&open(kind("late")).unwrap(), "503", callers);
+        }
+        for _ in 0..UPLOADS_MAX {
+            assert_eq!(open(admin()), None);
+        }
+        check(&open(admin()).unwrap(), "503", "16 restores of administrators");
+        clients.node.now.mono = clients.node.now.mono + PIECE_WAIT;
+        clients.run();
+        assert!(!is_restoring(&clients.node), "silent clients are given up");
+    }
+
+    #[test]
+    fn a_caller_with_a_scope_cannot_hold_the_journal() {
+        let mut clients = Clients::new();
+        let before = clients.node.state().applied();
+        clients.begin(1, scoped("ann"), "b");
+        clients.enlarge(1);
+        check(&clients.responses[&1], "409", "at most 16 MiB");
+        assert_eq!(clients.node.state().applied(), before);
+    }
+
+    #[test]
+    fn a_large_restore_keeps_the_journal_unless_an_administrator_needs_it() {
+        for (large, is_displaced) in [(writer("ci"), true), (admin(), false)] {
+            let name = large.who.to_string();
+            let mut clients = Clients::new();
+            clients.begin(1, large, "first");
+            clients.enlarge(1);
+            clients.begin(2, scoped("ann"), "b");
+            check(clients.end(2, "c"), "503", "16 MiB by another caller is under way");
+            clients.begin(3, writer("other"), "b");
+            check(clients.end(3, "c"), "503", &format!("16 MiB by {name} is under way"));
+            clients.begin(4, admin(), "b");
+            if is_displaced {
+                assert_eq!(clients.end(4, "c"), "200");
+                check(&clients.responses[&1], "503", "by test, an administrator, has displaced");
+            } else {
+                check(clients.end(4, "c"), "503", "by test is under way");
+                assert_eq!(clients.end(1, "last"), "200");
+            }
+            assert_eq!([clients.has("b"), clients.has("first")], [is_displaced, !is_displaced]);
+        }
+    }
+
+    #[test]
+    fn of_two_restores_that_create_one_job_the_later_does_not_take_it_over() {
+        let of_set = |set: &str| Request { query: vec![("set".into(), set.into())], ..request() };
+        let mut keyed = of_set("s");
+        keyed.headers.push("Idempotency-Key", "k");
+        for (first, second, wanted) in [
+            ((admin(), of_set("s")), (admin(), of_set("t")), "409"),
+            ((admin(), request()), (scoped("ann"), request()), "409"),
+            // A client has repeated its request while the first one was open.
+            ((admin(), keyed.clone()), (admin(), keyed.clone()), "200 []"),
+        ] {
+            let mut clients = Clients::new();
+            for (client, (peer, request)) in [(1, first), (2, second)] {
+                clients.open(client, peer, request);
+                clients.send(client, Some((&format!("[{},", job("b")), false)));
+            }
+            assert_eq!(clients.end(1, "c"), "200");
+            let stored = clients.node.state().job_named("b").cloned();
+            let last = if wanted == "409" { "d" } else { "c" };
+            check(clients.end(2, last), wanted, "");
+            assert_eq!(clients.node.state().job_named("b").cloned(), stored);
         }
     }
 }

@@ -346,7 +346,7 @@ impl Responder<'_> {
         let over: Vec<SentRestore> = bodies.sent.extract_if(.., is_over).collect();
         self.ask_for_pieces();
         for sent in over {
-            // The leader may still lead, and refuses other restores while it waits for a piece.
+            // The leader may still lead, and keeps the restore while it waits for a piece.
             let piece = PeerMessage::BodyPiece(sent.number, sent.pieces, None);
             self.effects.send(sent.leader.0, piece);
             let response = if sent.is_whole {

@@ -4,7 +4,7 @@
 //! The simulation calls the node in the same way as the agent's loop. Faults may occur between any
 //! two effects. After that, the faults end, and everything that is open must finish.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bellwether_api::{Caller, HostRule, Role};
@@ -47,10 +47,10 @@ pub(super) struct World {
     asked: BTreeMap<u64, SentRequest>,
     /// Long answers that are being read, and the part of each that has arrived.
     streams: BTreeMap<StreamId, Vec<u8>>,
-    /// The bodies of restores that are not sent completely, and the one that the node waits for.
+    /// The bodies of restores that are not sent completely, and those that the node waits for.
     uploads: BTreeMap<RequestId, Vec<u8>>,
     upload_rng: Rng,
-    wanted: Option<RequestId>,
+    wanted: VecDeque<RequestId>,
     /// Whether the node knows that its disk is full.
     told_full: bool,
     /// The last backup that was read to its end.
@@ -144,7 +144,7 @@ impl World {
             streams: BTreeMap::new(),
             uploads: BTreeMap::new(),
             upload_rng: Rng::new(!seed),
-            wanted: None,
+            wanted: VecDeque::new(),
             told_full: false,
             backup: None,
             refused: Vec::new(),
@@ -405,7 +405,7 @@ impl World {
             self.asked.clear();
             self.streams.clear();
             self.uploads.clear();
-            self.wanted = None;
+            self.wanted.clear();
             self.observe();
         }
     }
@@ -457,7 +457,8 @@ impl World {
                 Effect::ReadSpool(..) | Effect::Measure(_) => panic!("no client asks for it"),
                 Effect::ReadBody(id) => {
                     assert!(self.uploads.contains_key(&id), "nothing is left of it");
-                    assert_eq!(self.wanted.replace(id), None, "it is asked for once");
+                    assert!(!self.wanted.contains(&id), "it is asked for once");
+                    self.wanted.push_back(id);
                 }
                 Effect::StreamReady(id) => self.read_stream(id),
                 Effect::Halt(why) => panic!("{why}"),
@@ -602,7 +603,7 @@ impl World {
     /// Sends the next piece of a body that the node waits for. Some clients disconnect in the
     /// middle.
     fn upload(&mut self) {
-        let Some(id) = self.wanted.take() else { return };
+        let Some(id) = self.wanted.pop_front() else { return };
         let mut rest = self.uploads.remove(&id).expect("some is left");
         if self.upload_rng.chance(1, 40) {
             self.input(Input::Body(id, None));
@@ -620,7 +621,7 @@ impl World {
     fn answered(&mut self, id: RequestId, response: Response) {
         let asked = self.asked.remove(&id.0).expect("each request is answered once");
         self.uploads.remove(&id);
-        self.wanted = self.wanted.filter(|&wanted| wanted != id);
+        self.wanted.retain(|&wanted| wanted != id);
         self.oracle.counts.answers += 1;
         let what = format!("{} {} as r{id}", asked.method.name(), asked.path);
         assert_ne!(response.status, 500, "{what}: {response:?}");

@@ -81,11 +81,11 @@ fn a_restore_has_a_size_and_says_so() {
 }
 
 #[test]
-fn a_client_that_stalls_or_leaves_in_the_middle_changes_nothing_and_makes_room_for_another() {
+fn a_client_that_stalls_or_leaves_in_the_middle_changes_nothing_and_blocks_nobody() {
     let agent = Agent::start();
     agent.unix().post("/v1/restore", format!("[{}]", job(0))).expect(200);
     let body = format!("[{},{}]", job(1), job(2));
-    for sent in [0, 1, body.len() / 2, body.len() - 1] {
+    for (interrupted, sent) in (1..).zip([0, 1, body.len() / 2, body.len() - 1]) {
         let mut stalled = agent.unix().connect().expect("it listens");
         let length = body.len();
         let head = format!(
@@ -94,13 +94,13 @@ fn a_client_that_stalls_or_leaves_in_the_middle_changes_nothing_and_makes_room_f
         );
         stalled.send(head.as_bytes()).expect("it is sent");
         stalled.send(&body.as_bytes()[..sent]).expect("it is sent");
-        // Other requests are served, but no other restore.
-        let ask = || agent.unix().post("/v1/restore", "[]");
-        wait_until(DEADLINE, "it is under way", || (ask().status == 503).then_some(()));
-        assert!(ask().text().contains("another restore is under way"));
+        let other = json!([{"name": "job0", "schedule": "@manually", "command": sent.to_string()}]);
+        agent.unix().post("/v1/restore", other).expect(200);
         agent.unix().patch("/v1/jobs/job0", json!({"note": sent.to_string()})).expect(201);
         drop(stalled);
-        wait_until(DEADLINE, "it is given up", || (ask().status == 200).then_some(()));
+        wait_until(DEADLINE, "it is given up", || {
+            (agent.log().matches("a restore was interrupted").count() == interrupted).then_some(())
+        });
         let jobs = agent.unix().get("/v1/jobs").expect(200).json();
         let names: Vec<&str> = jobs.as_array().expect("a list").iter().filter_map(name).collect();
         assert_eq!(names, ["job0"], "{sent} bytes were sent");
@@ -112,8 +112,7 @@ fn a_client_that_stalls_or_leaves_in_the_middle_changes_nothing_and_makes_room_f
             "POST /v1/restore HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n";
         connection.send(format!("{head}1\r\n[\r\n{bad}xx").as_bytes()).expect("it is sent");
         connection.reply("POST").expect("a reply").expect(status);
-        let ask = || agent.unix().post("/v1/restore", "[]");
-        wait_until(DEADLINE, "it is given up", || (ask().status == 200).then_some(()));
+        agent.unix().post("/v1/restore", "[]").expect(200);
     }
     assert_eq!(agent.unix().get("/v1/jobs").expect(200).json().as_array().map(Vec::len), Some(1));
 }
