@@ -176,6 +176,19 @@ impl Editor {
         Ok(())
     }
 
+    /// Refuses a job in `set` if all jobs of that set are outside the scope. It would count when
+    /// their owner prunes the set.
+    pub(super) fn check_set(&self, view: &ApiView<'_>, set: &str) -> Result<(), ApiError> {
+        if !self.scope.is_limited()
+            || view.state.set_has(set, |job| self.scope.contains(job))
+            || !view.state.set_has(set, |_| true)
+        {
+            return Ok(());
+        }
+        let detail = "is the set of jobs that are not yours; choose another name";
+        Err(ApiError::new(ErrorCode::Forbidden, detail).in_field("metadata.set"))
+    }
+
     /// Refuses a definition that is outside the scope, or has effects there.
     fn check_scope(&self, view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
         if !self.scope.is_limited() {

@@ -24,6 +24,7 @@ mod lists;
 mod locks;
 mod metadata;
 mod mistakes;
+mod neighbours;
 mod openapi;
 mod operations;
 mod queries;

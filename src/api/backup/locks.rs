@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
-use bellwether_core::job::Lock;
+use bellwether_core::job::{Lock, Spec};
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, JobPut};
 
 use super::settle::Pruned;
-use crate::jobs::locks::{check_agreement, disagreement};
+use crate::jobs::locks::{about_sharing, check_agreement, check_scope, disagreement, joined};
 use crate::{ApiError, ApiView};
 
 /// The locks of the jobs of a restore.
@@ -19,6 +19,8 @@ pub(super) struct RestoredLocks {
     locks: BTreeMap<Rc<str>, (Lock, String)>,
     /// The stored jobs with a lock that the restore replaces.
     replaced: BTreeSet<Rc<str>>,
+    /// The locks that a job of the restore did not have before.
+    joined: BTreeSet<Rc<str>>,
     /// The last lock that was compared with the stored jobs.
     checked: Option<Rc<str>>,
 }
@@ -44,10 +46,20 @@ impl RestoredLocks {
         Ok(())
     }
 
+    /// The warning of [`about_sharing`], for the first job that joins each lock.
+    pub(super) fn warning(&mut self, view: &ApiView<'_>, spec: &Spec) -> Option<String> {
+        let lock = joined(view, spec)?;
+        if !self.joined.insert(Rc::clone(&lock.name)) {
+            return None;
+        }
+        about_sharing(view, spec, &lock)
+    }
+
     /// Compares the next locks with the stored jobs that stay. Returns whether all are compared.
     ///
     /// # Errors
-    /// 409 if such a job defines a lock differently.
+    /// 409 if such a job defines a lock differently, and 403 if it is outside the scope and has got
+    /// the lock since the restore began.
     pub(super) fn step(
         &mut self,
         view: &ApiView<'_>,
@@ -63,6 +75,7 @@ impl RestoredLocks {
                 return Ok(false);
             }
             budget.spend(1);
+            check_scope(view, job, lock)?;
             check_agreement(view, (job, lock), &is_replaced)?;
             self.checked = Some(Rc::clone(name));
         }

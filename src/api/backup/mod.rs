@@ -329,6 +329,7 @@ impl Restore {
         &mut self,
         restored: Vec<(Rc<str>, JobId, Restored)>,
     ) -> (Response, Box<ResponseStream>) {
+        self.warnings.append(&mut self.plan.spared);
         let results = RestoreResults {
             planned: self.plan.take_rows(),
             jobs: restored.into_iter(),
@@ -534,6 +535,7 @@ impl Restore {
         if stored.is_some() || !editor.is_admin {
             self.plan.depend_on(view, &name);
         }
+        self.plan.check_set(view, job.spec())?;
         self.plan.locks.add(&put, view.state.job_named(&name))?;
         match self.names.entry(name) {
             Entry::Vacant(place) => place.insert(false),
@@ -544,6 +546,7 @@ impl Restore {
         let suspension = if stays_disabled { Terms::of_job(job.spec()) } else { None };
         let more = suspension.map(|terms| terms.warning("keeps")).into_iter().chain(repaired);
         let more = more.chain(launcher_warning(view, job.spec()));
+        let more = more.chain(self.plan.locks.warning(&view.within(&editor.scope), job.spec()));
         let more = more.chain(super::jobs::recipients::notify_warnings(view, job.spec()));
         self.warn(&put, more.chain(job.warnings).collect());
         let created = kept.created_at;

@@ -13,10 +13,10 @@ use serde_json::{Map, Value};
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::quoted;
 use bellwether_core::job::warnings::limited;
-use bellwether_core::job::{Draft, RunOn, SpecReader, differences};
+use bellwether_core::job::{Draft, RunOn, Spec, SpecReader, differences};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Job, RestorePart};
+use bellwether_core::store::{Job, RestorePart, SET_KEY, set_of};
 
 use super::locks::RestoredLocks;
 use super::report::UnchangedJobs;
@@ -82,6 +82,10 @@ pub(super) struct RestorePlan {
     rows: BTreeMap<String, Vec<u8>>,
     pub(super) rows_bytes: usize,
     pub(crate) pruned: Pruned,
+    /// Why jobs of the set are not deleted, by name.
+    pub(super) spared: BTreeMap<String, Vec<String>>,
+    /// The result of [`Editor::check_set`] for each set so far.
+    checked_sets: BTreeMap<String, Result<(), ApiError>>,
 }
 
 impl RestorePlan {
@@ -139,6 +143,8 @@ impl RestorePlan {
             rows: BTreeMap::new(),
             rows_bytes: 0,
             pruned: Vec::new(),
+            spared: BTreeMap::new(),
+            checked_sets: BTreeMap::new(),
         })
     }
 
@@ -191,12 +197,12 @@ impl RestorePlan {
             self.depend_on(view, name);
         }
         let Some(set) = &self.set else { return Ok(()) };
-        if let Some(other) = draft.set_label(SET.key, set).filter(|other| other != set) {
+        if let Some(other) = draft.set_label(SET_KEY, set).filter(|other| other != set) {
             let detail = format!("is {}, but the request is for \"{set}\"", quoted(&other));
             return Err(invalid(detail).in_field("metadata.set"));
         }
         let Some(stored) = view.state.job_named(name) else { return Ok(()) };
-        let owner = set_of(stored);
+        let owner = set_of(&stored.spec);
         if self.adopt || owner.as_ref() == Some(set) {
             return Ok(());
         }
@@ -205,6 +211,17 @@ impl RestorePlan {
             None => "no set".to_owned(),
         };
         Err(invalid(format!("it exists and belongs to {owner}")).with_remedy(Remedy::Adopt))
+    }
+
+    /// Checks that the caller may put a job into the set of `spec`.
+    pub(super) fn check_set(&mut self, view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
+        if self.editor.scope.is_limited()
+            && let Some(set) = spec.metadata.get(SET_KEY)
+        {
+            let check = || self.editor.check_set(view, set);
+            return self.checked_sets.entry(set.clone()).or_insert_with(check).clone();
+        }
+        Ok(())
     }
 
     /// Makes the restore fail if the stored job `name` is changed, created or deleted before the
@@ -381,7 +398,7 @@ impl RestorePlan {
         let names = view.state.names_in((last.as_deref().map_or(Unbounded, Excluded), Unbounded));
         for job in names.filter_map(|(_, id)| view.state.job(*id)) {
             if view.scope.contains_within(job, budget) {
-                if self.prune && set_of(job) == self.set {
+                if self.prune && set_of(&job.spec) == self.set {
                     members.add(job, &self.links);
                 } else if self.replace && !self.links.contains_key(&*job.name) {
                     self.say(RestoredJob::new(&job.name, RestoreResult::Removed))?;
@@ -390,6 +407,16 @@ impl RestorePlan {
             budget.spend(1);
             if budget.is_spent() {
                 return Ok(Step::Removals(Some(Rc::clone(&job.name)), members));
+            }
+        }
+        for (job, warning) in members.spare(view, &self.links) {
+            if self.is_dry {
+                let warnings = JsonStr::all([warning]);
+                let row = RestoredJob::new(&job.name, RestoreResult::Unchanged);
+                self.say(RestoredJob { warnings, ..row })?;
+            } else {
+                self.unchanged.insert(Rc::clone(&job.name), (job.id, job.version));
+                self.spared.insert(job.name.to_string(), vec![warning]);
             }
         }
         let set = self.set.as_deref().unwrap_or_default();
@@ -412,13 +439,4 @@ impl RestorePlan {
     pub(super) fn take_unchanged(&mut self) -> UnchangedJobs {
         std::mem::take(&mut self.unchanged)
     }
-}
-
-/// The set to which a job belongs.
-fn set_of(job: &Job) -> Option<String> {
-    let metadata = SpecReader::new(&job.spec).metadata();
-    if metadata.is_default() {
-        return None;
-    }
-    metadata.get().remove(SET.key)
 }

@@ -6,6 +6,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
+use bellwether_core::job::SpecReader;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{ChainError, Job, check_chain};
 
@@ -67,6 +68,45 @@ impl SetMembers {
         }
     }
 
+    /// Keeps the jobs of a user that have a child job of the same user which stays, and returns
+    /// them with a warning. That user could otherwise make the restores of the set fail.
+    pub(super) fn spare<'a>(
+        &mut self,
+        view: &ApiView<'a>,
+        links: &Links,
+    ) -> Vec<(&'a Job, String)> {
+        if view.scope.user().is_some() {
+            return Vec::new();
+        }
+        let user_of = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
+        let mut jobs: Vec<&Job> = self.missing.iter().filter_map(|id| view.job(*id)).collect();
+        let mut deleted: BTreeSet<&str> = jobs.iter().map(|job| &*job.name).collect();
+        sort_children_first(view, &mut jobs, &deleted);
+        let mut spared = Vec::new();
+        for job in jobs {
+            let user = user_of(job);
+            let stays = |child: &&Job| {
+                !links.contains_key(&*child.name)
+                    && !deleted.contains(&*child.name)
+                    && user_of(child) == user
+            };
+            if !user.is_empty()
+                && let Some(child) = view.children(&job.name).find(stays)
+            {
+                deleted.remove(&*job.name);
+                self.missing.retain(|id| *id != job.id);
+                self.missing_count -= 1;
+                let warning = format!(
+                    "is not pruned, because it is the parent_job of \"{}\"; change or delete that \
+                     job",
+                    child.name
+                );
+                spared.push((job, warning));
+            }
+        }
+        spared
+    }
+
     /// The jobs of `set` that the restore does not have. `allowed` is how many the client expects
     /// at most.
     ///
@@ -110,12 +150,7 @@ impl SetMembers {
                 format!("\"{parent}\" would be deleted, but is the parent_job of {HIDDEN_CHILD}");
             return Err(ApiError::new(ErrorCode::HasDependents, detail));
         }
-        let depth = |job: &&Job| {
-            let parent = |job: &&Job| view.state.job_named(&job.timing.parent);
-            let ancestors = std::iter::successors(Some(*job), parent);
-            ancestors.take_while(|job| names.contains(&*job.name)).count()
-        };
-        jobs.sort_by_cached_key(|job| std::cmp::Reverse(depth(job)));
+        sort_children_first(view, &mut jobs, &names);
         let mut pruned = Pruned::new();
         for job in jobs {
             match editor.change(view, job) {
@@ -129,6 +164,16 @@ impl SetMembers {
         }
         Ok(pruned)
     }
+}
+
+/// Sorts `jobs`, which have these `names`, so that each comes after its child jobs.
+fn sort_children_first(view: &ApiView<'_>, jobs: &mut [&Job], names: &BTreeSet<&str>) {
+    let depth = |job: &&Job| {
+        let parent = |job: &&Job| view.state.job_named(&job.timing.parent);
+        let ancestors = std::iter::successors(Some(*job), parent);
+        ancestors.take_while(|job| names.contains(&*job.name)).count()
+    };
+    jobs.sort_by_cached_key(|job| std::cmp::Reverse(depth(job)));
 }
 
 /// Checks the parents of the jobs of a restore.

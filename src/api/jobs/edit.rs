@@ -8,7 +8,7 @@ use bellwether_base::ident::{Index, check_job_name};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::{self, moment::Direction};
 use bellwether_core::job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
-use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, check_chain};
+use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, SET_KEY, check_chain};
 use bellwether_http::Response;
 
 use super::definition::{
@@ -17,7 +17,7 @@ use super::definition::{
 use super::stored::stored_spec;
 use super::suspension::{Terms, about_queued};
 use super::trigger::claim_manually;
-use super::{definition, expiry, locks, render};
+use super::{definition, expiry, locks, render, takeover};
 use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
 use crate::error::{ApiError, ErrorCode};
 use crate::response::etag::check_version;
@@ -106,8 +106,17 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     let is_old = |zone: &str| old.as_ref().is_some_and(|old| old.timezone == zone);
     let zones = OldZones { zones: view.zones, is_old: &is_old };
     let context = Context { zones: &zones, ..context(view) };
+    let may_take_over = mode == Mode::Merge && takeover::names_user(&draft);
+    let sent = if may_take_over { Some(draft.clone()) } else { None };
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
     let job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
+    if let Some(sent) = &sent
+        && let Some(old) = &old
+    {
+        // A caller without the right must learn that first.
+        call.editor().put(view, &job, Times { mark: None, anchor: None })?;
+        warnings.extend(takeover::check(call, sent, (old, &job), &context)?);
+    }
     if let Some(until) = job.spec().disabled_until
         && old.as_ref().is_none_or(|old| old.disabled_until != Some(until))
     {
@@ -138,9 +147,12 @@ pub(super) fn check_count(view: &ApiView<'_>, stored: Option<&Job>) -> Result<()
     Err(ApiError::new(ErrorCode::TooManyJobs, message))
 }
 
-/// Checks what links `spec` to other jobs: its parent job and its lock.
+/// Checks what links `spec` to other jobs: its parent job, its set and its lock.
 pub(super) fn check_links(call: &Call<'_>, spec: &Spec) -> Result<(), ApiError> {
     check_parent(call, spec).map_err(|error| error.of_job(&*spec.name))?;
+    if let Some(set) = spec.metadata.get(SET_KEY) {
+        call.editor().check_set(call.view, set).map_err(|error| error.of_job(&*spec.name))?;
+    }
     let Some(lock) = spec.lock() else { return Ok(()) };
     // The definition of a lock outside the scope is not the caller's to see.
     locks::check_scope(call.view, &spec.name, &lock)?;
@@ -196,7 +208,11 @@ pub(super) fn store_as(
 ) -> Handled {
     let put = call.editor().put(call.view, &job, times)?;
     let stored = call.view.state.job_named(&put.name);
-    let effects = stored.map(|stored| about_effects(call.view, stored, &job)).unwrap_or_default();
+    let effects = stored.map(|stored| about_effects(call.view, stored, job.spec(), &put));
+    let mut effects = effects.unwrap_or_default();
+    if let Some(lock) = locks::joined(call.view, job.spec()) {
+        effects.extend(locks::about_sharing(call.view, job.spec(), &lock));
+    }
     let warnings = [effects, job.warnings, then.warnings].concat();
     let then = StoredJobResponse { warnings, ignored: job.ignored, ..then };
     // The response to a request with a key is kept, and only a record can do that.
@@ -212,16 +228,16 @@ pub(super) fn store_as(
 }
 
 /// The warnings about what `new` does to the suspension of `stored`, and about its queued runs.
-fn about_effects(view: &ApiView<'_>, stored: &Job, new: &ValidJob) -> Vec<String> {
+fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> Vec<String> {
     let mut warnings = Vec::new();
     if stored.facts.disabled
         && let Ok(old) = stored_spec(stored)
         && let Some(current) = Terms::of_job(&old)
     {
-        warnings.extend(current.replaced(Terms::of_job(new.spec()), view.now.wall));
+        warnings.extend(current.replaced(Terms::of_job(new), view.now.wall));
     }
-    let is_edited = !stored.facts.disabled && *stored.spec != *new.canonical();
-    if new.spec().disabled || is_edited {
+    let is_edited = !stored.facts.disabled && *stored.spec != *put.spec;
+    if new.disabled || is_edited {
         warnings.extend(about_queued(stored.queued_runs().count(), Some(&stored.name)));
     }
     warnings

@@ -1,7 +1,8 @@
 //! Checks the lock of a definition against the other jobs.
 
-use bellwether_core::job::Lock;
+use bellwether_base::text::quoted;
 use bellwether_core::job::fields::value::Word;
+use bellwether_core::job::{Lock, Spec, SpecReader};
 use bellwether_core::store::Job;
 
 use crate::ApiView;
@@ -48,12 +49,38 @@ pub(crate) fn disagreement((name, lock): (&str, &Lock), (owner, other): (&str, &
 /// # Errors
 /// 403.
 pub(crate) fn check_scope(view: &ApiView<'_>, name: &str, lock: &Lock) -> Result<(), ApiError> {
-    let stored = view.state.job_named(name).and_then(|job| Lock::of(&job.spec));
-    let is_kept = stored.is_some_and(|stored| stored.name == lock.name);
     let is_own = || view.state.jobs_with_lock(&lock.name).all(|job| view.scope.contains(job));
-    if !view.scope.is_limited() || is_kept || is_own() {
+    if !view.scope.is_limited() || is_kept(view, name, lock) || is_own() {
         return Ok(());
     }
     let detail = format!("is used by {HIDDEN}; choose another name");
     Err(ApiError::new(ErrorCode::Forbidden, detail).in_field("lock").of_job(name))
+}
+
+/// The lock of `spec`, unless the stored job has it already.
+pub(crate) fn joined(view: &ApiView<'_>, spec: &Spec) -> Option<Lock> {
+    spec.lock().filter(|lock| !is_kept(view, &spec.name, lock))
+}
+
+/// A warning if a job of another user has `lock`, or a run of such a job. That user may have chosen
+/// the name first.
+pub(crate) fn about_sharing(view: &ApiView<'_>, spec: &Spec, lock: &Lock) -> Option<String> {
+    let jobs = view.state.jobs_with_lock(&lock.name).chain(view.state.jobs_using_lock(&lock.name));
+    for job in jobs.filter(|job| view.scope.contains(job)) {
+        let user = SpecReader::new(&job.spec).run_as_user().get();
+        if !user.is_empty() && user != spec.run_as_user {
+            return Some(format!(
+                "lock: is shared with \"{}\", which runs as {}; whoever may change that job can \
+                 keep this one waiting",
+                job.name,
+                quoted(&user)
+            ));
+        }
+    }
+    None
+}
+
+fn is_kept(view: &ApiView<'_>, name: &str, lock: &Lock) -> bool {
+    let stored = view.state.job_named(name).and_then(|job| Lock::of(&job.spec));
+    stored.is_some_and(|stored| stored.name == lock.name)
 }

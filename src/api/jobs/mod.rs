@@ -3,8 +3,8 @@
 //! The other routes of a job: `edit` changes it, perhaps as a `dry_run`; `trigger` starts it;
 //! `preview` lists its due times; `why` explains one; `notify` tests its recipients; `versions`
 //! rolls it back; `silence` suspends its notifications until an `expiry`. `definition` reads a job
-//! from a request and `stored` from the state, `locks` checks its lock, and `render` writes it,
-//! with its `dependents` and its `state`.
+//! from a request and `stored` from the state, `locks` checks its lock and `takeover` a change of
+//! its user, and `render` writes it, with its `dependents` and its `state`.
 
 pub(super) mod definition;
 pub(super) mod dependents;
@@ -20,6 +20,7 @@ pub(super) mod silence;
 pub(super) mod state;
 mod stored;
 pub(super) mod suspension;
+mod takeover;
 pub(super) mod trigger;
 pub(super) mod versions;
 pub(super) mod why;

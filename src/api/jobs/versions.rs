@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use bellwether_core::audit::changes;
 use bellwether_core::job::format::canonical::masked;
-use bellwether_core::job::{Spec, ValidJob};
+use bellwether_core::job::{Spec, SpecReader, ValidJob};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::store::{Job, Operation, Revision, VERSIONS_MAX, Version};
 use bellwether_http::Response;
@@ -15,6 +15,7 @@ use bellwether_http::Response;
 use super::definition::{known_body, malformed};
 use super::edit::{check_count, check_links, store_as, times};
 use super::stored::{stored_spec, unreadable};
+use super::takeover::user_of;
 use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::response::etag::check_version;
@@ -63,19 +64,55 @@ pub(crate) fn rollback(call: &Call<'_>) -> Handled {
         None => previous(&steps, old.as_ref(), view),
     };
     let (version, job) = found.map_err(|error| error.of_job(name))?;
+    if wanted.is_none() {
+        check_same_user(call, version, job.spec()).map_err(|error| error.of_job(name))?;
+    }
     call.editor().check_name(view, name)?;
     check_count(view, stored)?;
     check_links(call, job.spec())?;
     let times = times(old.as_ref(), job.spec(), view.now.wall.second());
-    let then =
+    let mut then =
         StoredJobResponse { status: 200, rolled_back_to: Some(version), ..Default::default() };
+    if old.is_some_and(|old| old.run_as_user != job.spec().run_as_user) {
+        let user = user_of(job.spec());
+        then.warnings.push(format!("run_as_user: the job and its history now belong to {user}"));
+    }
     store_as(call, job, times, then, |put| Change::Rollback { put, to: version })
+}
+
+/// Refuses to choose `version`, with the definition `spec`, for a client if it is that of a deleted
+/// job, and the client may mean a job of another user. All users share the names of jobs.
+fn check_same_user(call: &Call<'_>, version: u64, spec: &Spec) -> Result<(), ApiError> {
+    let meant = match call.job() {
+        Ok(job) if call.view.state.versions(job).iter().any(|own| own.number == version) => {
+            return Ok(());
+        }
+        Ok(job) => vec![job],
+        Err(_) => namesakes(call)?,
+    };
+    let user = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
+    if meant.into_iter().all(|job| user(job) == spec.run_as_user) {
+        return Ok(());
+    }
+    Err(conflict(&format!(
+        "jobs of several users have had this name, and version {version} is that of a deleted job \
+         of {}; name the version that you want",
+        user_of(spec)
+    )))
 }
 
 /// Forgets the former versions, and the deleted jobs of this name.
 pub(crate) fn clear(call: &Call<'_>) -> Handled {
-    let authorize = |job: &Job| Ok(call.editor().change(call.view, job)?.into_inner());
-    let jobs = namesakes(call)?.into_iter().map(authorize).collect::<Result<_, ApiError>>()?;
+    let mut jobs = Vec::new();
+    for job in namesakes(call)? {
+        jobs.push(call.editor().change(call.view, job)?.into_inner());
+        // The record deletes all versions of a job.
+        let versions = call.view.state.versions(job);
+        if !versions.iter().all(|version| call.view.scope.allows_definition(&version.spec)) {
+            let detail = "the job has versions from before it was yours; ask an administrator";
+            return Err(ApiError::new(ErrorCode::Forbidden, detail).of_job(&*job.name));
+        }
+    }
     let stored = call.view.job_named(call.segment(0));
     check_version(call, stored)?;
     let left = stored.and_then(|job| call.view.state.versions(job).pop()).map(|version| {

@@ -128,3 +128,45 @@ fn a_cluster_with_an_older_server_refuses_what_that_one_would_ignore() {
         }
     }
 }
+
+#[test]
+fn a_rollback_without_a_version_does_not_choose_the_deleted_job_of_another_user() {
+    let of = |user: &str, note: u8| put("a", &format!(r#""run_as_user":"{user}","note":"{note}""#));
+    let delete = || "DELETE /v1/jobs/a".to_owned();
+    let refused = r#"409 | ~ version 4 is that of a deleted job of \"ann\""#;
+    for (steps, wanted) in [
+        (vec![of("ann", 1), delete(), of("pg", 2)], refused),
+        (vec![of("ann", 1), delete(), put("a", "")], refused),
+        (vec![of("pg", 1), delete(), of("ann", 2), delete()], "409 | ~ version 6 is that of"),
+        (vec![of("pg", 1), delete(), of("pg", 2)], "200 | X-Rolled-Back-To: 4 | ! belong"),
+        (vec![of("ann", 1), delete(), of("pg", 2), of("pg", 3)], "200 | X-Rolled-Back-To: 6"),
+        (vec![of("ann", 1), of("pg", 2)], r#"200 | ~ now belong to \"ann\""#),
+    ] {
+        let mut world = world();
+        for step in &steps {
+            assert!(world.ask(step).status < 300, "{step}");
+        }
+        world.talk(&[(&rollback("null"), wanted), (&rollback("4"), "200 | X-Rolled-Back-To: 4")]);
+    }
+}
+
+#[test]
+fn a_caller_deletes_only_versions_that_it_can_see() {
+    let mut world = world();
+    let of_ann = r#""run_as_user":"ann""#;
+    world.talk(&[(&put("a", r#""run_as_user":"pg""#), "201"), (&put("a", of_ann), "201")]);
+    world.talk(&[(&put("b", ""), "201"), ("DELETE /v1/jobs/b", "200"), (&put("b", of_ann), "201")]);
+    world.peer.scope = Scope::default().with_user("ann").unwrap();
+    world.talk(&[
+        ("DELETE /v1/jobs/a/versions", "403 | ~ from before it was yours"),
+        ("DELETE /v1/jobs/a", "200"),
+        ("DELETE /v1/jobs/a/versions", "403"),
+        ("PATCH /v1/jobs/b\n\n{\"note\":\"x\"}", "201"),
+        ("DELETE /v1/jobs/b/versions", "200"),
+    ]);
+    world.peer.scope = Scope::default();
+    world.talk(&[
+        ("GET /v1/jobs/a/versions", "200 | X-Total-Count: 3 | ~ \"pg\""),
+        ("GET /v1/jobs/b/versions", "200 | X-Total-Count: 3 | ~ \"deleted\":true"),
+    ]);
+}

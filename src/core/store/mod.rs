@@ -37,6 +37,7 @@ pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::revisions::DELETED_MAX;
+pub use jobs::sets::{SET_KEY, set_of};
 pub use jobs::silences::{PLANNED_SILENCES_MAX, Silence, Silences};
 pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
 pub use jobs::{Job, REVISIONS_MAX, Revision, SKIPS_MAX};
@@ -75,6 +76,7 @@ use jobs::Timings;
 use jobs::controls::Expiries;
 use jobs::dependencies::Chains;
 use jobs::restore::{Joining, Staged};
+use jobs::sets::Sets;
 use jobs::versions::Versions;
 use members::FormerNames;
 use record::change::RecordEvents;
@@ -110,6 +112,7 @@ pub struct State {
     timings: Timings,
     chains: Chains,
     locks: Locks,
+    sets: Sets,
     versions: Versions,
     expiries: Expiries,
     /// Deleted jobs that may still have live runs, or are among the newest deletions.
@@ -525,6 +528,7 @@ impl State {
         assert!(self.deletions.len() <= DELETED_MAX, "invariant: few deletions are kept");
         assert!(self.audit.len() <= 2 * AUDIT_MAX, "invariant: the audit trail is limited");
         self.check_locks();
+        self.check_sets();
         assert!(self.versions_are_sound(), "invariant: former versions belong to jobs");
         let mut expiries = Expiries::default();
         for job in self.jobs() {

@@ -2,7 +2,8 @@
 //!
 //! `facts` is what the state knows of a definition, `dependencies` links parents and children,
 //! `revisions` remembers former schedules and `versions` former definitions, `controls` has
-//! `silences` and reruns, `restore` replaces many jobs at once, and `cursor` scans them in steps.
+//! `silences` and reruns, `restore` replaces many jobs at once, `sets` finds those of a set, and
+//! `cursor` scans them in steps.
 
 pub(super) mod controls;
 pub(super) mod cursor;
@@ -10,6 +11,7 @@ pub(super) mod dependencies;
 pub(super) mod facts;
 pub(super) mod restore;
 pub(super) mod revisions;
+pub(super) mod sets;
 pub(super) mod silences;
 pub(super) mod versions;
 
@@ -423,6 +425,7 @@ impl State {
         };
         self.chains.link(id, &job.timing.parent);
         self.locks.define(id, None, Some(&job.spec));
+        self.sets.define(id, None, Some(&job.spec));
         self.expiries.add(&job);
         self.names.insert(name, id);
         self.jobs.insert(id, Box::new(job));
@@ -438,6 +441,7 @@ impl State {
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("every name belongs to a job") };
         self.expiries.remove(job);
         self.locks.define(id, Some(&job.spec), Some(&spec));
+        self.sets.define(id, Some(&job.spec), Some(&spec));
         // The due times after `disabled_until` are owed, however late this record is.
         let expired = job.disabled_until().filter(|&until| mark == Some(until.plus(-1)));
         let ended = expired.map_or(wall, |until| wall.min(until.just_before()));
@@ -516,6 +520,7 @@ impl State {
         self.chains.unlink(id, &job.timing.parent);
         self.chains.drop_owed(id);
         self.locks.define(id, Some(&job.spec), None);
+        self.sets.define(id, Some(&job.spec), None);
         self.expiries.remove(&job);
         for run in job.owed_retries() {
             self.owed.remove(&run);

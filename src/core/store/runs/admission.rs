@@ -15,7 +15,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
 use super::fires::{Fire, Killed, Queue, RunState};
-use crate::job::{Feature, Lock};
+use crate::job::{Feature, Lock, SpecReader};
 use crate::store::jobs::Job;
 use crate::store::jobs::facts::{Facts, Overlap};
 use crate::store::record::{Claim, Ending, FinalState, Finished, FireTrigger, LockMiss, Reason};
@@ -176,12 +176,16 @@ impl State {
         targets.iter().map(admit).collect()
     }
 
-    /// The open runs of deleted jobs with the name of `job`, if its runs must not overlap. No run
-    /// can queue behind them, so one that would overlap is skipped.
+    /// The open runs of deleted jobs with the name and the user of `job`, if its runs must not
+    /// overlap. No run can queue behind them, so one that would overlap is skipped.
     pub fn namesake_runs(&self, job: &Job) -> impl Iterator<Item = RunId> {
         let counts = job.facts.overlap != Overlap::Allow && self.supports(Feature::Outcomes);
         let deleted = if counts { Some(self.deleted.values()) } else { None };
-        let namesakes = deleted.into_iter().flatten().filter(|other| other.name == job.name);
+        let is_same = |other: &Job| {
+            let user = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
+            other.name == job.name && user(other) == user(job)
+        };
+        let namesakes = deleted.into_iter().flatten().filter(move |other| is_same(other));
         namesakes.flat_map(|other| other.open_runs())
     }
 

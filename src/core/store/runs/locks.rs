@@ -260,6 +260,13 @@ impl State {
         from.take_while(move |(lock, _)| lock.name == name).filter_map(|(_, id)| self.job(*id))
     }
 
+    /// The jobs, also deleted ones, whose runs hold the lock `name` or wait for it.
+    pub fn jobs_using_lock(&self, name: &str) -> impl Iterator<Item = &Job> {
+        let used = self.locks.used.get(name).into_iter();
+        let runs = used.flat_map(|used| used.holders.keys().chain(used.waiters.keys()));
+        runs.filter_map(|(_, run)| self.job_or_deleted(self.open_run(*run)?))
+    }
+
     /// The jobs that give the name of `lock` other slots or another scope, with their definition.
     pub fn disagreeing(&self, lock: &Lock) -> impl Iterator<Item = (&Lock, &Job)> {
         let before = self.locks.jobs.range(..(lock.clone(), JobId(0))).rev();

@@ -468,7 +468,7 @@ impl SnapshotLoader {
             }
             past.history.restored();
         }
-        let State { open, owed, lost, locks, .. } = &mut self.state;
+        let State { open, owed, lost, locks, sets, .. } = &mut self.state;
         let is_other = job.open_runs().any(|run| open.insert(run, job.id).is_some())
             || job.owed_retries().any(|run| owed.insert(run, job.id).is_some())
             || job.lost_runs().any(|run| lost.insert(run, job.id).is_some());
@@ -479,6 +479,9 @@ impl SnapshotLoader {
             return Err(SnapshotError::Order("a deleted job that needs a retry"));
         }
         locks.load(&job, deleted);
+        if !deleted {
+            sets.define(job.id, None, Some(&job.spec));
+        }
         let waits = |fire: &Fire| fire.runs_in(Queue::Lock).all(|run| locks.knows(run));
         let is_valid = job.has_valid_queue() && job.open_fires().all(waits);
         if !is_valid || deleted && job.queued_runs().next().is_some() {
