@@ -143,7 +143,7 @@ impl Editor {
         if !self.is_admin {
             self.check_user(view, job.spec())?;
         }
-        Ok(Authorized(put_of(view, job, times)))
+        Ok(Authorized(self.put_of(view, job, times)))
     }
 
     /// Like [`Editor::put`], but a job that stays as it is needs no permission. The caller must not
@@ -155,12 +155,22 @@ impl Editor {
         times: Times,
     ) -> Result<Authorized<JobPut>, ApiError> {
         self.put(view, job, times).or_else(|error| {
-            let put = put_of(view, job, times);
+            let put = self.put_of(view, job, times);
             let stored = view.state.job_named(&put.name);
             let is_kept =
                 stored.is_some_and(|job| self.scope.contains(job) && put.leaves_unchanged(job));
             if is_kept { Ok(Authorized(put)) } else { Err(error) }
         })
+    }
+
+    /// The record of `job`. It is tied to the account of the scope, whatever the request has.
+    fn put_of(&self, view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut {
+        match self.scope.uid() {
+            Some(uid) if job.spec().run_as_uid.is_none() => {
+                put_of(view, &job.of_account(uid), times)
+            }
+            Some(_) | None => put_of(view, job, times),
+        }
     }
 
     /// Refuses a name that is outside the scope, or that a job outside the scope has.
@@ -197,6 +207,13 @@ impl Editor {
         self.check_name(view, &spec.name)?;
         if let Some(key) = self.scope.key_outside(spec) {
             return Err(self.outside(key, &spec.name));
+        }
+        if let Some(own) = self.scope.uid()
+            && spec.run_as_uid.is_some_and(|uid| uid != own)
+        {
+            let detail = format!("must be your own user ID, {own}; leave the key out");
+            let error = ApiError::new(ErrorCode::Forbidden, detail);
+            return Err(error.in_field("run_as_uid").of_job(&*spec.name));
         }
         if spec.ephemeral && view.within(&self.scope).has_hidden_child(&spec.name) {
             let detail = format!("the job is the parent_job of {HIDDEN_CHILD}; use false");

@@ -121,7 +121,8 @@ impl LocalUsers {
             let until = now + if entry.is_some() { LOOKUP_INTERVAL } else { FAILURE_KEPT };
             let (name, groups) = entry.unwrap_or_default();
             let own = Scope::default().with_user(&name).and_then(|own| own.with_node(&self.node));
-            self.names.insert(uid, (Rc::new(LocalAccount { uid, own: own.ok(), groups }), until));
+            let own = own.ok().map(|own| own.with_uid(Some(uid)));
+            self.names.insert(uid, (Rc::new(LocalAccount { uid, own, groups }), until));
         }
         has_events
     }

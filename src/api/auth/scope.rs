@@ -37,6 +37,8 @@ struct Limits {
     patterns: Vec<String>,
     /// The `run_as_user` of a job.
     user: Option<String>,
+    /// The `run_as_uid` of a job that has one. Only together with `user`.
+    uid: Option<u32>,
     /// The tag `node` of a job.
     node: Option<String>,
 }
@@ -69,6 +71,15 @@ impl Scope {
         Ok(Self(Some(Arc::new(Limits { user: Some(user.into()), ..self.into_limits() }))))
     }
 
+    /// Ties a scope with a user to the account `uid`: jobs of another account with that name are
+    /// outside of it. `None` unties it.
+    pub fn with_uid(self, uid: Option<u32>) -> Self {
+        if self.user().is_none() {
+            return self;
+        }
+        Self(Some(Arc::new(Limits { uid, ..self.into_limits() })))
+    }
+
     /// Limits the scope to jobs whose tag `node` is `node`, so that they run only there.
     ///
     /// # Errors
@@ -93,6 +104,11 @@ impl Scope {
         self.0.as_ref()?.user.as_deref()
     }
 
+    /// The ID of that user, if the scope is tied to one account.
+    pub fn uid(&self) -> Option<u32> {
+        self.0.as_ref()?.uid
+    }
+
     /// The node that the jobs run on, if that is limited.
     pub fn node(&self) -> Option<&str> {
         self.0.as_ref()?.node.as_deref()
@@ -113,7 +129,13 @@ impl Scope {
         let tags = spec.tags();
         let is_user = |own| user.try_get().is_some_and(|user| user == own);
         let is_pinned = || tags.try_get().is_some_and(|tags| self.allows_tags(&tags));
-        self.user().is_none_or(is_user) && (self.node().is_none() || is_pinned())
+        let is_account = |own: u32| {
+            let uid = spec.run_as_uid();
+            uid.is_default() || serde_json::from_slice(uid.json()).ok() == Some(own)
+        };
+        self.user().is_none_or(is_user)
+            && (self.node().is_none() || is_pinned())
+            && self.uid().is_none_or(is_account)
     }
 
     /// Like [`Scope::contains`], for a scan that works in steps.
@@ -164,6 +186,7 @@ impl fmt::Display for Scope {
     }
 }
 
+/// The form that released versions know, which does not have [`Scope::uid`].
 impl Codec for Scope {
     fn encode(&self, out: &mut Encoder) {
         let patterns = Some(self.patterns().join(",")).filter(|text| !text.is_empty());

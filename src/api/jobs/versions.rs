@@ -224,7 +224,11 @@ fn previous(
     view: &ApiView<'_>,
 ) -> Result<(u64, ValidJob), ApiError> {
     let readable = stored(steps).filter_map(|version| {
-        let spec = Spec::from_bytes(&version.spec).ok()?;
+        let mut spec = Spec::from_bytes(&version.spec).ok()?;
+        // Storing it would add the ID, so its absence is no difference.
+        if view.scope.uid().is_some() {
+            spec.run_as_uid = current.and_then(|current| current.run_as_uid);
+        }
         Some((version.number, ValidJob::rolled_back(spec, current, view.now.wall)))
     });
     let mut changing = readable.filter(|(_, job)| Some(job.spec()) != current);

@@ -390,3 +390,63 @@ fn ready_shows_names_and_paths_only_to_a_caller_without_a_scope() {
         world.talk(&[("GET /ready", wanted)]);
     }
 }
+
+#[test]
+fn each_way_to_store_a_job_ties_it_to_the_account_of_a_local_user() {
+    let tied = r#"200 | ~ "run_as_uid":1000"#;
+    let list =
+        |keys| format!("POST /v1/restore\n\n[{}]", &put("a", keys)["POST /v1/jobs\n\n".len()..]);
+    let patch = |keys: &str| format!("PATCH /v1/jobs/a\n\n{{{keys}}}");
+    for text in [
+        put("a", ""),
+        put("a", r#""run_as_uid":"1000""#),
+        patch(r#""run_as_uid":null"#),
+        patch(r#""note":"x""#),
+        list(r#""run_as_uid":null"#),
+        "PUT /v1/jobs/a\n\n{\"file\":\"[a]\\nschedule = @daily\\ncommand = x\"}".into(),
+        "POST /v1/jobs/a/disable".into(),
+        "POST /v1/jobs/a/rollback\n\n{\"version\":3}".into(),
+    ] {
+        let mut world = as_scoped(plain(), Role::Write, own().with_uid(Some(1_000)));
+        let mut store = || {
+            assert!(world.ask(&text).status < 300, "{text}");
+            world.talk(&[("GET /v1/jobs/a", tied)]);
+            world.state.job_named("a").unwrap().version
+        };
+        let first = store();
+        assert_eq!(store(), first, "{text} changes nothing the second time");
+    }
+    let other = r#""run_as_uid":1001"#;
+    let refused = "403 | ~ run_as_uid: must be your own user ID, 1000";
+    as_scoped(plain(), Role::Write, own().with_uid(Some(1_000))).talk(&[
+        (&put("b", other), refused),
+        (&patch(other), refused),
+        (&list(other), refused),
+        (&patch(""), "201"),
+        ("POST /v1/jobs/a/rollback", "409 | ~ no earlier version"),
+    ]);
+    // An older server could not read the key.
+    as_scoped(World::new(), Role::Write, own().with_uid(Some(1_000))).talk(&[
+        (&put("a", ""), r#"201 | ~ "run_as_uid":null"#),
+        (&put("a", ""), "201 | X-Unchanged: true"),
+    ]);
+}
+
+#[test]
+fn a_new_account_with_the_old_name_is_a_stranger_to_the_old_jobs() {
+    let world = || {
+        let mut world = as_scoped(World::new(), Role::Write, own().with_uid(Some(1_000)));
+        world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+        world.talk(&[(&put("a", ""), "201"), ("POST /v1/jobs/a", "200 | X-Execution-Group: 5")]);
+        world
+    };
+    let stranger = Scope::default().with_user("bob").unwrap().with_node("n1").unwrap();
+    for (text, ..) in ROUTES.iter().filter(|(text, ..)| !text.contains("whoami")) {
+        let text = text.replace("4-n1", "5-n1");
+        let responses = [own().with_uid(Some(1_001)), stranger.clone()].map(|scope| {
+            let response = as_scoped(world(), Role::Write, scope).ask(&text);
+            (response.status, (response.status == 200).then(|| body_text(&response)))
+        });
+        assert_eq!(responses[0], responses[1], "{text}");
+    }
+}

@@ -108,6 +108,15 @@ impl ValidJob {
         }
     }
 
+    /// The same job for the account `uid` of its user.
+    pub fn of_account(&self, uid: u32) -> Self {
+        let mut job = self.clone();
+        job.spec.run_as_uid = Some(uid);
+        job.spec.sent.0.remove("run_as_uid");
+        job.canonical = job.spec.to_bytes();
+        job
+    }
+
     /// The definition.
     pub fn spec(&self) -> &Spec {
         &self.spec

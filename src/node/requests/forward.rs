@@ -187,7 +187,12 @@ impl Responder<'_> {
         if self.requests.forwards.sent.len() + self.requests.bodies.sent() >= FORWARDS_MAX {
             return Err(overloaded_by("too many changes are waiting for the leader"));
         }
-        let (caller, request) = api::forwarded(client.caller.clone(), (*client.request).clone());
+        let (mut caller, request) =
+            api::forwarded(client.caller.clone(), (*client.request).clone());
+        // No job has `run_as_uid` while such a leader is in the cluster.
+        if !self.view.state().member(leader.0).is_some_and(|it| it.supports(Feature::Accounts)) {
+            caller.scope = caller.scope.with_uid(None);
+        }
         let forwarded = if self.checks_epoch(leader.0) {
             ForwardedRequest { caller, request, epoch: Some(leader.1) }
         } else {

@@ -31,17 +31,22 @@ const METHODS: [Method; 7] = [
 const ROLES: [Role; 5] = [Role::Read, Role::Run, Role::Write, Role::Admin, Role::Audit];
 /// Added to the number of a role that a scope follows. So no version can miss the scope.
 const SCOPED: u8 = 0x80;
+/// Added as well if the ID of a user follows that scope, which needs `Feature::Accounts`.
+const WITH_UID: u8 = 0x40;
 
 /// The origin is sent as a boolean: false if a browser may have sent the request over the network.
 /// Forwarded requests are decoded with the origin `Forwarded`.
 pub(super) mod sent_caller {
     use super::{
-        Caller, CallerOrigin, Decoded, Decoder, Encoder, ROLES, SCOPED, decode_role, position_of,
+        Caller, CallerOrigin, Decoded, Decoder, Encoder, ROLES, SCOPED, WITH_UID, decode_role,
+        position_of,
     };
 
     pub(crate) fn encode(caller: &Caller, out: &mut Encoder) {
         out.option(caller.role, |out, role| {
-            if caller.scope.is_limited() {
+            if let Some(uid) = caller.scope.uid() {
+                out.u8(position_of(&ROLES, &role) | SCOPED | WITH_UID).put(&caller.scope).put(&uid);
+            } else if caller.scope.is_limited() {
                 out.u8(position_of(&ROLES, &role) | SCOPED).put(&caller.scope);
             } else {
                 out.u8(position_of(&ROLES, &role));
@@ -60,12 +65,17 @@ pub(super) mod sent_caller {
 
 fn decode_role(input: &mut Decoder<'_>) -> Decoded<(Role, Scope)> {
     let number = input.u8()?;
-    let role = *ROLES.get(usize::from(number & !SCOPED)).ok_or(DecodeError::Invalid("role"))?;
+    let flags = if number & SCOPED == 0 { 0 } else { SCOPED | WITH_UID };
+    let role = *ROLES.get(usize::from(number & !flags)).ok_or(DecodeError::Invalid("role"))?;
     if number & SCOPED == 0 {
         return Ok((role, Scope::default()));
     }
-    let scope = Some(input.get()?).filter(Scope::is_limited);
-    Ok((role, scope.ok_or(DecodeError::Invalid("scope"))?))
+    let scope: Scope = input.get()?;
+    let uid = if number & WITH_UID == 0 { None } else { Some(input.get()?) };
+    if !scope.is_limited() || uid.is_some() && scope.user().is_none() {
+        return Err(DecodeError::Invalid("scope"));
+    }
+    Ok((role, scope.with_uid(uid)))
 }
 
 /// What makes a request unfit for another node.

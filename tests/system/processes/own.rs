@@ -2,6 +2,7 @@
 
 use super::users::{GROUP, start};
 use crate::common::{Client, Connection, DEADLINE, as_user, program, wait_until};
+use serde_json::json;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
@@ -56,6 +57,8 @@ fn users_manage_their_own_jobs_which_run_as_themselves() {
         ),
         (BOB, &format!("{apply}; bellwether run nightly -f"), true, "\nbob\n"),
         (BOB, import, true, "\"run_as_user\":\"bob\""),
+        (BOB, "bellwether job export nightly", true, "run_as_uid = 6003\n"),
+        (BOB, "bellwether add b @daily --run-as-uid 6002 true", false, "your own user ID, 6003"),
         (BOB, "bellwether pause", false, "concerns all jobs"),
         (ALICE, "bellwether status; bellwether job rm hello", true, "hello"),
     ] {
@@ -66,6 +69,10 @@ fn users_manage_their_own_jobs_which_run_as_themselves() {
     let (_, said) = shell(ALICE, "bellwether run nightl");
     assert!(said.contains("no job") && !said.contains("nightly"), "{said}");
     agent.unix().get("/v1/jobs/hello").expect(404);
+    // The job is now that of a former account with the same name.
+    agent.unix().patch("/v1/jobs/nightly", json!({"run_as_uid": 5_000})).expect(201);
+    let (_, said) = shell(BOB, "bellwether output nightly");
+    assert!(said.contains("no job \"nightly\""), "{said}");
 }
 
 #[test]
