@@ -75,7 +75,7 @@ use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use router::route::ReplyBody;
+use router::route::{ReplyBody, Route};
 
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::{Mono, Now};
@@ -86,7 +86,7 @@ use bellwether_core::run::dispatch::Dispatch;
 use bellwether_core::run::session::Sessions;
 use bellwether_core::schedule::Scheduler;
 use bellwether_core::settings::Settings;
-use bellwether_core::store::{Job, KeyedRecord, Record, RequestKey, State, Unapplied};
+use bellwether_core::store::{Feature, Job, KeyedRecord, Record, RequestKey, State, Unapplied};
 use bellwether_http::{Request, Response};
 
 use auth::authorize;
@@ -493,6 +493,8 @@ fn dispatch(
     } else {
         None
     };
+    let narrowed = view_of_user(view, request, found.route)?;
+    let view = narrowed.as_ref().unwrap_or(view);
     let call = Call::new(view, peer, request, &found.route.query, &found.segments);
     if let Some(wait) = trigger::wait(&call)?
         && !is_dry
@@ -524,10 +526,27 @@ fn dispatch(
     }
     let mut action = (found.route.handler)(&call)?;
     if let ApiAction::Stream(_, stream) = &mut action {
-        stream.limit_to(&peer.scope);
+        stream.limit_to(&view.scope);
     }
     attach_key(&mut action, key.map(|sent| sent.key));
     Ok(action)
+}
+
+/// The view with only the jobs of the user that the query names; `None` if it names none.
+fn view_of_user<'a>(
+    view: &ApiView<'a>,
+    request: &Request,
+    route: &Route,
+) -> Result<Option<ApiView<'a>>, ApiError> {
+    let param = params::OF_USER;
+    let named = request.query.iter().find(|(key, user)| key == param.key && !user.is_empty());
+    let Some((_, user)) = named else { return Ok(None) };
+    if !route.query.contains(&param) {
+        return Ok(None);
+    }
+    let scope = view.scope.of_user(user).map_err(|why| param.invalid(why))?;
+    source::require_of_leader(view, route, (Feature::Accounts, param.key))?;
+    Ok(Some(view.within(&scope)))
 }
 
 /// Gives a change the idempotency key of its request.

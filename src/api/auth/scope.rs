@@ -89,6 +89,19 @@ impl Scope {
         Ok(Self(Some(Arc::new(Limits { node: Some(node.into()), ..self.into_limits() }))))
     }
 
+    /// The jobs of the scope that run as `user`.
+    ///
+    /// # Errors
+    /// Those of [`Scope::with_user`].
+    pub(crate) fn of_user(&self, user: &str) -> Result<Self, String> {
+        let mut limits = self.clone().with_user(user)?.into_limits();
+        if self.user().is_some_and(|own| own != user) {
+            // No job has an empty name.
+            limits.patterns = vec![String::new()];
+        }
+        Ok(Self(Some(Arc::new(limits))))
+    }
+
     /// Whether the scope has any limit.
     pub fn is_limited(&self) -> bool {
         self.0.is_some()

@@ -13,7 +13,9 @@ use bellwether_core::store::Job;
 
 use crate::error::ApiError;
 use crate::index::order::Rank;
-use crate::router::params::{DISABLED, END, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT};
+use crate::router::params::{
+    DISABLED, END, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT, USER,
+};
 use crate::types::JobStateName;
 use crate::{ApiView, Call};
 
@@ -108,6 +110,7 @@ pub(crate) struct JobQuery {
     metadata: Vec<(String, String)>,
     tags: Vec<(String, String)>,
     text: Option<String>,
+    user: Option<String>,
     status: Option<Status>,
     /// Only jobs with an open run.
     running: bool,
@@ -161,6 +164,7 @@ impl JobQuery {
             metadata: texts(&METADATA),
             tags: texts(&TAGS),
             text: call.text(&TEXT).map(str::to_lowercase),
+            user: call.text(&USER).map(str::to_owned),
             status: match status {
                 Some("untriggered") => Some(Status::Untriggered),
                 status => status.and_then(Status::from_word),
@@ -240,7 +244,8 @@ impl JobQuery {
         {
             return false;
         }
-        (self.tags.is_empty() || has_all(&spec.tags().get(), &self.tags))
+        self.user.as_ref().is_none_or(|user| spec.run_as_user().get() == *user)
+            && (self.tags.is_empty() || has_all(&spec.tags().get(), &self.tags))
             && (self.metadata.is_empty() || has_all(&spec.metadata().get(), &self.metadata))
     }
 }

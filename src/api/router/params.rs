@@ -157,8 +157,13 @@ pub(crate) const DISABLED: Param =
     word("disabled", &["true", "false"], "Only jobs that are disabled, or that are not");
 pub(crate) const METADATA: Param = texts("metadata", "Only jobs with these metadata");
 pub(crate) const TAGS: Param = texts("tags", "Only jobs with these tags");
+pub(crate) const USER: Param = text("user", "Only jobs with this run_as_user");
 /// What [`crate::response::paging::Filters`] reads.
-pub(super) const JOB_FILTERS: [Param; 6] = [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS];
+pub(super) const JOB_FILTERS: [Param; 7] =
+    [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS, USER];
+/// The router applies this one, by narrowing the scope of the caller.
+pub(crate) const OF_USER: Param =
+    text("user", "Responds as if only the jobs with this run_as_user existed");
 
 pub(crate) const FIELDS: Param =
     text("fields", "Only these keys of each object, separated by commas");

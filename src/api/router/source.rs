@@ -87,3 +87,20 @@ fn obstacle(view: &ApiView<'_>) -> Option<ErrorCode> {
     let serves_reads = view.state.member(leader).is_some_and(|it| it.supports(Feature::Forward));
     if serves_reads { None } else { Some(ErrorCode::NotUpgraded) }
 }
+
+/// Refuses a read that would go to a leader without `feature`, which would ignore `what`.
+///
+/// # Errors
+/// 503.
+pub(crate) fn require_of_leader(
+    view: &ApiView<'_>,
+    route: &Route,
+    (feature, what): (Feature, &str),
+) -> Result<(), ApiError> {
+    let leader = view.leader.and_then(|(leader, _)| view.state.member(leader));
+    if !is_forwarded(view, route) || leader.is_none_or(|leader| leader.supports(feature)) {
+        return Ok(());
+    }
+    let message = format!("the leader is of an older version, which does not know {what}");
+    Err(ApiError::new(ErrorCode::NotUpgraded, message))
+}

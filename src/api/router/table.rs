@@ -16,9 +16,9 @@ use super::params::{
     COUNT, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
     ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
     JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT, NAME, NEW, NODE,
-    NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE, REACHES, READER_ZONE,
-    REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE,
-    START, STATE, STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
+    NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE, REACHES,
+    READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET,
+    SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -137,13 +137,13 @@ fn timeline_routes() -> Vec<Route> {
     vec![
         reads("/v1/upcoming", upcoming, timeline::upcoming)
             .does("List the jobs that are due next, soonest first", Filtered)
-            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, FIELDS]),
+            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, FIELDS, OF_USER]),
         reads("/v1/attention", attention, timeline::attention)
             .does(
                 "List the jobs that fail, are late, or run longer than usual, newest first",
                 Filtered,
             )
-            .takes(&[START, END]),
+            .takes(&[START, END, OF_USER]),
         reads("/v1/schedule/next", ReplyBody::Preview, preview::of_schedule)
             .does("List the next due times of a schedule", Filtered)
             .takes(&[SCHEDULE, TIMEZONE, NAME, COUNT, EXPLAIN]),
@@ -165,7 +165,7 @@ fn execution_routes() -> Vec<Route> {
         lists("/v1/jobs/{job}/executions").does("List the executions of a job", Filtered),
         reads("/v1/executions", ReplyBody::Executions, all_jobs::list)
             .does("List the executions of all jobs, newest first", Filtered)
-            .takes(&[START, END, STATE, JOB, NODE, SINCE, UNTIL, LOCAL_ZONE, BEFORE])
+            .takes(&[START, END, STATE, JOB, NODE, SINCE, UNTIL, LOCAL_ZONE, BEFORE, OF_USER])
             .takes(&[OUTPUT_MAX, FIELDS]),
         reads(
             "/v1/timeline",
@@ -173,7 +173,7 @@ fn execution_routes() -> Vec<Route> {
             timeline::show,
         )
         .does("Count the runs of all jobs or of one, and the due times, in equal steps", Filtered)
-        .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT]),
+        .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT, OF_USER]),
         reads(
             "/v1/summary",
             json::<Summary<'_>>(
@@ -181,7 +181,8 @@ fn execution_routes() -> Vec<Route> {
             ),
             summary::show,
         )
-        .does("Show the jobs that need attention, the open runs, and what is due next", Filtered),
+        .does("Show the jobs that need attention, the open runs, and what is due next", Filtered)
+        .takes(&[OF_USER]),
         lists("/v1/executions/{job}")
             .does("List the executions of a job, as in Dkron 0.7", Filtered),
         reads("/v1/jobs/{job}/executions/{id}", ReplyBody::Execution, runs::show)
@@ -205,7 +206,7 @@ fn execution_routes() -> Vec<Route> {
         reads("/v1/busy", ReplyBody::Executions, runs::busy)
             .does("List the open runs of all jobs", Filtered)
             .takes(&PAGE)
-            .takes(&[OPEN_RUN_SORT, OUTPUT_MAX, FIELDS]),
+            .takes(&[OPEN_RUN_SORT, OUTPUT_MAX, FIELDS, OF_USER]),
     ]
 }
 
@@ -217,7 +218,7 @@ fn leftover_routes() -> Vec<Route> {
         reads("/v1/leftovers", list, leftovers::list)
             .does("List the processes that ended runs have left", Filtered)
             .served_by(Source::Copy)
-            .takes(&[JOB]),
+            .takes(&[JOB, OF_USER]),
         Route { schema: Feature::Leftovers.schema(), ..kill }
             .does("End the processes that an ended run has left", Filtered),
     ]
@@ -229,9 +230,10 @@ fn overview_routes() -> Vec<Route> {
     vec![
         reads("/v1/timeline/lanes", spans, lanes::show)
             .does("Show the runs and due times of each job, jobs with problems first", Filtered)
-            .takes(&[START, END, FROM, REACHES, LOCAL_ZONE, JOB]),
+            .takes(&[START, END, FROM, REACHES, LOCAL_ZONE, JOB, OF_USER]),
         reads("/v1/metadata", counts, metadata::show)
-            .does("Count the jobs and the failing jobs by set and by metadata", Filtered),
+            .does("Count the jobs and the failing jobs by set and by metadata", Filtered)
+            .takes(&[OF_USER]),
     ]
 }
 
@@ -274,7 +276,7 @@ fn control_routes() -> Vec<Route> {
         reads("/v1/suspensions", suspended, suspensions::list)
             .does("List the jobs that are silenced or disabled", Filtered)
             .served_by(Source::Copy)
-            .takes(&[START, END]),
+            .takes(&[START, END, OF_USER]),
         reads("/v1/locks", json::<Vec<HeldLock<'_>>>("the locks"), locks::list)
             .does("List the locks that are held", Refused)
             .served_by(Source::Copy)

@@ -227,7 +227,7 @@ fn random_value(rng: &mut Rng, example: &str) -> Value {
 }
 
 /// A random body for `route` about the job `name`.
-fn random_body(rng: &mut Rng, route: &route::Route, name: &str) -> Value {
+fn random_body(rng: &mut Rng, route: &Route, name: &str) -> Value {
     let mut keys =
         if rng.chance(1, 4) { large(63_000 + rng.below(1_000) as usize) } else { json!({}) };
     if rng.chance(1, 4) {

@@ -6,7 +6,7 @@ use bellwether_core::job::{Draft, Mode, NotificationKind};
 use super::routes::ROUTES;
 use super::*;
 use crate::jobs::definition::context;
-use crate::router::route::Scoping;
+use crate::router::route::{Route, Scoping};
 use crate::router::table;
 
 /// The keys of a job that is in all of [`scopes`], if its name is one letter.
@@ -448,5 +448,51 @@ fn a_new_account_with_the_old_name_is_a_stranger_to_the_old_jobs() {
             (response.status, (response.status == 200).then(|| body_text(&response)))
         });
         assert_eq!(responses[0], responses[1], "{text}");
+    }
+}
+
+#[test]
+fn each_list_of_several_jobs_selects_by_user_within_the_scope() {
+    let takes_user = |route: &&Route| route.query.iter().any(|param| param.key == "user");
+    let paths: Vec<&str> = table::ROUTES.iter().filter(takes_user).map(|it| it.path).collect();
+    assert_eq!(paths.len(), 11, "{paths:?}");
+    let mut world = planted();
+    let mut body = |scope: &Scope, text: String| {
+        world.peer.scope = scope.clone();
+        let response = world.ask(&text);
+        assert_eq!(response.status, 200, "{text}");
+        body_text(&response)
+    };
+    let all = Scope::default();
+    let nobody = named("nothing");
+    for path in paths {
+        let path = format!("GET {path}?{}", if path == "/v1/jobs" { "fields=name&" } else { "" });
+        let bob = Scope::default().with_user("bob").unwrap();
+        assert_ne!(body(&bob, path.clone()), body(&of_ann(), path.clone()), "{path}");
+        for (scope, user, same_as) in [
+            (&all, "bob", &bob),
+            (&all, "ann", &of_ann()),
+            (&all, "", &all),
+            (&own(), "ann", &own()),
+            (&own(), "bob", &nobody),
+            (&named("a"), "bob", &nobody),
+        ] {
+            let selected = body(scope, format!("{path}user={user}"));
+            assert_eq!(selected, body(same_as, path.clone()), "{path} {user} in {scope}");
+        }
+    }
+    world.talk(&[("GET /v1/busy?user=a+b", r#"400 | ~ "parameter":"user""#)]);
+}
+
+#[test]
+fn a_selection_by_user_is_not_forwarded_to_a_leader_that_would_ignore_it() {
+    for (schema, is_forwarded) in [(8, false), (store::SCHEMA, true)] {
+        let mut world = plain();
+        world.apply(Record::Node(Member { schema, ..member(2, "n2") }));
+        let view = ApiView { leads: None, leader: Some((node(2), Epoch(1))), ..world.view() };
+        match handle(view, &request("GET /v1/busy?user=ann"), &world.peer) {
+            ApiAction::Now(response) if !is_forwarded => assert_eq!(response.status, 503),
+            action => assert!(is_forwarded && matches!(action, ApiAction::Forward), "{action:?}"),
+        }
     }
 }

@@ -227,7 +227,7 @@ pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let names = deletion_order(&selection::to_change(cx)?).map_err(Failure::refused)?;
     let request = |name: &str| Request::change("DELETE", &cx.with_options(&job_path(name)));
     selection::check_all(cx, &names, request)?;
-    if (names.len() > 1 || cx.line.has("set")) && cx.must_confirm() {
+    if (names.len() > 1 || cx.line.args.is_empty()) && cx.must_confirm() {
         cx.confirm_deletion(&named_jobs(&names))?;
     }
     for name in &names {

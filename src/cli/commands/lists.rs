@@ -14,6 +14,7 @@ use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{Feature, Status};
 
 use super::follow::{run_with_id, runs_of};
+use super::selection::user_to_send;
 use super::silence::until;
 use super::states::{Detail, clauses};
 use crate::agent::FileZones;
@@ -48,7 +49,13 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Some((key, value)) => format!("metadata[{}]={}&", in_path(key), in_path(value)),
         None => format!("q={}&", in_path(word)),
     };
-    let filters: String = cx.line.args.iter().map(filter).collect();
+    let mut filters: String = cx.line.args.iter().map(filter).collect();
+    if let Some(user) = user_to_send(cx)? {
+        filters += &format!("user={}&", in_path(user));
+    }
+    if cx.line.args.iter().any(|word| word.starts_with("run_as_user=")) {
+        log::warn!("KEY=VALUE selects by metadata; to select by user, use --user");
+    }
     let mut state = if cx.line.has("failing") { "status=failing&".into() } else { String::new() };
     if let Some(word) = cx.line.option("state") {
         if JobStateName::from_word(word).is_none() {
@@ -117,7 +124,8 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     };
     let mut head = vec!["NAME", "SCHEDULE", "NEXT", "LAST", "RESULT"];
     head.extend(more.iter().map(|(name, _)| name));
-    let empty = if cx.line.args.is_empty() && !cx.line.has("failing") && !cx.line.has("state") {
+    let has_filter = ["failing", "state", "user"].into_iter().any(|option| cx.line.has(option));
+    let empty = if cx.line.args.is_empty() && !has_filter {
         "there are no jobs yet; see: bellwether help add"
     } else {
         "there is no such job"
@@ -232,6 +240,7 @@ pub(super) fn last_outcome(job: &Job) -> String {
 
 /// Shows the runs of a job, or of all jobs.
 pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    user_to_send(cx)?;
     let mut target = with_times(cx, "/v1/executions?output_size_limit=0");
     let states = match cx.line.option("state") {
         _ if cx.line.has("failed") => FAILED.join(","),
@@ -314,6 +323,7 @@ fn states_of(word: &str) -> String {
 
 /// Shows when the jobs are due next.
 pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    user_to_send(cx)?;
     let response = cx.client.open(&with_times(cx, "/v1/upcoming"))?;
     match Format::of(cx) {
         Format::Json => return copy(cx, response).map(|()| ExitCode::SUCCESS),

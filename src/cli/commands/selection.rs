@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use bellwether_api::ErrorCode;
 use bellwether_api::types::Job;
 use bellwether_base::text::quoted;
+use bellwether_core::job::Feature;
 
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, in_path};
@@ -26,19 +27,20 @@ impl Selected {
     }
 }
 
-/// The jobs to change, each once: those with the given names, those of `--set`, or `--all`.
+/// The jobs to change, each once: those with the given names, those of `--set` and `--user`, or
+/// `--all`.
 ///
 /// # Errors
-/// When a job does not exist, or when the command line has both names and a set, or neither.
+/// When a job does not exist, or when the command line has both names and such an option, or
+/// neither.
 pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
-    match (cx.line.args.as_slice(), cx.line.option("set")) {
-        ([], None) if cx.line.has("all") => listed(cx, ""),
-        _ if cx.line.has("all") => Err(Failure::usage("JOB cannot be used with --all")),
+    match (cx.line.args.as_slice(), selecting_option(cx)) {
         ([], None) => Err(missing(cx)),
-        ([], Some(set)) => of_set(cx, set),
-        (_, Some(_)) => {
+        ([], Some(_)) => listed(cx),
+        (_, Some("set")) => {
             Err(Failure::usage("JOB cannot be used with --set, which selects all jobs of the set"))
         }
+        (_, Some(option)) => Err(Failure::usage(format!("JOB cannot be used with --{option}"))),
         (names, None) => {
             let mut seen = BTreeSet::new();
             let names = names.iter().filter(|name| seen.insert(*name));
@@ -49,15 +51,28 @@ pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
 
 /// Whether the command is for many jobs, even if it finds only one.
 pub(super) fn is_for_many(cx: &Context<'_>) -> bool {
-    cx.line.args.len() > 1 || cx.line.has("set") || cx.line.has("all")
+    cx.line.args.len() > 1 || selecting_option(cx).is_some()
 }
 
-/// The whole names of the jobs to show: those that the arguments begin, and those of `--set`.
+/// The name in `--user`, for a request whose response the command does not filter itself.
+///
+/// # Errors
+/// When the name is empty, or when an older agent would ignore it.
+pub(super) fn user_to_send<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
+    let user = user(cx)?;
+    if user.is_some() {
+        cx.client.require_feature(Feature::Accounts, "--user")?;
+    }
+    Ok(user)
+}
+
+/// The whole names of the jobs to show: those that the arguments begin, and those of `--set` and
+/// `--user`.
 pub(super) fn to_read(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
     let names = cx.line.args.iter().map(|name| cx.client.full_name(name));
     let mut names = names.collect::<Result<Vec<_>, _>>()?;
-    if let Some(set) = cx.line.option("set") {
-        names.extend(of_set(cx, set)?.into_iter().map(|job| job.name));
+    if selecting_option(cx).is_some() {
+        names.extend(listed(cx)?.into_iter().map(|job| job.name));
     }
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(name.clone()));
@@ -66,7 +81,7 @@ pub(super) fn to_read(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
 
 /// The error of a command line that selects no job.
 pub(super) fn missing(cx: &Context<'_>) -> Failure {
-    Failure::usage(format!("{} needs JOB... or --set NAME", cx.line.command.name))
+    Failure::usage(format!("{} needs JOB... or --set NAME or --user USER", cx.line.command.name))
 }
 
 pub(in crate::cli) fn names(jobs: &[Selected]) -> Vec<String> {
@@ -95,20 +110,44 @@ pub(super) fn check_all(
     Ok(())
 }
 
-fn of_set(cx: &Context<'_>, set: &str) -> Result<Vec<Selected>, Failure> {
-    let jobs = listed(cx, &format!("metadata[set]={}&", in_path(set)))?;
-    if jobs.is_empty() {
-        return Err(Failure::refused(format!("no job belongs to the set {}", quoted(set))));
-    }
-    Ok(jobs)
+/// The first option of the command line that selects jobs.
+fn selecting_option(cx: &Context<'_>) -> Option<&'static str> {
+    ["all", "set", "user"].into_iter().find(|option| cx.line.has(option))
 }
 
-/// The jobs that match `filters`, each of which ends with `&`.
-fn listed(cx: &Context<'_>, filters: &str) -> Result<Vec<Selected>, Failure> {
+fn user<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
+    match cx.line.option("user") {
+        Some("") => Err(Failure::usage("--user needs the name of a user")),
+        user => Ok(user),
+    }
+}
+
+/// The jobs that match `--set` and `--user`.
+///
+/// # Errors
+/// When one of these is given, and there is no such job.
+fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
+    let user = user(cx)?;
+    let mut target = "/v1/jobs?fields=name,dependent_jobs,run_as_user".to_owned();
+    let mut wanted = Vec::new();
+    if let Some(set) = cx.line.option("set") {
+        target += &format!("&metadata[set]={}", in_path(set));
+        wanted.push(format!("belongs to the set {}", quoted(set)));
+    }
+    if let Some(user) = user {
+        target += &format!("&user={}", in_path(user));
+        wanted.push(format!("runs as {}", quoted(user)));
+    }
     let mut jobs = Vec::new();
-    each(cx.client.open(&format!("/v1/jobs?{filters}fields=name,dependent_jobs"))?, &mut |job| {
-        jobs.push(Selected::of(job));
+    each(cx.client.open(&target)?, &mut |job: Job| {
+        // An older agent ignores the user, and lists all jobs.
+        if user.is_none_or(|user| job.run_as_user.raw() == user) {
+            jobs.push(Selected::of(job));
+        }
         Ok(())
     })?;
+    if jobs.is_empty() && !wanted.is_empty() {
+        return Err(Failure::refused(format!("no job {}", wanted.join(" and "))));
+    }
     Ok(jobs)
 }

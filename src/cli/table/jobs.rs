@@ -11,10 +11,14 @@ use crate::cli::crontab::{self, migrate};
 
 const JOB: Arg = Arg::new("JOB", Kind::Job);
 const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::Job);
-/// Jobs that [`SET`] can select instead.
+/// Jobs that [`SET`] and [`USER`] can select instead.
 const JOBS: &[Arg] = &[JOB.optional().repeated()];
 const SET: Opt =
     Opt::value("set", "NAME").kind(Kind::Name).help("Selects all jobs of this set instead of JOB.");
+const USER: Opt = Opt::value("user", "USER")
+    .kind(Kind::Name)
+    .help("Selects all jobs that run as this user instead of JOB, or only those of the set.");
+const OF_USER: Opt = USER.help("Only jobs that run as this user.");
 const ALL: Opt = Opt::flag("all").excludes("set").help("Selects all jobs instead of JOB.");
 const FILE: Opt = Opt::value("file", "PATH").short('f').kind(Kind::File);
 const FOLLOW: Opt = Opt::flag("follow").short('f');
@@ -73,6 +77,7 @@ policy, token, key or certificate file, or if its audit log is not complete.",
                 "Only jobs that are blocked, unknown, failing, lost, missed, late, long, running, \
                  queued, suspended or idle.",
             ),
+            OF_USER,
             OUTPUT,
             NO_HEADER,
         ])
@@ -97,6 +102,7 @@ those with this label in their metadata:
             Opt::value("since", "TIME").sent().help("Only runs after this time."),
             Opt::value("until", "TIME").sent().help("Only runs before this time."),
             Opt::value("node", "NODE").sent().help("Only runs on this node."),
+            OF_USER.sent().help("Only runs of jobs that run as this user."),
             Opt::value("count", "N")
                 .short('n')
                 .sent_as("_end")
@@ -152,6 +158,7 @@ bellwether(1).",
                 .alias("until")
                 .sent_as("until")
                 .help("How far to look. See TIMES in bellwether(1). Default: 24h"),
+            OF_USER.sent(),
             OUTPUT,
             NO_HEADER,
         ])
@@ -299,6 +306,7 @@ The name of a job is refused as the first argument. To suspend single jobs, use 
         .args(JOBS)
         .takes(&[
             SET,
+            USER,
             ALL,
             Opt::value("from", "TIME")
                 .help("Begins at this time, from which --for counts. See TIMES in bellwether(1)."),
@@ -318,7 +326,7 @@ A job that still fails when its silence ends is reported:
         .remote(silence::silence),
     changes("unsilence", "end the silence of a job")
         .args(JOBS)
-        .takes(&[SET, ALL])
+        .takes(&[SET, USER, ALL])
         .aliases(&["job unsilence"])
         .guesses(&["unmute"])
         .help(
@@ -347,7 +355,7 @@ after -- is a shell script; several words are a program and its arguments:
         .remote(jobs::add),
     reads("job show", "show the definition and the state of a job")
         .args(JOBS)
-        .takes(&[SET, OUTPUT_JSON])
+        .takes(&[SET, USER, OUTPUT_JSON])
         .ignores(RELEASED_JOB_OPTIONS)
         .aliases(&["show", "describe", "job get", "job describe", "job status"])
         .guesses(&["get", "inspect", "cat", "info"])
@@ -358,7 +366,7 @@ after -- is a shell script; several words are a program and its arguments:
         .remote(jobs::show),
     changes("job edit", "change a job in an editor")
         .args(JOBS)
-        .takes(&[SET])
+        .takes(&[SET, USER])
         .aliases(&["edit"])
         .guesses(&["update", "set", "job update", "job set"])
         .help(
@@ -401,7 +409,7 @@ name. Use it if a version has a password:
         .remote(versions::clear),
     reads("job export", "print jobs as a job file")
         .args(JOBS)
-        .takes(&[SET])
+        .takes(&[SET, USER])
         .ignores(RELEASED_JOB_OPTIONS)
         .aliases(&["export"])
         .help(
@@ -449,6 +457,7 @@ stays so, unless its file has the key disabled.",
         .args(JOBS)
         .takes(&[
             SET,
+            USER,
             FOR,
             UNTIL,
             EXTEND,
@@ -468,6 +477,7 @@ stays so, unless its file has the key disabled.",
         .args(JOBS)
         .takes(&[
             SET,
+            USER,
             Opt::value("if-reason", "TEXT").help("Only jobs that are disabled with this reason."),
             Opt::value("note", "TEXT").help("Also replaces the note of the job."),
         ])
@@ -482,6 +492,7 @@ stays so, unless its file has the key disabled.",
         .args(JOBS)
         .takes(&[
             SET,
+            USER,
             Opt::flag("kill").sent().help("Also kills the open runs and leftover processes."),
             YES,
         ])
@@ -496,7 +507,7 @@ terminal, it asks before it deletes several jobs or a set:
         .remote(jobs::delete),
     changes("job notify-test", "send a test notification")
         .args(JOBS)
-        .takes(&[SET])
+        .takes(&[SET, USER])
         .help(
             "Sends a test to each recipient of the job's notifications:
   bellwether job notify-test backup

@@ -11,6 +11,7 @@ use crate::common::{Agent, DEADLINE, wait_until, write_program};
 
 const INCIDENTS: &str = include_str!("../../../docs/incidents.md");
 const JOBS: &str = include_str!("../../../docs/jobs.md");
+const SECURITY: &str = include_str!("../../../docs/security.md");
 
 /// The lines of the first shell block after `heading`.
 fn recipe<'a>(page: &'a str, heading: &str) -> Vec<&'a str> {
@@ -265,4 +266,32 @@ fn two_jobs_with_one_lock_run_one_after_the_other() {
     wait_until_idle(&agent);
     let witness = fs::read_to_string(agent.home().join("witness")).expect("it was written");
     assert_eq!(witness, "begin --full\nend --full\nbegin\nend\n");
+}
+
+#[test]
+fn the_jobs_of_a_user_are_listed_disabled_and_removed() {
+    let agent = Agent::start();
+    for (name, user, set) in [("b1", "bob", "s"), ("b2", "bob", "t"), ("ann1", "ann", "s")] {
+        let job = json!({"name": name, "schedule": "@hourly", "command": "true",
+            "run_as_user": user, "metadata": {"set": set}});
+        agent.unix().post("/v1/jobs", job).expect(201);
+    }
+    let ok = |line: &[&str], parts: &[&str]| check(&agent, line, 0, parts, &[]);
+    for command in [&["jobs"][..], &["upcoming"], &["job", "export"]] {
+        let line = [command, &["--user", "bob"]].concat();
+        let mut program = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+        program.args(line).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+        let out = String::from_utf8(program.output().expect("it runs").stdout).expect("text");
+        assert!(out.contains("b1") && out.contains("b2") && !out.contains("ann1"), "{out}");
+    }
+    ok(&["job", "disable", "--user", "bob", "--set", "s"], &["b1 is disabled"]);
+    let disabled = ["b1", "b2", "ann1"].map(|name| job(&agent, name)["disabled"] == true);
+    assert_eq!(disabled, [true, false, false]);
+    check(&agent, &["job", "delete", "--user", ""], 2, &[], &["--user"]);
+    check(&agent, &["job", "delete", "ann1", "--user", "bob"], 2, &[], &["with --user"]);
+    let (_, section) = SECURITY.split_once("### Remove a user").expect("the heading");
+    let removal = section.lines().find(|line| line.starts_with("bellwether ")).expect("a recipe");
+    follow(&agent, removal, &["b1 was deleted", "b2 was deleted"]);
+    assert_eq!(agent.unix().get("/v1/jobs?fields=name").json(), json!([{"name": "ann1"}]));
+    check(&agent, &["job", "enable", "--user", "bob"], 1, &[], &["no job runs as \"bob\""]);
 }
