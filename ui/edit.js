@@ -168,9 +168,12 @@ class Editor {
   /** Sends the job, and returns the response. It never replaces a job that it does not edit. */
   async send(search, headers) {
     const file = this.isFileChanged() && { file: this.file };
+    const changes = this.stored && !file && this.changesTo(this.definition());
+    // Even a dry run may change both the user and the command only if it names the version.
+    const seen = changes && "run_as_user" in changes && { "If-Match": this.stored.tag };
     const response = this.stored
       ? await request(file ? "PUT" : "PATCH", path("jobs", this.stored.name) + search,
-        { body: file || this.changesTo(this.definition()), headers })
+        { body: file || changes, headers: seen || headers })
       : await request("POST", `/jobs${search}`,
         { body: file || this.definition(), headers: { "If-None-Match": "*" } });
     return response.json();
