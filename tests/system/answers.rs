@@ -6,8 +6,8 @@ use std::io::Write;
 use std::process::Command;
 
 /// The GET routes that are about the node itself. All others must give the leader's answer.
-const OF_THE_NODE: [&str; 6] =
-    ["/v1", "/v1/isleader", "/v1/leave", "/metrics", "/health", "/ready"];
+const OF_THE_NODE: [&str; 7] =
+    ["/v1", "/v1/audit/node", "/v1/isleader", "/v1/leave", "/metrics", "/health", "/ready"];
 /// Keys whose values change each millisecond.
 const CLOCKS: [&str; 2] = ["last_seen", "time"];
 /// Queries that a route is asked with, in addition to none.

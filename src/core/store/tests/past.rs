@@ -172,6 +172,7 @@ fn the_audit_trail_has_what_somebody_asked_for() {
             "14 delete a",
             "15 pause why",
             "16 unpause ",
+            "17 join b",
             "18 drain b",
             "19 undrain b",
             "20 remove_node b",
