@@ -20,7 +20,7 @@ struct Answer {
 
 fn run(args: &[&str], out: &mut dyn Write, err: &mut dyn Write) -> ExitCode {
     match cli::try_parse_from(["next"].iter().chain(args).map(Into::into)) {
-        Ok(invocation) => cli::run(invocation, &World::real(), out, err),
+        Ok(invocation) => cli::run(invocation, &World::real(), cli::Stream::exact(out), err),
         Err(error) => error.report(err),
     }
 }

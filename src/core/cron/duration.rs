@@ -46,12 +46,13 @@ impl fmt::Display for DurationError {
 
 impl std::error::Error for DurationError {}
 
-/// Parses a duration that may begin with years of 365 days, weeks, and days of 24 hours, in this
-/// order: `1y`, `2w3d` or `1d12h`. `None` for any other text that [`parse`] refuses.
+/// Parses a duration that may begin with years of 365 days, months of 30 days, weeks, and days of
+/// 24 hours, in this order: `1y`, `1mo`, `2w3d` or `1d12h`. `None` for any other text that
+/// [`parse`] refuses.
 pub fn parse_with_days(text: &str) -> Option<Duration> {
     let mut days = 0;
     let mut rest = text;
-    for (unit, length) in [('y', 365), ('w', 7), ('d', 1)] {
+    for (unit, length) in [("y", 365), ("mo", 30), ("w", 7), ("d", 1)] {
         if let Some((count, after)) = rest.split_once(unit) {
             days += u64::from(count.parse::<u32>().ok()?) * length;
             rest = after;
@@ -232,6 +233,8 @@ mod tests {
             ("1y2w3d4h", Some((365 + 14 + 3) * 24 + 4)),
             ("4294967295y", Some(4_294_967_295 * 365 * 24)),
             ("4294967296y", None),
+            ("1mo", Some(30 * 24)),
+            ("1y2mo60m", Some((365 + 60) * 24 + 1)),
             ("1d1w", None),
             ("1.5w", None),
             ("w", None),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | date and time with an offset | `2026-12-24T22:00:00Z`, `2026-12-24 22:00 +0100` |
 //! | local date, with or without a time | `2026-12-24`, `2026-12-24 22:00`, `yesterday 3:00` |
+//! | local month | `2026-12` |
 //! | local time of day | `3:00`, `22:00:30` |
 //! | distance from now | `now`, `90m`, `2d`, `1d12h` |
 //!
@@ -52,6 +53,11 @@ pub enum Form {
         /// The start of the next day.
         end: Second,
     },
+    /// A month without a day.
+    Month {
+        /// The start of the next month.
+        end: Second,
+    },
 }
 
 /// The text is not a time. Displays as a clause that follows the name of the parameter.
@@ -91,6 +97,7 @@ pub fn parse(
 
     let moment = relative
         .or_else(|| dated(text, today, zone))
+        .or_else(|| month(text, zone))
         .or_else(|| time_of_day(text, now, today, zone, direction));
     let moment = moment.ok_or(MomentError)?;
     Ok(Moment { at: moment.at.clamp(FIRST.wall(), Wall(LAST.plus(1).wall().0 - 1)), ..moment })
@@ -141,6 +148,15 @@ fn dated(text: &str, today: i64, zone: &Zone) -> Option<Moment> {
     let clock = Clock::parse(rest.strip_prefix([' ', 'T', 't'])?)?;
     let is_local = named.is_some() || clock.offset_seconds.is_none();
     Some(Moment { at: clock.on(day, zone), form: Form::Exact, is_local })
+}
+
+/// Parses a year and a month.
+fn month(text: &str, zone: &Zone) -> Option<Moment> {
+    let midnight = |day: i64| civil::parse_rfc3339(&format!("{text}-{day:02}T00:00:00Z"));
+    let start = zone.first_instant(midnight(1)?.second().0);
+    let last_day = (28..=31).rev().find_map(midnight)?;
+    let end = zone.first_instant(last_day.second().0 + DAY_SECONDS);
+    Some(Moment { at: start.wall(), form: Form::Month { end }, is_local: true })
 }
 
 /// A time of day.
@@ -233,9 +249,23 @@ mod tests {
     }
 
     #[test]
+    fn a_month_lasts_from_its_first_local_midnight_to_that_of_the_next() {
+        for (text, start, end) in [
+            ("2026-03", "2026-02-28T23:00:00Z", "2026-03-31T22:00:00Z"),
+            ("2028-02", "2028-01-31T23:00:00Z", "2028-02-29T23:00:00Z"),
+            ("2026-12", "2026-11-30T23:00:00Z", "2026-12-31T23:00:00Z"),
+        ] {
+            let [at, end] = [start, end].map(|time| civil::parse_rfc3339(time).unwrap());
+            let form = Form::Month { end: end.second() };
+            assert_eq!(parsed(text, Past), Ok(Moment { at, form, is_local: true }));
+        }
+    }
+
+    #[test]
     fn other_texts_are_refused() {
         let texts = "|3|:30|3:0|24:00|3:60|3:00 pm|3:00 12|3:00+24:00|2026-02-29|2026-12-24T|\
-                     2026-12-24 22|2026-12-2é|todays|today3:00|d|-2d|-5m|2d3|12-n1-1|soon";
+                     2026-12-24 22|2026-12-2é|todays|today3:00|d|-2d|-5m|2d3|12-n1-1|soon|\
+                     2026-13|2026";
         for text in texts.split('|') {
             assert_eq!(parsed(text, Past), Err(MomentError), "{text}");
         }

@@ -54,6 +54,7 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
     };
     let (subject, last) = match form {
         Form::Day { end } => (Subject::Day(at, end), end.plus(-1)),
+        Form::Month { .. } => return Err(AT.invalid("must be a day or a time, not a month")),
         Form::Exact | Form::TimeOfDay => (Subject::Time(at), at),
     };
     let existed = |job: &&Job| {

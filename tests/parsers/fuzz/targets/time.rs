@@ -53,6 +53,7 @@ fn check_moment(text: &str, now: Wall, direction: Direction) {
                 assert!((parsed.at.0 - now.0).abs() <= 2 * 86_400_000, "{parsed:?}");
             }
             Form::Day { end } => assert!(parsed.at <= end.wall(), "{parsed:?}"),
+            Form::Month { end } => assert!(parsed.at.second() <= end, "{text:?}"),
             Form::Exact => {}
         }
     }
