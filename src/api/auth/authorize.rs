@@ -61,7 +61,7 @@ const ALLOWED_FIELDS: &str =
     "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Range";
 /// Fields of responses that pages may see in addition to [`RESPONSE_FIELDS`].
 const MORE_FIELDS: &str =
-    "Content-Range, X-Stale, X-Whom, X-Audit-Last, X-Audit-Next, X-Audit-Pending";
+    "Content-Range, X-Stale, X-Whom, X-Audit-Age, X-Audit-Last, X-Audit-Next, X-Audit-Pending";
 /// How long a browser may remember what is allowed, in seconds.
 const MAX_AGE: &str = "600";
 

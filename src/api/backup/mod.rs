@@ -530,6 +530,9 @@ impl Restore {
         let stored = if draft.has_mask() { view.state.job_named(&name) } else { None };
         let stored = stored.and_then(|job| Spec::from_bytes(&job.spec).ok());
         let job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
+        if kept == Kept::default() {
+            job.spec().check_new(view.state.job_named(&name).map(|job| &*job.spec))?;
+        }
         let times = Times { mark: kept.decided_until, anchor: kept.anchor };
         let put = editor.put_or_keep(view, &job, times)?.into_inner();
         if stored.is_some() || !editor.is_admin {

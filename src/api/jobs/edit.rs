@@ -110,6 +110,8 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     let sent = if may_take_over { Some(draft.clone()) } else { None };
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
     let job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
+    let checked = job.spec().check_new(stored.map(|job| &*job.spec));
+    checked.map_err(|error| ApiError::from(error).of_job(&name))?;
     if let Some(sent) = &sent
         && let Some(old) = &old
     {

@@ -1,9 +1,11 @@
 //! Tests whether the recipients of a job can be reached.
 
 use bellwether_base::ident::JobId;
+use bellwether_core::job::fields::recipient::Recipient;
 use bellwether_core::json::object::ToJson;
 use bellwether_http::Response;
 
+use super::recipients::KnownRecipients;
 use crate::response::pretty;
 use crate::types::NotifyResult;
 use crate::{ApiAction, Call, Handled};
@@ -17,13 +19,17 @@ pub struct NotificationTest {
     pub sends: bool,
     /// Whether the JSON is indented for people (`?pretty`).
     pub(crate) is_pretty: bool,
+    /// The recipients that the response may name.
+    pub(crate) known: KnownRecipients,
 }
 
 /// What became of a test message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NotificationTestResult {
-    /// The recipient, without what may be secret.
-    pub to: String,
+    /// The recipient.
+    pub to: Recipient,
+    /// Whether the job names the recipient, not the settings.
+    pub is_of_job: bool,
     /// Whether the message was delivered, or why not. `None` if nothing was sent.
     pub result: Option<Result<(), String>>,
     /// What casts doubt on a delivery; usually empty.
@@ -31,12 +37,20 @@ pub struct NotificationTestResult {
 }
 
 impl NotificationTestResult {
-    fn object(&self) -> NotifyResult<'_> {
-        let reason = self.result.as_ref().and_then(|result| result.as_ref().err());
+    fn object(&self, known: KnownRecipients) -> NotifyResult<'_> {
+        let failure = self.result.as_ref().and_then(|result| result.as_ref().err());
+        let stand_in = known.stand_in(&self.to, self.is_of_job);
+        // A reason quotes the recipient, or what that has printed.
+        let reason = match (stand_in, failure) {
+            (None, _) => failure.unwrap_or(&self.remark).as_str(),
+            (Some(_), Some(_)) => "the reason is hidden like the recipient",
+            (Some(_), None) if self.remark.is_empty() => "",
+            (Some(_), None) => "the request was redirected",
+        };
         NotifyResult {
-            to: self.to.as_str().into(),
+            to: stand_in.map_or_else(|| self.to.label(), str::to_owned).into(),
             delivered: self.result.as_ref().map(Result::is_ok),
-            reason: reason.unwrap_or(&self.remark).as_str().into(),
+            reason: reason.into(),
         }
     }
 }
@@ -44,7 +58,7 @@ impl NotificationTestResult {
 impl NotificationTest {
     /// The response with what became of each message.
     pub fn response(&self, results: &[NotificationTestResult]) -> Response {
-        let json = Vec::from_iter(results.iter().map(NotificationTestResult::object)).to_json();
+        let json = Vec::from_iter(results.iter().map(|result| result.object(self.known))).to_json();
         let mut response = Response::json(200, json);
         if self.is_pretty {
             pretty::indent(&mut response);
@@ -56,5 +70,6 @@ impl NotificationTest {
 /// Sends a test to everybody who is notified about a job.
 pub(crate) fn test(call: &Call<'_>) -> Handled {
     let job = call.job()?.id;
-    Ok(ApiAction::TestNotifications(NotificationTest { job, sends: true, is_pretty: false }))
+    let known = KnownRecipients::of(call.view, call.job_style().secrets);
+    Ok(ApiAction::TestNotifications(NotificationTest { job, sends: true, is_pretty: false, known }))
 }

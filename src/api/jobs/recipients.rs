@@ -2,7 +2,9 @@
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
-use bellwether_core::job::fields::recipient::{OWNER, Recipient, names_owner, recipients};
+use bellwether_core::job::fields::recipient::{
+    OWNER, Recipient, names_owner, program_label, recipients,
+};
 use bellwether_core::job::shell_words::command_words;
 use bellwether_core::job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
 
@@ -11,6 +13,31 @@ use crate::ApiView;
 /// How long a notification waits before it is shown, in milliseconds. Normally it may wait for a
 /// minute, to share a message with others.
 const SHOWN_AFTER_MS: i64 = 90_000;
+
+/// Which recipients a caller may know.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct KnownRecipients {
+    /// Programs and webhooks, which are secrets.
+    secret: bool,
+    /// Those in the settings, which no scope contains.
+    of_settings: bool,
+}
+
+impl KnownRecipients {
+    pub(crate) fn of(view: &ApiView<'_>, sees_secrets: bool) -> Self {
+        Self { secret: sees_secrets, of_settings: !view.scope.is_limited() }
+    }
+
+    /// What stands for `recipient`; `None` if the caller may know it.
+    pub(super) fn stand_in(self, recipient: &Recipient, is_of_job: bool) -> Option<&'static str> {
+        match recipient {
+            _ if !is_of_job && !self.of_settings => Some("a recipient of the agent"),
+            Recipient::Command(_) if !self.secret => Some("a program"),
+            Recipient::Webhook(_) if !self.secret => Some("a webhook"),
+            Recipient::Mail(_) | Recipient::Command(_) | Recipient::Webhook(_) => None,
+        }
+    }
+}
 
 /// What a node has to deliver messages with.
 #[derive(Clone, Copy)]
@@ -41,7 +68,7 @@ impl DeliveryTools<'_> {
             return None;
         }
         let to = quoted(&recipient.label());
-        let program = quoted(&program);
+        let program = quoted(&program_label(&program));
         Some(format!("notify: nothing reaches {to}, because {node} has no {program}{remedy}"))
     }
 }
@@ -71,6 +98,7 @@ pub(super) fn undelivered_to(
     view: &ApiView<'_>,
     to: RecipientId,
     job: Option<JobId>,
+    sees_secrets: bool,
 ) -> Option<UndeliveredNotification> {
     let state = view.state;
     let now = view.now.wall;
@@ -79,7 +107,10 @@ pub(super) fn undelivered_to(
     let shown = |subject, since, ends_alert| {
         let recipient = state.recipient(view.notification_rules, (subject, to), ends_alert)?;
         let job_name = state.notified_name((subject, to)).unwrap_or_default().to_owned().into();
-        Some(UndeliveredNotification { job_name, to: recipient.label().into(), since })
+        let is_of_job = view.job(subject).is_some_and(|job| recipient.is_of_job(&job.spec));
+        let stand_in = KnownRecipients::of(view, sees_secrets).stand_in(&recipient, is_of_job);
+        let to = stand_in.map_or_else(|| recipient.label(), str::to_owned).into();
+        Some(UndeliveredNotification { job_name, to, since })
     };
     let given_up = state.notifications().given_up().get(&to);
     let given_up = given_up.filter(|one| now < one.until && is_wanted(one.job));

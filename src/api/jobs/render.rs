@@ -57,7 +57,7 @@ pub(crate) fn job(
     style: JobStyle,
 ) -> Vec<u8> {
     let totals = totals(view, job, warnings, &|tags| has_node(view, tags));
-    let totals = RunTotals { undelivered: undelivered_about(view, job), ..totals };
+    let totals = RunTotals { undelivered: undelivered_about(view, job, style), ..totals };
     rendered(&style.definition(job), &totals)
 }
 
@@ -212,7 +212,11 @@ fn dependents(view: &ApiView<'_>, job: &Job) -> Vec<JsonStr<'static>> {
 }
 
 /// The oldest notification about `job` for each recipient that should have got it by now.
-pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<UndeliveredNotification> {
+pub(super) fn undelivered_about(
+    view: &ApiView<'_>,
+    job: &Job,
+    style: JobStyle,
+) -> Vec<UndeliveredNotification> {
     let notifications = view.state.notifications();
     if notifications.recipients().next().is_none() && notifications.given_up().is_empty() {
         return Vec::new();
@@ -221,15 +225,22 @@ pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<Undelivere
     let named = rules.iter().flat_map(recipients).map(|to| to.id());
     let others = notifications.deferred().chain(notifications.given_up().keys().copied());
     let all: BTreeSet<RecipientId> = named.chain(others).collect();
-    all.into_iter().filter_map(|to| undelivered_to(view, to, Some(job.id))).collect()
+    all.into_iter().filter_map(|to| undelivered_to(view, to, Some(job.id), style.secrets)).collect()
 }
 
 /// The oldest notification for each recipient that should have got it by now, for at most `max` of
 /// them.
-pub fn undelivered(view: &ApiView<'_>, max: usize) -> Vec<UndeliveredNotification> {
+pub fn undelivered(
+    view: &ApiView<'_>,
+    max: usize,
+    style: JobStyle,
+) -> Vec<UndeliveredNotification> {
     let notifications = view.state.notifications();
     let waiting = notifications.recipients().take(RECIPIENTS_MAX);
     let all: BTreeSet<RecipientId> =
         waiting.chain(notifications.given_up().keys().copied()).collect();
-    all.into_iter().filter_map(|to| undelivered_to(view, to, None)).take(max).collect()
+    all.into_iter()
+        .filter_map(|to| undelivered_to(view, to, None, style.secrets))
+        .take(max)
+        .collect()
 }

@@ -10,10 +10,11 @@ use crate::error::ApiError;
 use crate::{Call, conflict};
 
 /// The keys that neither change what a run does, nor send its output anywhere.
-const HARMLESS: [&str; 10] = [
+const HARMLESS: [&str; 11] = [
     "name",
     "schedule",
     "timezone",
+    "zone",
     "run_on",
     "disabled",
     "disabled_reason",

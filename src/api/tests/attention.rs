@@ -1,5 +1,7 @@
 //! Tests of the list of jobs that need someone.
 
+use serde_json::{Value, json};
+
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::fields::recipient::Recipient;
 
@@ -152,6 +154,48 @@ fn notices_that_wait_for_long_are_shown_with_their_recipient() {
         let summary = world.body("GET /v1/summary", 200);
         let found = summary["undelivered"].as_array().unwrap();
         assert_eq!(found.len(), if is_late { 2 } else { 0 }, "{summary}");
+    }
+    world.peer = peer(Some(Role::Read));
+    world.talk(&[
+        ("GET /v1/jobs/b", r#"200 | ~ "to":"a webhook" | ! example.org"#),
+        ("GET /v1/summary", r#"200 | ~ "to":"ops@example.org" | ! https://example.org"#),
+    ]);
+    world.peer.scope = Scope::default().with_jobs("a").unwrap();
+    world.talk(&[("GET /v1/jobs/a", r#"200 | ~ "to":"a recipient of the agent" | ! ops@"#)]);
+}
+
+#[test]
+fn a_test_names_only_the_recipients_that_the_caller_may_know() {
+    let mut world = World::new();
+    world.body(&put("a", ""), 201);
+    let results = [
+        (Recipient::Mail("ann".into()), true),
+        (Recipient::Command("/bin/tell hush".into()), true),
+        (Recipient::Webhook("https://h/hush".into()), true),
+        (Recipient::Mail("ops".into()), false),
+    ];
+    let results = results.map(|(to, is_of_job)| {
+        let result = Some(Err(format!("{} fails", to.label())));
+        NotificationTestResult { to, is_of_job, result, remark: String::new() }
+    });
+    let limited = Scope::default().with_jobs("a").unwrap();
+    let of_agent = "a recipient of the agent";
+    for (role, scope, wanted) in [
+        (Role::Write, Scope::default(), ["ann", "/bin/tell", "https://h", "ops"]),
+        (Role::Run, Scope::default(), ["ann", "a program", "a webhook", "ops"]),
+        (Role::Write, limited.clone(), ["ann", "/bin/tell", "https://h", of_agent]),
+        (Role::Run, limited, ["ann", "a program", "a webhook", of_agent]),
+    ] {
+        let caller = Caller { scope, ..peer(Some(role)) };
+        let action = handle(world.view(), &request("POST /v1/jobs/a/notify-test"), &caller);
+        let ApiAction::TestNotifications(test) = action else { panic!("{role:?} may test") };
+        let Body::Bytes(body) = test.response(&results).body else { panic!("it is short") };
+        let shown: Value = serde_json::from_slice(&body).unwrap();
+        for (at, to) in wanted.into_iter().enumerate() {
+            let hidden = "the reason is hidden like the recipient".to_owned();
+            let reason = if to.starts_with("a ") { hidden } else { format!("{to} fails") };
+            assert_eq!(shown[at], json!({"to": to, "delivered": false, "reason": reason}));
+        }
     }
 }
 

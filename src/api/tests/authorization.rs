@@ -181,3 +181,43 @@ fn what_a_reader_exports_has_no_secret_and_can_be_applied() {
         (&apply, "400 | ~ has a masked"),
     ]);
 }
+
+#[test]
+fn the_secrets_of_a_request_stay_masked_when_the_job_becomes_a_command() {
+    let mut world = upgraded();
+    let job = r#"{"name":"a","schedule":"@daily","executor":"http","executor_config":{
+        "url":"http://u:hunter2@h/","headers":"[\"K: hunter2\"]","Headers":"hunter2",
+        "header":"hunter2","URL":"http://u:hunter2@h/","method":"PUT"}}"#;
+    world.body(&format!("POST /v1/jobs\n\n{job}"), 201);
+    world.body("PATCH /v1/jobs/a\n\n{\"executor\":\"shell\",\"command\":\"true\"}", 201);
+    world.peer = peer(Some(Role::Read));
+    for path in ["/v1/jobs", "/v1/jobs/a", "/v1/jobs/a?fields=file", "/v1/jobs/a/versions"] {
+        world.talk(&[(&format!("GET {path}"), "200 | ~ u:********@h/ | ~ PUT | ! hunter2")]);
+    }
+    let masked = world.body("GET /v1/jobs/a", 200);
+    world.peer = peer(Some(Role::Write));
+    world.talk(&[(&format!("PUT /v1/jobs/a\n\n{masked}"), "201 | X-Unchanged: true")]);
+}
+
+#[test]
+fn only_a_backup_brings_a_deceptive_name_or_a_url_that_cannot_work() {
+    let request = r#""executor":"http","executor_config":{"url":"http://u:hunter/2@h/"}"#;
+    for (name, keys, why) in [
+        ("b\u{430}ckup", r#""command":"true""#, "mixes Latin and Cyrillic"),
+        ("a", request, "in its password"),
+        ("a", r#""command":"true","notify":{"webhook":"http://u:hunter#2@h/"}"#, "in its password"),
+    ] {
+        let mut world = upgraded();
+        let job = |more: &str| format!(r#"{{"name":"{name}","schedule":"@daily",{keys}{more}}}"#);
+        let refused = format!("400 | ~ {why} | ! hunter");
+        world.talk(&[
+            (&format!("POST /v1/jobs\n\n{}", job("")), &refused),
+            (&format!("POST /v1/restore\n\n{}", job("")), &refused),
+            (&format!("POST /v1/restore\n\n{}", job(r#","success_count":1"#)), "200"),
+            (&format!("POST /v1/jobs\n\n{}", job(r#","note":"x""#)), "201"),
+            (&format!("POST /v1/restore\n\n{}", job(r#","note":"y""#)), "200 | ~ replaced"),
+        ]);
+        world.peer = peer(Some(Role::Read));
+        world.talk(&[("GET /v1/jobs", "200 | ! hunter")]);
+    }
+}

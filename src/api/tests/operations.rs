@@ -122,6 +122,8 @@ fn the_leader_says_what_a_run_without_a_process_waits_for() {
     world.talk(&[
         (run, &reason("it waits until its node accepts it\"")),
         ("GET /v1/jobs/a/executions/6-n2-1", &reason("its node cannot be reached\"")),
+        (run, "200 | ! held_up"),
+        ("GET /v1/jobs/a/executions/6-n2-1", "200 | ~ \"held_up\":true"),
         ("POST /v1/jobs/a/run", "200 | X-Execution-Group: 7"),
         (run, &reason("it waits until its node accepts it; 2 runs wait in all\"")),
     ]);

@@ -136,10 +136,13 @@ pub struct AuditedChange {
     pub after: Vec<u8>,
     /// The other values of the request.
     pub details: AuditDetails,
+    /// Whether all servers had [`Feature::MasksByKey`](crate::job::Feature::MasksByKey).
+    pub masks_by_key: bool,
 }
 
 impl From<AuditEvent> for AuditedChange {
-    fn from(AuditEvent { number, entry, before, after, details }: AuditEvent) -> Self {
+    fn from(event: AuditEvent) -> Self {
+        let AuditEvent { number, entry, before, after, details, masks_by_key } = event;
         let bytes = |spec: Option<std::rc::Rc<[u8]>>| spec.as_deref().unwrap_or_default().to_vec();
         Self {
             number,
@@ -147,6 +150,7 @@ impl From<AuditEvent> for AuditedChange {
             before: bytes(before),
             after: bytes(after),
             details,
+            masks_by_key,
         }
     }
 }
@@ -159,12 +163,13 @@ impl AuditedChange {
 
     pub(super) fn into_entry(self) -> LogEntry {
         let log = self.log();
+        let mask = if self.masks_by_key { Spec::masked } else { Spec::masked_by_executor };
         let AuditEntry { index, wall, actor, action, subject } = self.entry;
         LogEntry {
             action: action.name().into(),
             name: subject.into(),
             version: index.0,
-            changes: changes(&self.before, &self.after),
+            changes: masked_changes(&self.before, &self.after, mask),
             rolled_back_to: self.details.rolled_back_to,
             scheduled_for: self.details.due.map(Second::wall),
             until: self.details.until.map(Second::wall),
@@ -222,6 +227,13 @@ impl LogEntry {
 /// The keys in which two canonical definitions differ. A secret that has changed is listed, with
 /// its values masked.
 pub fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
+    masked_changes(before, after, Spec::masked)
+}
+
+fn masked_changes(before: &[u8], after: &[u8], mask: fn(&Spec) -> Spec) -> Vec<KeyChange> {
+    let without_secrets = |definition: &[u8]| {
+        Spec::from_bytes(definition).map(|spec| object(&mask(&spec).to_bytes())).unwrap_or_default()
+    };
     let old = object(before);
     let new = object(after);
     let mut masked = None;
@@ -269,8 +281,4 @@ fn shown_or_mask(value: &Value, shown: &Value) -> Value {
 
 fn object(definition: &[u8]) -> Map<String, Value> {
     serde_json::from_slice(definition).unwrap_or_default()
-}
-
-fn without_secrets(definition: &[u8]) -> Map<String, Value> {
-    Spec::from_bytes(definition).map(|spec| object(&spec.masked().to_bytes())).unwrap_or_default()
 }

@@ -66,6 +66,8 @@ pub enum Feature {
     Persons,
     /// The hash of a request with an idempotency key includes its whole path.
     WholeKeys,
+    /// The audit log masks the secrets in `executor_config` whatever the executor is.
+    MasksByKey,
 }
 
 impl Feature {
@@ -93,7 +95,8 @@ impl Feature {
             | Self::Revocation
             | Self::FullAudit
             | Self::Persons
-            | Self::WholeKeys => 9,
+            | Self::WholeKeys
+            | Self::MasksByKey => 9,
         }
     }
 

@@ -3,8 +3,10 @@
 use std::ops::Range;
 
 use super::error::DefinitionError;
-use super::fields::http::{URL, get};
+use super::fields::config::{HEADERS, URL};
+use super::fields::http::get;
 use super::fields::process::Executor;
+use super::fields::url::password;
 use super::fields::value::{MASK, check_text};
 use super::spec::{FIELDS, PAYLOAD_MAX_BYTES, Spec};
 
@@ -18,34 +20,48 @@ impl Spec {
                 *text = MASK.into();
             }
         }
-        mask_password(&mut shown);
+        mask_password(&mut shown, password);
         shown.sent = self.sent.masked();
+        shown
+    }
+
+    /// The definition as servers without [`Feature::MasksByKey`](super::Feature::MasksByKey) mask
+    /// it. Only for the lines of the audit log that they write too; it must never change.
+    pub(crate) fn masked_by_executor(&self) -> Self {
+        let mut shown = Self { executor_config: self.executor_config.clone(), ..self.masked() };
+        if self.executor == Executor::Http {
+            if let Some(headers) = shown.executor_config.get_mut(HEADERS) {
+                *headers = MASK.into();
+            }
+            mask_password(&mut shown, well_formed_password);
+        }
         shown
     }
 }
 
-/// Replaces the password in the URL of an HTTP job by [`MASK`].
-fn mask_password(spec: &mut Spec) {
-    if let (Some(password), Some(url)) = (password(spec), spec.executor_config.get_mut(URL)) {
+fn mask_password(spec: &mut Spec, find: fn(&str) -> Option<Range<usize>>) {
+    if let Some(url) = spec.executor_config.get_mut(URL)
+        && let Some(password) = find(url)
+    {
         url.replace_range(password, MASK);
     }
 }
 
-/// Replaces a [`MASK`] in the URL of an HTTP job by the password that `stored` has.
+/// Replaces a [`MASK`] in the URL of a job by the password that `stored` has.
 ///
 /// # Errors
 /// If `stored` has no password for the same scheme, user and host.
 pub(super) fn unmask_password(spec: &mut Spec, stored: &Spec) -> Result<(), DefinitionError> {
     let url = get(spec, URL);
     let old_url = get(stored, URL);
-    let Some(mask) = password(spec).filter(|password| url[password.clone()] == *MASK) else {
+    let Some(mask) = password(url).filter(|password| url[password.clone()] == *MASK) else {
         return Ok(());
     };
     let account = |url: &str, password: &Range<usize>| {
         let host = url[password.end..].split(['/', '?', '#']).next().unwrap_or_default();
         [&url[..password.start], host].concat()
     };
-    let Some(old) = password(stored).filter(|old| account(old_url, old) == account(url, &mask))
+    let Some(old) = password(old_url).filter(|old| account(old_url, old) == account(url, &mask))
     else {
         let detail = "has a masked password, but no stored one for this user and host";
         return Err(invalid(detail));
@@ -56,12 +72,7 @@ pub(super) fn unmask_password(spec: &mut Spec, stored: &Spec) -> Result<(), Defi
     Ok(())
 }
 
-/// The position of the password in the URL of an HTTP job; `None` if it has none.
-fn password(spec: &Spec) -> Option<Range<usize>> {
-    if spec.executor != Executor::Http {
-        return None;
-    }
-    let url = get(spec, URL);
+fn well_formed_password(url: &str) -> Option<Range<usize>> {
     let start = url.find("://")? + "://".len();
     let authority = url[start..].split(['/', '?', '#']).next()?;
     let (credentials, _) = authority.rsplit_once('@')?;
@@ -87,6 +98,8 @@ mod tests {
             ("http://u:secret@h/?k=1", "http://u:********@h/?k=1"),
             ("https://u:a:b@c@h:81", "https://u:********@h:81"),
             (" http://:é@[::1]#a@b", " http://:********@[::1]#a@b"),
+            ("http://svc:kJ8/x9Qz@host/", "http://svc:********@host/"),
+            ("http://svc:a#b@host/", "http://svc:********@host/"),
             ("http://u@h:81/a:b@c", "http://u@h:81/a:b@c"),
             ("http://h:81?mail=a:b@c", "http://h:81?mail=a:b@c"),
         ] {

@@ -18,6 +18,7 @@ pub mod fields;
 pub mod format;
 mod lock;
 mod mask;
+mod new;
 pub mod shell_words;
 pub mod spec;
 mod valid;

@@ -16,12 +16,13 @@ use bellwether_base::time::Wall;
 
 use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
+use super::fields::config::secret_texts;
 use super::fields::expression::config_schema;
 use super::fields::limits::Limits;
 use super::fields::lock::{LockScope, SLOTS_MAX};
 use super::fields::notify::{self, NotificationRule};
 use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
-use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user, secret_headers};
+use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user};
 use super::fields::processors::Processors;
 use super::fields::secrets::Secrets;
 use super::fields::success_codes::SuccessCodes;
@@ -250,7 +251,7 @@ job_fields! {
     /// `total_memory`, and with `"executor": "http"` the request; other keys are stored unchanged.
     executor_config: Texts = Texts::new(), CONFIG, "{}", is_secret = true,
         schema = |json| config_schema(json, VALUE_MAX_BYTES),
-        texts = |spec| secret_headers(spec.executor, &mut spec.executor_config),
+        texts = |spec| secret_texts(&mut spec.executor_config),
         example = r#"{"command": "true", "timeout": "60s"}"#;
     /// Whether the job is deleted after its first success, together with its history.
     ephemeral: bool = false, (), "false", schema = |_| 2, example = "true";
@@ -562,7 +563,10 @@ mod tests {
             assert!(hidden.all(|(command, url)| ["", MASK].contains(&command) && url == MASK));
             let env = spec.env.clone();
             let notify = spec.notify.clone();
-            assert_eq!(Spec { env, notify, ..masked }, spec, "seed {seed}");
+            let mut config = masked.executor_config.iter();
+            assert!(config.all(|(key, text)| key == "url" || text == MASK), "seed {seed}");
+            let executor_config = spec.executor_config.clone();
+            assert_eq!(Spec { env, notify, executor_config, ..masked }, spec, "seed {seed}");
         }
     }
 }

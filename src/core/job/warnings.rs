@@ -10,7 +10,7 @@ use bellwether_base::exec::SHELL_COMMANDS;
 use bellwether_base::exec::secret::DIRECTORY_VARIABLE;
 use bellwether_base::text::{character, nearest, quoted, shown_name};
 
-use super::fields::http;
+use super::fields::config::REQUEST_KEYS;
 use super::fields::mailbox::mailboxes;
 use super::fields::policy::{Catchup, Concurrency, RunOn};
 use super::fields::process::{Executor, RUN_VARIABLES};
@@ -183,7 +183,7 @@ pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<St
         let key = shown_name(key);
         warnings.push(format!("{key}: is ignored, because no job has this key{suggestion}"));
     }
-    let request: &[&str] = if spec.executor == Executor::Http { &http::KEYS } else { &[] };
+    let request: &[&str] = if spec.executor == Executor::Http { &REQUEST_KEYS } else { &[] };
     let is_unused =
         |(key, value): &(&String, &String)| !value.is_empty() && !request.contains(&key.as_str());
     for (key, _) in spec.executor_config.iter().filter(is_unused) {
@@ -282,6 +282,11 @@ fn unexpanded(text: &str, spec: &Spec) -> Option<String> {
         is_known(name).then(|| format!("${name}"))
     });
     let what = match variable {
+        // Its value differs from run to run.
+        Some(variable) if variable[1..] == *DIRECTORY_VARIABLE => {
+            let remedy = "use it in command instead, with \"shell\": true";
+            return Some(format!("\"{variable}\" is not expanded; {remedy}"));
+        }
         Some(variable) => variable,
         None if text == "~" || text.starts_with("~/") => "~".to_owned(),
         None => return None,

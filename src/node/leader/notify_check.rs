@@ -39,7 +39,7 @@ struct RunningTest {
     test: NotificationTest,
     until: Mono,
     /// The process for each recipient.
-    messages: Vec<(RunId, Recipient, NotificationTestResult)>,
+    messages: Vec<(RunId, NotificationTestResult)>,
 }
 
 impl Leader {
@@ -53,11 +53,9 @@ impl Leader {
         if self.notification_tests.running.len() >= TESTS_MAX {
             return cx.reply(request, overloaded_by("too many test notifications are in progress"));
         }
-        let rules = cx
-            .replica
-            .state()
-            .job(test.job)
-            .map(|job| notification::rules(&job.spec, &cx.local.settings.notifications.rules));
+        let spec = cx.replica.state().job(test.job).map(|job| job.spec.clone());
+        let defaults = &cx.local.settings.notifications.rules;
+        let rules = spec.as_ref().map(|spec| notification::rules(spec, defaults));
         let rules = rules.unwrap_or_default();
         let recipients: Vec<Recipient> = rules.iter().flat_map(notification::recipients).collect();
         let mut messages = Vec::new();
@@ -65,7 +63,8 @@ impl Leader {
             self.notification_tests.sent = self.notification_tests.sent.wrapping_add(1);
             let run = notification::test_run(cx.local.me(), self.notification_tests.sent);
             let mut result = NotificationTestResult {
-                to: recipient.label(),
+                to: recipient.clone(),
+                is_of_job: spec.as_ref().is_some_and(|spec| recipient.is_of_job(spec)),
                 result: None,
                 remark: String::new(),
             };
@@ -84,7 +83,7 @@ impl Leader {
                 );
                 start_delivery(cx, run, delivery);
             }
-            messages.push((run, recipient, result));
+            messages.push((run, result));
         }
         let until = cx.now.mono + TIMEOUT;
         self.notification_tests.running.push(RunningTest { request, test, until, messages });
@@ -94,10 +93,11 @@ impl Leader {
     /// Responds to the tests whose messages are all delivered or given up.
     pub(super) fn respond_to_tests(&mut self, cx: &mut Context<'_>) {
         for running in &mut self.notification_tests.running {
-            for (run, recipient, message) in &mut running.messages {
+            for (run, message) in &mut running.messages {
                 if message.result.is_some() || !running.test.sends {
                     continue;
                 }
+                let recipient = &message.to;
                 let outcome = |process| {
                     notification::outcome(process, recipient, &cx.local.settings.notifications)
                 };

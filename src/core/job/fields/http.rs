@@ -9,29 +9,13 @@ use std::ops::Range;
 
 use bellwether_base::text::quoted;
 
+use super::config::{HEADERS, URL};
 use super::expression;
-use super::process::{Executor, HEADERS};
+use super::process::Executor;
 use super::value;
 use crate::job::error::DefinitionError;
 use crate::job::spec::Spec;
 use crate::job::spec::reader::SpecReader;
-
-/// The keys in `executor_config` that have a meaning only here.
-pub(in crate::job) const KEYS: [&str; 11] = [
-    URL,
-    "method",
-    HEADERS,
-    "body",
-    "expectCode",
-    "expectBody",
-    "debug",
-    "tlsNoVerifyPeer",
-    "tlsCertificateFile",
-    "tlsCertificateKeyFile",
-    "tlsRootCAsFile",
-];
-/// The key in `executor_config` with the URL.
-pub(in crate::job) const URL: &str = "url";
 
 pub use bellwether_base::exec::CURL;
 

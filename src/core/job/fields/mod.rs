@@ -3,6 +3,7 @@
 //! [`value`] says what each type must do, and has the simple ones. The other files have the types
 //! of one field or of a few related ones.
 
+pub(super) mod config;
 pub mod expression;
 pub mod http;
 pub mod limits;
@@ -17,4 +18,5 @@ pub mod request;
 pub mod secrets;
 pub mod success_codes;
 mod unicode;
+pub(super) mod url;
 pub mod value;

@@ -4,12 +4,10 @@ use serde_json::{Value, json};
 
 use bellwether_base::text::quoted;
 
-use super::value::{FieldType, Invalid, Texts, Word, check_text};
+use super::value::{FieldType, Invalid, Word, check_text};
 use crate::job::error::DefinitionError;
 use crate::json::write::push_text;
 
-/// The key of the headers of an HTTP request.
-pub(super) const HEADERS: &str = "headers";
 /// Longest path, in bytes: PATH_MAX of Linux without the final NUL.
 pub(in crate::job) const PATH_MAX_BYTES: usize = 4_095;
 
@@ -36,17 +34,6 @@ pub enum Executor {
 
 impl Word for Executor {
     const WORDS: &'static [(Self, &'static str)] = &[(Self::Shell, "shell"), (Self::Http, "http")];
-}
-
-/// The strings in `executor_config` that clients without the right to see secrets don't get.
-pub(in crate::job) fn secret_headers(
-    executor: Executor,
-    config: &mut Texts,
-) -> Vec<(&'static str, &mut String)> {
-    match config.get_mut(HEADERS) {
-        Some(headers) if executor == Executor::Http => vec![(HEADERS, headers)],
-        Some(_) | None => Vec::new(),
-    }
 }
 
 /// Checks the user of a job. Dkron also takes a group after a colon.

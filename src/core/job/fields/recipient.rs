@@ -6,6 +6,8 @@ use bellwether_base::ident::RecipientId;
 use bellwether_base::rng::stable_hash;
 
 use super::mailbox::mailboxes;
+use super::url::server;
+use super::value::MASK;
 use crate::job::{NotificationRule, SpecReader};
 
 /// A recipient of notifications.
@@ -36,15 +38,33 @@ impl Recipient {
         match self {
             Self::Mail(addresses) => addresses.clone(),
             Self::Command(command) => {
-                command.split_whitespace().next().unwrap_or_default().to_owned()
+                program_label(command.split_whitespace().next().unwrap_or_default())
             }
             Self::Webhook(url) => {
-                let (scheme, rest) = url.split_once("://").unwrap_or_default();
-                let server = rest.split(['/', '?', '#']).next().unwrap_or_default();
-                let server = server.rsplit('@').next().unwrap_or_default();
-                format!("{scheme}://{server}")
+                let (scheme, _) = url.split_once("://").unwrap_or_default();
+                format!("{scheme}://{}", server(url))
             }
         }
+    }
+
+    /// Whether the recipient comes from the stored definition `spec`, not from the settings.
+    pub fn is_of_job(&self, spec: &[u8]) -> bool {
+        let rules = own_rules(spec);
+        match self {
+            // A deferred mail goes to some of the addresses of a rule.
+            Self::Mail(_) => !rules.is_empty(),
+            Self::Command(_) | Self::Webhook(_) => {
+                rules.iter().flat_map(recipients).any(|own| own == *self)
+            }
+        }
+    }
+}
+
+/// The first word of a command, without its value if it is meant to set a variable.
+pub fn program_label(word: &str) -> String {
+    match word.split_once('=') {
+        Some((name, _)) if !name.contains('/') => format!("{name}={MASK}"),
+        Some(_) | None => word.to_owned(),
     }
 }
 
@@ -116,6 +136,18 @@ pub fn recipients(rule: &NotificationRule) -> impl Iterator<Item = Recipient> + 
 mod tests {
     use super::*;
     use crate::job::Spec;
+
+    #[test]
+    fn a_label_has_no_secret() {
+        for (recipient, wanted) in [
+            (Recipient::Command("/opt/a=b/tell --token hush".into()), "/opt/a=b/tell"),
+            (Recipient::Command("TOKEN=hu/sh tell".into()), "TOKEN=********"),
+            (Recipient::Webhook("https://u:hush@h:81/hush".into()), "https://h:81"),
+            (Recipient::Webhook("https://u:hu/sh@h/".into()), "https://h"),
+        ] {
+            assert_eq!(recipient.label(), wanted);
+        }
+    }
 
     #[test]
     fn stored_rules_can_be_read_by_themselves() {

@@ -191,8 +191,9 @@ fn sent(rest: &[u8]) -> Option<CompactObject<'_>> {
 /// The canonical form of the same definition without its secrets, see [`Spec::masked`].
 pub fn masked(stored: &[u8]) -> Cow<'_, [u8]> {
     let mut spec = SpecReader::new(stored);
-    let has_secrets =
-        !spec.executor().is_default() || !spec.env().is_default() || !spec.notify().is_default();
+    let has_secrets = !spec.executor_config().is_default()
+        || !spec.env().is_default()
+        || !spec.notify().is_default();
     if !has_secrets && values(stored).1 == b"}" {
         return stored.into();
     }

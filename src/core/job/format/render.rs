@@ -72,7 +72,8 @@ json_struct! {
     pub struct UndeliveredNotification {
         /// The name of the job.
         pub job_name: JsonStr<'static>,
-        /// Who is to get it: mail addresses, a program, or the server of a URL.
+        /// Who is to get it: mail addresses, a program, or the server of a URL. Only its kind if
+        /// the caller may not know it.
         pub to: JsonStr<'static>,
         /// Since when it has been waiting.
         #[serde(with = "rfc3339")]

@@ -37,6 +37,8 @@ pub struct AuditEvent {
     pub after: Option<Rc<[u8]>>,
     /// The other values of the request.
     pub details: AuditDetails,
+    /// Whether all servers had [`Feature::MasksByKey`](crate::job::Feature::MasksByKey).
+    pub masks_by_key: bool,
 }
 
 /// The values of a request that only the audit log has.

@@ -157,7 +157,9 @@ impl State {
             *count = count.saturating_add(1);
             let number = *count;
             let entry = Rc::clone(&entry);
-            self.events.audit_events.push(AuditEvent { number, entry, before, after, details });
+            let masks_by_key = self.supports(Feature::MasksByKey);
+            let event = AuditEvent { number, entry, before, after, details, masks_by_key };
+            self.events.audit_events.push(event);
         } else if !has_log && self.audit.len() >= AUDIT_MAX {
             self.audit.pop();
         }

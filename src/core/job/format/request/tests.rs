@@ -989,6 +989,11 @@ fn new_jobs_get_warnings_about_probable_mistakes() {
         ),
         (r#""env":{"A":"1","B":"x${A}"}"#, "env.B: \"$A\" is not expanded; write the whole value"),
         (r#""env":{"GOPATH":"~/go"}"#, "env.GOPATH: \"~\" is not expanded; write the whole value"),
+        (
+            r#""env":{"PGPASSFILE":"${CREDENTIALS_DIRECTORY}/pgpass"}"#,
+            "env.PGPASSFILE: \"$CREDENTIALS_DIRECTORY\" is not expanded; use it in command \
+             instead, with \"shell\": true",
+        ),
         (r#""env":{"PASSWORD":"a$b$$PATHS~/"}"#, ""),
         (r#""cwd":"/home/$USER""#, "cwd: \"$USER\" is not expanded; write the whole value"),
         (r#""run_on":3"#, ""),

@@ -38,6 +38,7 @@ impl Office {
         let all = bellwether_api::undelivered(
             &self.node.requests.api_view(self.node.view(), None),
             usize::MAX,
+            bellwether_api::JobStyle { secrets: true },
         );
         all.iter().map(|one| format!("{} {}", one.job_name, one.to)).collect()
     }
