@@ -42,7 +42,7 @@ pub use auth::tokens::{
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, Uploader, streamed};
-pub use cluster::audit::{LAST_FIELD, NEXT_FIELD, PENDING_FIELD, audit_page};
+pub use cluster::audit::{AGE_FIELD, LAST_FIELD, NEXT_FIELD, PENDING_FIELD, audit_page};
 pub use cluster::health::{
     LastHeard, NO_COMMIT, NODE_FAILED, NODE_IMPAIRED, Quorum, REDUNDANCY_LOST, listed,
     members_by_impairment,

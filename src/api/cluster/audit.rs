@@ -20,6 +20,8 @@ pub const NEXT_FIELD: &str = "X-Audit-Next";
 pub const LAST_FIELD: &str = "X-Audit-Last";
 /// The header field with the number of newer entries that are not in the files yet.
 pub const PENDING_FIELD: &str = "X-Audit-Pending";
+/// The header field with the node's `audit-age`, in seconds.
+pub const AGE_FIELD: &str = "X-Audit-Age";
 
 /// Most entries in one response.
 const SHOWN_MAX: usize = 1_000;
@@ -66,7 +68,7 @@ pub(crate) fn node(call: &Call<'_>) -> Handled {
 
 /// The response to a search of the audit log, which has found `page` or could not read the files.
 pub fn audit_page(page: Result<AuditPage, String>) -> Response {
-    let AuditPage { lines, next, last, pending } = match page {
+    let AuditPage { lines, next, last, pending, age } = match page {
         Ok(page) => page,
         Err(why) => {
             let message = format!("the audit log cannot be read: {why}");
@@ -76,7 +78,8 @@ pub fn audit_page(page: Result<AuditPage, String>) -> Response {
     let mut response = Response::new(200, Body::Bytes(lines))
         .header("Content-Type", "application/x-ndjson")
         .header(LAST_FIELD, last.to_string())
-        .header(PENDING_FIELD, pending.to_string());
+        .header(PENDING_FIELD, pending.to_string())
+        .header(AGE_FIELD, age.as_secs().to_string());
     if let Some(next) = next {
         response = response.header(NEXT_FIELD, next.to_string());
     }

@@ -57,7 +57,7 @@ detects a log that was truncated, or written anew:
   bellwether audit verify --head audit.head
 
 The exit code is 1 if an entry is changed or missing. No head is printed then, unless the only
-findings are gaps that the chain itself records.",
+findings are gaps that the chain itself records, or the early removal of the oldest entries.",
         )
         .remote(audit::verify),
 ];

@@ -157,7 +157,9 @@ impl Archive {
                 self.log_mut(LogName::Runs).announce(runs);
             }
             AuditTask::Search(id, query) => {
-                let page = storage.and_then(|storage| self.log(query.log).search(storage, &query));
+                let page = storage.and_then(|storage| {
+                    self.log(query.log).search(storage, &query, self.retention.age)
+                });
                 return Some(ArchiveEvent::Page(id, page.map_err(|error| error.to_string())));
             }
             AuditTask::Share(reader) => {
@@ -225,7 +227,7 @@ impl Archive {
         let bound = Bound::After(after);
         let filter = AuditFilter::default();
         let query = AuditQuery { log, bound, count: usize::MAX, filter };
-        let page = self.log(log).search(storage, &query).ok()?;
+        let page = self.log(log).search(storage, &query, self.retention.age).ok()?;
         let mut shared = Vec::new();
         for line in lines(&page.lines) {
             let entry = parse(line)?;

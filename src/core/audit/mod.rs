@@ -24,7 +24,7 @@ pub use archive::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Excerpt, Gap,
 pub use entry::{AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes};
 pub use files::Retention;
 pub use node::{AccessRule, AccessSource, NodeAction, NodeEvent};
-pub use positions::{Position, Positions, PositionsKind};
+pub use positions::{Landmark, Position, Positions, PositionsKind};
 pub use read::{AuditFilter, AuditPage, AuditQuery, Bound, PAGE_BYTES};
 pub use refusals::{Refusal, Refusals, RefusedRequest};
 pub use verify::{Finding, Verifier};

@@ -3,16 +3,26 @@
 //! ```text
 //! head alpha
 //! changes 12 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
+//! age 31622400
+//! kept changes 1 2026-12-26T08:14:03Z
 //! ```
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 use bellwether_base::ident::Digest;
+use bellwether_base::time::Wall;
 
 use super::chain::{from_hex, hash, to_hex, unlink};
 use super::{LogEntry, LogName};
+use crate::cron::civil;
+
+/// The first word in the line of a landmark.
+const KEPT: &str = "kept";
+/// What precedes the age, in seconds.
+const AGE: &str = "age ";
 
 /// The positions in the logs of one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -23,6 +33,21 @@ pub struct Positions {
     pub node: String,
     /// The logs that have a position.
     pub logs: BTreeMap<LogName, Position>,
+    /// How long the logs of a head must keep their entries.
+    pub age: Option<Duration>,
+    /// The landmarks of a head.
+    pub landmarks: Vec<Landmark>,
+}
+
+/// An entry that a log must keep until it is old enough to expire.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Landmark {
+    /// Its log.
+    pub log: LogName,
+    /// Its number.
+    pub number: u64,
+    /// Its time.
+    pub time: Wall,
 }
 
 /// What positions are for. One kind must not replace the other.
@@ -47,7 +72,7 @@ impl PositionsKind {
 impl Positions {
     /// The positions before all entries.
     pub fn new(kind: PositionsKind) -> Self {
-        Self { kind, node: String::new(), logs: BTreeMap::new() }
+        Self { kind, node: String::new(), logs: BTreeMap::new(), age: None, landmarks: Vec::new() }
     }
 }
 
@@ -79,6 +104,12 @@ impl fmt::Display for Positions {
             let hash = hash.map(|hash| format!(" {}", to_hex(&hash))).unwrap_or_default();
             writeln!(f, "{} {number}{hash}", log.name())?;
         }
+        if let Some(age) = self.age {
+            writeln!(f, "{AGE}{}", age.as_secs())?;
+        }
+        for Landmark { log, number, time } in &self.landmarks {
+            writeln!(f, "{KEPT} {} {number} {}", log.name(), civil::format_utc(*time))?;
+        }
         Ok(())
     }
 }
@@ -94,14 +125,32 @@ impl FromStr for Positions {
         let mut kinds = [PositionsKind::Cursor, PositionsKind::Head].into_iter();
         let kind = kinds.find(|kind| kind.name() == word).ok_or(1_usize)?;
         let mut logs = BTreeMap::new();
+        let mut age = None;
+        let mut landmarks = Vec::new();
         for (line, at) in lines.filter(|(line, _)| !line.is_empty()) {
+            if let Some(seconds) = line.strip_prefix(AGE) {
+                age = Some(Duration::from_secs(seconds.trim().parse().map_err(|_| at)?));
+                continue;
+            }
+            if let Some(landmark) = landmark(line) {
+                landmarks.push(landmark);
+                continue;
+            }
             let (log, position) = position(line).ok_or(at)?;
             if logs.insert(log, position).is_some() {
                 return Err(at);
             }
         }
-        Ok(Self { kind, node: node.to_owned(), logs })
+        Ok(Self { kind, node: node.to_owned(), logs, age, landmarks })
     }
+}
+
+fn landmark(line: &str) -> Option<Landmark> {
+    let [KEPT, log, number, time] = Vec::from_iter(line.split_whitespace())[..] else {
+        return None;
+    };
+    let log = LogName::from_name(log)?;
+    Some(Landmark { log, number: number.parse().ok()?, time: civil::parse_rfc3339(time)? })
 }
 
 fn position(line: &str) -> Option<(LogName, Position)> {

@@ -3,6 +3,7 @@
 //! Every number in the range of a search is covered by an entry or by a gap. No filter hides a gap.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use bellwether_base::text::percent_encoded;
 use bellwether_base::time::Wall;
@@ -69,6 +70,8 @@ pub struct AuditPage {
     pub last: u64,
     /// How many newer entries exist that are not in the files yet.
     pub pending: u64,
+    /// How long this node keeps entries, unless the log is full.
+    pub age: Duration,
 }
 
 /// An entry or a gap.
@@ -102,7 +105,12 @@ impl AuditFilter {
 }
 
 impl Log {
-    pub(super) fn search(&self, storage: &dyn Storage, query: &AuditQuery) -> Stored<AuditPage> {
+    pub(super) fn search(
+        &self,
+        storage: &dyn Storage,
+        query: &AuditQuery,
+        age: Duration,
+    ) -> Stored<AuditPage> {
         let last = self.tip.number;
         let pending = self.expected.saturating_sub(self.tip.number);
         let oldest = self.segments.front().map_or(last + 1, |segment| segment.first);
@@ -144,7 +152,13 @@ impl Log {
             }
         }
         let next = if is_forward { wanted.start() - 1 } else { wanted.end() + 1 };
-        Ok(AuditPage { lines: found, next: (!wanted.is_empty()).then_some(next), last, pending })
+        Ok(AuditPage {
+            lines: found,
+            next: (!wanted.is_empty()).then_some(next),
+            last,
+            pending,
+            age,
+        })
     }
 
     /// The size of the segment that should have the entry `at`, and its `wanted` items.

@@ -117,6 +117,7 @@ fn change(number: u64, action: AuditAction) -> AuditedChange {
         before: Vec::new(),
         after: Vec::new(),
         details: AuditDetails::default(),
+        masks_by_key: true,
     }
 }
 
@@ -209,6 +210,31 @@ fn an_entry_names_the_changed_keys_without_their_secrets() {
         let entry = AuditedChange { before, after, ..change(1, AuditAction::Change) }.into_entry();
         let shown = entry.changes.iter().map(|it| format!("{} {} {}", it.key, it.old, it.new));
         assert_eq!(shown.collect::<Vec<_>>().join(", "), wanted);
+    }
+}
+
+#[test]
+fn an_entry_masks_by_key_only_if_all_servers_do() {
+    let shell = r#""command":"x""#;
+    let http = r#""executor":"http""#;
+    for (kind, key, value, by_executor, by_key) in [
+        (shell, "url", "http://u:hush@h/", "http://u:hush@h/", "http://u:********@h/"),
+        (shell, "headers", "hush", "hush", "********"),
+        (http, "headers", "hush", "********", "********"),
+        (http, "Headers", "hush", "hush", "********"),
+        (http, "url", "http://u:hush@h/", "http://u:********@h/", "http://u:********@h/"),
+        (http, "url", "http://u:hu/sh@h/", "http://u:hu/sh@h/", "http://u:********@h/"),
+        (http, "method", "PUT", "PUT", "PUT"),
+    ] {
+        let json = format!(r#"{{"name":"a",{kind},"executor_config":{{"{key}":"{value}"}}}}"#);
+        for (masks_by_key, wanted) in [(false, by_executor), (true, by_key)] {
+            let before = Spec::from_bytes(json.as_bytes()).unwrap().to_bytes();
+            let mut deletion = AuditedChange { before, ..change(1, AuditAction::Delete) };
+            deletion.masks_by_key = masks_by_key;
+            let changes = deletion.into_entry().changes;
+            let found = changes.iter().find(|it| it.key.raw() == format!("executor_config.{key}"));
+            assert_eq!(found.unwrap().old, wanted, "{json} {masks_by_key}");
+        }
     }
 }
 

@@ -2,10 +2,14 @@
 //!
 //! Whoever can write the files can also compute a new chain. Only a head that was kept elsewhere
 //! proves that the entries up to it are unchanged.
+//!
+//! The oldest entries expire, so a chain may begin anywhere. The landmarks of a head tell that from
+//! a removal: each is an entry that was too young to expire.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use bellwether_base::ident::Digest;
 use bellwether_base::time::Wall;
@@ -13,10 +17,14 @@ use bellwether_base::time::Wall;
 use super::chain::{self, ORIGIN};
 use super::entry::EXPIRED;
 use super::files::parse;
-use super::{LogName, Position};
+use super::{Landmark, LogName, Position};
+use crate::cron::civil;
 
 /// Most findings that are kept.
 pub(super) const FINDINGS_MAX: usize = 100;
+/// Into how many periods the time is divided for which entries are kept. The first entry of each
+/// is a landmark. So an entry can be removed unnoticed at most one period before it would expire.
+const PERIODS: i64 = 32;
 
 /// Checks the lines of all logs. Those of each log must come in order.
 #[derive(Debug, Default)]
@@ -25,6 +33,11 @@ pub struct Verifier {
     head: BTreeMap<LogName, Position>,
     chains: BTreeMap<LogName, Chain>,
     findings: Vec<Finding>,
+    /// The time in which no entry may have expired; `None` if the lines may begin anywhere.
+    kept: Option<RangeInclusive<Wall>>,
+    /// The landmarks of the head.
+    old_landmarks: Vec<Landmark>,
+    new_landmarks: Vec<Landmark>,
 }
 
 /// What was seen of one log.
@@ -55,12 +68,32 @@ pub enum Finding {
     Truncated(LogName, u64),
     /// The log does not have this entry of the head, but later ones.
     HeadGone(LogName, u64),
+    /// These first entries are gone, although the oldest of them is only from this time.
+    Removed(LogName, RangeInclusive<u64>, Wall),
 }
 
 impl Verifier {
     /// A verifier that also checks the positions in `head`.
     pub fn new(head: BTreeMap<LogName, Position>) -> Self {
         Self { head, ..Self::default() }
+    }
+
+    /// Also checks that the logs still have those of `landmarks` that are younger than `age`, and
+    /// chooses new ones.
+    pub fn keeping(self, landmarks: Vec<Landmark>, age: Duration, now: Wall) -> Self {
+        let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+        let kept = Some(Wall(now.0.saturating_sub(age_ms))..=now);
+        Self { kept, old_landmarks: landmarks, ..self }
+    }
+
+    /// Whether further lines cannot change the result.
+    pub fn has_enough(&self) -> bool {
+        self.findings.len() >= FINDINGS_MAX
+    }
+
+    /// The landmarks for the new head.
+    pub fn landmarks(&self) -> &[Landmark] {
+        &self.new_landmarks
     }
 
     /// Checks the next line, without its newline.
@@ -94,6 +127,14 @@ impl Verifier {
         } else if entry.is_gap() && self.head.get(&log).is_none_or(|head| head.number < number) {
             self.find(Finding::Lost(log, first..=number));
         }
+        if before.is_none() {
+            self.check_beginning(log, first);
+        }
+        if let Some(time) = entry.time
+            && !entry.is_gap()
+        {
+            self.consider(Landmark { log, number, time });
+        }
         let last = Position::of(&entry, line);
         last.hash.inspect(|hash| self.compare(log, number, hash));
         self.chains.entry(log).or_insert(Chain { first, begun: entry.time, last }).last = last;
@@ -112,10 +153,35 @@ impl Verifier {
             let finding = if is_passed { Finding::HeadGone } else { Finding::Truncated };
             self.findings.push(finding(log, number));
         }
-        let is_intact = self.findings.len() < FINDINGS_MAX
-            && self.findings.iter().all(|finding| matches!(finding, Finding::Lost(..)));
+        let is_loss =
+            |finding: &Finding| matches!(finding, Finding::Lost(..) | Finding::Removed(..));
+        let is_intact = !self.has_enough() && self.findings.iter().all(is_loss);
         let head = self.chains.iter().map(|(log, chain)| (*log, chain.last)).collect();
         (self.findings, is_intact.then_some(head))
+    }
+
+    /// Checks that all entries before `first` may have expired.
+    fn check_beginning(&mut self, log: LogName, first: u64) {
+        let Some(kept) = &self.kept else { return };
+        let is_removed =
+            |it: &&Landmark| it.log == log && it.number < first && it.time > *kept.start();
+        if let Some(oldest) = self.old_landmarks.iter().find(is_removed) {
+            self.find(Finding::Removed(log, oldest.number..=first - 1, oldest.time));
+        }
+    }
+
+    /// Makes `entry` a landmark if it is the first one of a later period.
+    fn consider(&mut self, entry: Landmark) {
+        let Some(kept) = self.kept.as_ref().filter(|kept| entry.time > *kept.start()) else {
+            return;
+        };
+        let period_ms = kept.end().ms_since(*kept.start()) / PERIODS + 1;
+        // The clock of a server may be ahead.
+        let period = |it: &Landmark| it.time.min(*kept.end()).ms_since(*kept.start()) / period_ms;
+        let last = self.new_landmarks.iter().rfind(|last| last.log == entry.log);
+        if last.is_none_or(|last| period(last) < period(&entry)) {
+            self.new_landmarks.push(entry);
+        }
     }
 
     /// Compares the entry `number` with the head, if that names it.
@@ -128,7 +194,7 @@ impl Verifier {
     }
 
     fn find(&mut self, finding: Finding) {
-        if self.findings.len() < FINDINGS_MAX {
+        if !self.has_enough() {
             self.findings.push(finding);
         }
     }
@@ -155,7 +221,59 @@ impl fmt::Display for Finding {
             Self::HeadGone(log, at) => {
                 (log, format!("entry {at} of the head has expired or was removed"))
             }
+            Self::Removed(log, all, time) => {
+                let time = civil::format_utc(*time);
+                (log, format!("{} removed, but too recent to expire: since {time}", entries(all)))
+            }
         };
         write!(f, "{}: {what}", log.name())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::audit::{LogEntry, Positions, PositionsKind};
+    use crate::json::object::ToJson;
+
+    const DAY_MS: i64 = 86_400_000;
+    const AGE_DAYS: u64 = 366;
+
+    /// Verifies the entries `first` to `today` on that day. Each has the number of its day.
+    fn verify(first: u64, today: u64, head: &Positions) -> (Vec<Finding>, Positions) {
+        let time = |day: u64| Wall(day as i64 * DAY_MS);
+        let age = Duration::from_secs(AGE_DAYS * 86_400);
+        let mut verifier =
+            Verifier::new(head.logs.clone()).keeping(head.landmarks.clone(), age, time(today));
+        let mut previous = ORIGIN;
+        for number in 1..=today {
+            let json = LogEntry::by("ann", LogName::Changes, number, time(number)).to_json();
+            let mut line = Vec::new();
+            previous = chain::link(&json[..json.len() - 1], &previous, &mut line);
+            if number >= first {
+                verifier.line(line.trim_ascii_end());
+            }
+        }
+        let landmarks = verifier.landmarks().to_vec();
+        let (findings, logs) = verifier.finish();
+        let head = Positions { logs: logs.unwrap(), landmarks, ..head.clone() };
+        (findings, head.to_string().parse().unwrap())
+    }
+
+    #[test]
+    fn the_first_entries_may_expire_but_not_be_removed_earlier() {
+        let period_days = AGE_DAYS.div_ceil(PERIODS as u64);
+        let (_, head) = verify(1, 400, &Positions::new(PositionsKind::Head));
+        assert_eq!(head.landmarks.len(), PERIODS as usize);
+        for today in [400, 401, 430, 700] {
+            let oldest_kept = today - AGE_DAYS + 1;
+            assert_eq!(verify(oldest_kept, today, &head).0, [], "{today}");
+            let first = oldest_kept + period_days;
+            let (findings, new_head) = verify(first, today, &head);
+            assert!(matches!(findings[..], [Finding::Removed(..)]), "{today}: {findings:?}");
+            assert_eq!(verify(first, today, &new_head).0, [], "the new head acknowledges it");
+        }
+        let without_landmarks = Positions { landmarks: Vec::new(), ..head };
+        assert_eq!(verify(399, 400, &without_landmarks).0, []);
     }
 }

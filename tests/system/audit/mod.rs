@@ -130,6 +130,12 @@ fn the_log_says_who_changed_which_keys_and_what_was_refused() {
         ("audit verify > head; bellwether audit --cursor-file head", 1, "is a head, not a cursor"),
         ("audit verify --head missing", 1, "no such file"),
         ("audit verify /dev/null", 1, "no entry"),
+        ("audit verify /dev/zero", 1, "/dev/zero: a line is too long"),
+        ("version; yes | bellwether audit verify /dev/stdin", 1, "not an entry"),
+        ("audit -o json | gzip > a.gz; bellwether audit verify a.gz", 1, "unpack it first"),
+        ("audit --job payrol", 0, "no entry matches"),
+        ("audit --since 2001-02 --until 2001-03", 0, "no entry matches"),
+        ("audit --since 1mo", 0, "create  a1"),
     ] {
         check(&agent, &format!("bellwether {wrong}"), code, &[part]);
     }
@@ -234,6 +240,57 @@ fn a_changed_or_truncated_log_is_detected() {
     agent.wait_for_log("entries of the audit log are lost");
     check(&agent, "bellwether audit verify --head audit.head", 1, &["entry 4 of the head"]);
     check(&agent, "bellwether audit --all --job x", 0, &["the entries 1 to ", "lost"]);
+}
+
+#[test]
+fn the_removal_of_recent_first_entries_is_detected() {
+    let mut agent = Agent::start();
+    for number in 0..6 {
+        put(&agent, &format!("job{number}"));
+    }
+    changes(&agent, 6);
+    check(&agent, recipe("Verify the log"), 0, &[]);
+    agent.stop();
+    let cut = "cd $DIR/audit; tail -n 3 changes-*1.jsonl > changes-00000000000000000004.jsonl; \
+               rm changes-*1.jsonl";
+    check(&agent, cut, 0, &[]);
+    agent.restart();
+    let verify = "bellwether audit verify --head audit.head";
+    let parts = ["changes: entries 1 to 3 are removed, but too recent to expire"];
+    check(&agent, &format!("{verify} > new.head"), 1, &parts);
+    let short = "sed 's/^age 31622400$/age 0/' audit.head > short.head";
+    check(
+        &agent,
+        &format!("{short}; {}", verify.replace("audit.head", "short.head")),
+        0,
+        &["4 to 6"],
+    );
+    check(&agent, "bellwether audit verify --head new.head", 0, &["4 to 6"]);
+}
+
+#[test]
+fn a_head_keeps_the_longest_age_that_the_agent_has_had() {
+    let agent = Agent::builder().flag("--audit-age", "2d").start();
+    check(&agent, "bellwether audit verify | tee audit.head", 0, &["\nage 172800\n"]);
+    for (before, after) in [(86_400, 172_800), (259_200, 259_200)] {
+        let edit = format!("sed 's/^age .*/age {before}/' audit.head > other.head");
+        let line = format!("{edit}; bellwether audit verify --head other.head");
+        check(&agent, &line, 0, &[&format!("\nage {after}\n")]);
+    }
+}
+
+#[test]
+fn the_files_of_a_rotated_export_may_be_named_in_any_order() {
+    let agent = Agent::start();
+    for number in (1..=11).rev() {
+        put(&agent, &format!("job{number}"));
+        changes(&agent, 12 - number);
+        let rotate = format!("mv audit.jsonl audit.jsonl.{number}");
+        check(&agent, &format!("{}{rotate}", recipe("Export the log")), 0, &[]);
+    }
+    let verify = "bellwether audit verify audit.jsonl*";
+    check(&agent, verify, 0, &["1 to 11"]);
+    check(&agent, &format!("rm audit.jsonl.4; {verify}"), 1, &["entry 8 is missing"]);
 }
 
 #[test]

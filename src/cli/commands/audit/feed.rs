@@ -1,8 +1,9 @@
 //! Reads one part of the audit log from the agent, page by page.
 
 use std::io::Read as _;
+use std::time::Duration;
 
-use bellwether_api::{ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD};
+use bellwether_api::{AGE_FIELD, ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD};
 use bellwether_core::audit::{Bound, LogName, PAGE_BYTES};
 
 use crate::cli::client::Request;
@@ -24,6 +25,8 @@ pub(super) struct Page {
     pub(super) last: u64,
     /// How many newer entries are not in the files.
     pub(super) pending: u64,
+    /// How long the node keeps entries; `None` before version 0.3.0.
+    pub(super) age: Option<Duration>,
     /// The name of the node that has responded.
     pub(super) node: String,
 }
@@ -87,6 +90,7 @@ pub(super) fn page(
         (_, Some(_)) => return Err(invalid(format!("{NEXT_FIELD} does not advance"))),
     };
     let pending = number(PENDING_FIELD).unwrap_or(0);
+    let age = number(AGE_FIELD).map(Duration::from_secs);
     let node = response.field("X-Whom").unwrap_or_default().to_owned();
     let mut body = Vec::new();
     let read = response.body.take(RESPONSE_MAX_BYTES).read_to_end(&mut body);
@@ -94,7 +98,7 @@ pub(super) fn page(
         return Err(invalid("it is too long".into()));
     }
     let lines = body.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-    Ok(Page { lines: lines.map(<[u8]>::to_vec).collect(), next, last, pending, node })
+    Ok(Page { lines: lines.map(<[u8]>::to_vec).collect(), next, last, pending, age, node })
 }
 
 /// The message about entries that the agent has not written yet.

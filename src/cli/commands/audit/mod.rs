@@ -33,7 +33,7 @@ const COUNT_MAX: u64 = 100_000;
 /// How many entries are requested at once.
 const PAGE_ENTRIES: u64 = 1_000;
 /// Most bytes of a file with a cursor or a head.
-const POSITIONS_MAX_BYTES: u64 = 4_096;
+const POSITIONS_MAX_BYTES: u64 = 16_384;
 
 /// An entry, and its line.
 type Item = (LogEntry, Vec<u8>);
@@ -93,8 +93,10 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             feed.is_at_end = false;
         }
     }
-    if shown == 0 && cx.is_terminal {
-        log::info!("there is no such entry");
+    // An export is silent while there is nothing new.
+    let is_search = filter.is_some() && Format::of(cx) != Format::Json;
+    if shown == 0 && (cx.is_terminal || is_search) {
+        log::info!("no entry matches");
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -1,11 +1,16 @@
 //! `bellwether audit verify`: checks the hash chains of the audit log, and prints their head.
 
+use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read};
+use std::ops::ControlFlow;
+use std::path::Path;
 use std::process::ExitCode;
 
-use bellwether_base::text::{escape_control, quoted};
-use bellwether_core::audit::{Bound, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier};
+use bellwether_base::text::{escape_control, other_format, quoted};
+use bellwether_core::audit::{
+    Bound, Finding, LogEntry, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier,
+};
 use bellwether_core::cron::civil;
 
 use super::{PAGE_ENTRIES, feed, read_positions};
@@ -19,16 +24,11 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Err(Failure::usage("--log cannot be combined with FILE"));
     }
     let mut head = read_head(cx)?;
+    let mut agent_age = None;
     if !has_files {
-        let node = feed::page(cx, logs[0], Bound::Before(0), 1)?.node;
-        let is_of_other = !head.node.is_empty() && head.node != node;
-        for log in LogName::ALL {
-            if is_of_other && !log.is_shared() && head.logs.remove(&log).is_some() {
-                let other = quoted(&head.node);
-                log::warn!("{}: the head has the entries of {other}, not of this node", log.name());
-            }
-        }
-        head.node = node;
+        let page = feed::page(cx, logs[0], Bound::Before(0), 1)?;
+        agent_age = page.age;
+        move_to(&mut head, page.node);
     }
     let anchored: Vec<_> = logs.iter().filter(|log| head.logs.contains_key(log)).collect();
     // The new head keeps the positions of the logs that are not checked now.
@@ -36,14 +36,19 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut verifier = Verifier::new(checked);
     head.logs = others;
     let mut problems = Vec::new();
-    for path in &cx.line.args {
-        let checked = check_file(path, &mut verifier);
-        checked.map_err(|error| Failure::refused(format!("{}: {error}", escape_control(path))))?;
-    }
-    if !has_files {
+    if has_files {
+        check_files(&cx.line.args, &mut verifier)?;
+    } else {
+        // Files may be any part of an export, so only the agent must have the landmarks.
+        let landmarks = head.landmarks.extract_if(.., |it| logs.contains(&it.log)).collect();
+        if let Some(age) = head.age.or(agent_age) {
+            verifier = verifier.keeping(landmarks, age, cx.now);
+        }
         for log in &logs {
             problems.extend(check_log(cx, *log, &mut verifier)?);
         }
+        head.landmarks.extend(verifier.landmarks());
+        head.landmarks.sort_by_key(|landmark| landmark.log);
     }
     let seen: Vec<_> = logs.iter().filter_map(|log| Some((log, verifier.seen(*log)?))).collect();
     for (log, (numbers, begun)) in &seen {
@@ -61,6 +66,9 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         && problems.is_empty()
     {
         head.logs.extend(ends);
+        // Whoever shortens the age gains nothing before a check has reported the removal.
+        let is_reported = findings.iter().any(|finding| matches!(finding, Finding::Removed(..)));
+        head.age = if is_reported { agent_age } else { head.age.max(agent_age) };
         cx.print(head.to_string().as_bytes())?;
     }
     problems.extend(findings.iter().map(ToString::to_string));
@@ -78,6 +86,20 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Makes `head` one of `node`: it loses what it has of another node's own logs.
+fn move_to(head: &mut Positions, node: String) {
+    if !head.node.is_empty() && head.node != node {
+        head.landmarks.retain(|landmark| landmark.log.is_shared());
+        for log in LogName::ALL {
+            if !log.is_shared() && head.logs.remove(&log).is_some() {
+                let other = quoted(&head.node);
+                log::warn!("{}: the head has the entries of {other}, not of this node", log.name());
+            }
+        }
+    }
+    head.node = node;
 }
 
 /// The head that the command line names; an empty one if it names none.
@@ -108,13 +130,92 @@ fn check_log(
     }
 }
 
-fn check_file(path: &str, verifier: &mut Verifier) -> std::io::Result<()> {
-    let mut file = BufReader::new(File::open(path)?);
-    let mut line = Vec::new();
-    // The parts of a line that is too long are no entries.
-    while (&mut file).take(PAGE_BYTES as u64).read_until(b'\n', &mut line)? > 0 {
-        verifier.line(line.trim_ascii_end());
-        line.clear();
+/// Checks the lines of all files, in the order of their entries.
+fn check_files(paths: &[String], verifier: &mut Verifier) -> Result<(), Failure> {
+    let mut order = Vec::from_iter(0..paths.len());
+    // A pipe can be read only once.
+    if paths.len() > 1 && paths.iter().all(|path| Path::new(path).is_file()) {
+        let starts: Result<Vec<Starts>, Failure> = paths.iter().map(|path| starts(path)).collect();
+        order = in_order(&starts?);
+    }
+    for at in order {
+        each_line(&paths[at], &mut |line| {
+            verifier.line(line);
+            if verifier.has_enough() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
     }
     Ok(())
+}
+
+/// The number of the first entry that a file has of each log.
+type Starts = BTreeMap<LogName, u64>;
+
+fn starts(path: &str) -> Result<Starts, Failure> {
+    let mut starts = Starts::new();
+    each_line(path, &mut |line| {
+        if let Ok(entry) = serde_json::from_slice::<LogEntry>(line)
+            && let Some(log) = LogName::from_name(entry.log.raw())
+        {
+            starts.entry(log).or_insert(entry.first());
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(starts)
+}
+
+/// The positions of `files`, ordered so that each log ascends. Two files may have no log in common,
+/// so this is no plain sort.
+fn in_order(files: &[Starts]) -> Vec<usize> {
+    let mut waiting = Vec::from_iter(0..files.len());
+    let mut order = Vec::new();
+    while !waiting.is_empty() {
+        let mut lowest = Starts::new();
+        for (log, first) in waiting.iter().flat_map(|at| &files[*at]) {
+            lowest.entry(*log).and_modify(|low| *low = *first.min(low)).or_insert(*first);
+        }
+        let is_next = |at: &usize| files[*at].iter().all(|(log, first)| lowest[log] == *first);
+        // If the logs contradict each other, the check says where.
+        order.push(waiting.remove(waiting.iter().position(is_next).unwrap_or(0)));
+    }
+    order
+}
+
+/// Calls `take` with each line of a file, without its end.
+fn each_line(path: &str, take: &mut dyn FnMut(&[u8]) -> ControlFlow<()>) -> Result<(), Failure> {
+    let refused = |why: &str| Failure::refused(format!("{}: {why}", escape_control(path)));
+    let failed = |error: io::Error| refused(&error.to_string());
+    let mut file = BufReader::new(File::open(path).map_err(failed)?);
+    if let Some(why) = other_format(file.fill_buf().map_err(failed)?) {
+        return Err(refused(why));
+    }
+    let mut line = Vec::new();
+    loop {
+        line.clear();
+        let read = (&mut file).take(PAGE_BYTES as u64).read_until(b'\n', &mut line);
+        match read.map_err(failed)? {
+            PAGE_BYTES => return Err(refused("a line is too long for an entry of the audit log")),
+            1.. if take(line.trim_ascii_end()).is_continue() => {}
+            _ => return Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use LogName::{Changes, Runs};
+
+    #[test]
+    fn files_are_ordered_by_each_log_that_they_have() {
+        for (files, wanted) in [
+            (&[&[(Changes, 9)][..], &[(Changes, 1)], &[(Changes, 5)]][..], &[1, 2, 0][..]),
+            (&[&[(Runs, 2)], &[(Changes, 2), (Runs, 1)], &[(Changes, 1)]], &[2, 1, 0]),
+            (&[&[(Changes, 2)], &[], &[(Changes, 1)]], &[1, 2, 0]),
+            (&[&[(Changes, 1), (Runs, 2)], &[(Changes, 2), (Runs, 1)]], &[0, 1]),
+        ] {
+            let files: Vec<Starts> =
+                files.iter().map(|file| file.iter().copied().collect()).collect();
+            assert_eq!(in_order(&files), wanted);
+        }
+    }
 }
