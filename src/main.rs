@@ -1,10 +1,9 @@
 //! The program: the command line becomes an action, the action runs, and its end is the exit code.
 #![forbid(unsafe_code)]
 
-use std::io::{stderr, stdout};
 use std::process::ExitCode;
 
-use bellwether::cli::{self, Invocation};
+use bellwether::cli::{self, Invocation, Stream};
 use bellwether::config::World;
 
 fn main() -> ExitCode {
@@ -13,8 +12,8 @@ fn main() -> ExitCode {
         Ok(Invocation::Launcher(settings, policy)) => cli::run_launcher(&settings, policy),
         Ok(action) => {
             cli::start_log(&action);
-            cli::run(action, &World::real(), &mut stdout(), &mut stderr())
+            cli::run(action, &World::real(), Stream::stdout(), &mut Stream::stderr())
         }
-        Err(refusal) => refusal.report(&mut stderr()),
+        Err(refusal) => refusal.report(&mut Stream::stderr()),
     }
 }

@@ -67,7 +67,7 @@ pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::leftovers::{LeftoverQuery, NodeLeftovers};
 pub use runs::output::{OutputRequest, output_head};
 pub use runs::reason::{
-    Cause, is_failed_start, is_held_up, of_skip as why_skipped, of_start as why_not_started,
+    Cause, is_failed_start, of_skip as why_skipped, of_start as why_not_started,
 };
 pub use runs::render::execution_object;
 

@@ -11,6 +11,7 @@ use bellwether_core::cron::{Zone, Zones};
 use super::client::ApiClient;
 use super::client::failure::Failure;
 use super::command::CommandLine;
+use super::terminal::{Content, Stream};
 use crate::agent::{FileZones, system_zone};
 use crate::config::World;
 
@@ -24,7 +25,7 @@ pub(super) struct Context<'a> {
     pub(super) client: ApiClient<'a>,
     pub(super) line: &'a CommandLine,
     pub(super) world: &'a World,
-    pub(super) out: RefCell<&'a mut dyn Write>,
+    pub(super) out: RefCell<Stream<'a>>,
     /// Whether the last line on standard output has no newline yet.
     pub(super) is_mid_line: Cell<bool>,
     pub(super) now: Wall,
@@ -63,11 +64,16 @@ impl Context<'_> {
 
     /// Prints text at once. A reader that has gone ends the program quietly.
     pub(super) fn print(&self, text: &[u8]) -> Result<(), Failure> {
+        self.print_as(Content::Text, text)
+    }
+
+    /// Like [`Context::print`], for any kind of content.
+    pub(super) fn print_as(&self, content: Content, text: &[u8]) -> Result<(), Failure> {
         if let Some(last) = text.last() {
             self.is_mid_line.set(*last != b'\n');
         }
         let mut out = self.out.borrow_mut();
-        out.write_all(text).and_then(|()| out.flush()).map_err(Failure::write)
+        out.write_as(content, text).and_then(|()| out.flush()).map_err(Failure::write)
     }
 
     /// Prints a line about a change: `done`, or in a dry run "would" and `planned`. A reader that
@@ -82,7 +88,7 @@ impl Context<'_> {
     /// that a job has not printed.
     pub(super) fn end_line(&self) {
         if self.is_mid_line.replace(false) {
-            let _ = io::stderr().write_all(b"\n");
+            let _ = Stream::stderr().write_all(b"\n");
         }
     }
 
@@ -102,7 +108,7 @@ impl Context<'_> {
 
 /// Whether a person at a terminal can answer a question.
 pub(super) fn is_interactive() -> bool {
-    io::stdin().is_terminal() && io::stderr().is_terminal()
+    io::stdin().is_terminal() && Stream::stderr().is_terminal()
 }
 
 /// Asks whether to do `action`.
@@ -117,10 +123,10 @@ pub(super) fn confirm(action: &str) -> Result<(), &'static str> {
 /// Asks a question, and returns whether the reply is yes; `None` if it is neither yes nor no.
 pub(super) fn ask(question: &str) -> Option<bool> {
     let mut reply = String::new();
-    let read = write!(io::stderr(), "bellwether: {question} ")
+    let read = write!(Stream::stderr(), "bellwether: {question} ")
         .and_then(|()| io::stdin().lock().take(REPLY_MAX_BYTES).read_line(&mut reply));
     if !reply.ends_with('\n') {
-        let _ = io::stderr().write_all(b"\n");
+        let _ = Stream::stderr().write_all(b"\n");
     }
     read.ok().and(match &*reply.trim().to_lowercase() {
         "y" | "yes" => Some(true),

@@ -1,9 +1,13 @@
 //! The log of all commands except the daemons: their messages, and the lines of `--verbose`.
 
-use std::io::{self, Write};
+use std::io::Write;
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
 use simple_logger::SimpleLogger;
+
+use bellwether_base::text::escape_control;
+
+use super::terminal::Stream;
 
 /// The target of the debug records that `--verbose` shows. Those of libraries have other ones.
 pub(super) const CLIENT: &str = "client";
@@ -36,15 +40,19 @@ impl Log for Messages {
         if !self.enabled(record.metadata()) {
             return;
         }
-        let mut stderr = io::stderr().lock();
+        let mut stderr = Stream::stderr();
         if record.level() <= Level::Info {
             let label = if record.level() == Level::Warn { "warning: " } else { "" };
             let line = format!("{PREFIX}{label}{}\n", record.args());
             // There is no other place to report that standard error is closed or full.
             let _ = stderr.write_all(line.as_bytes());
         } else if stderr.write_all(PREFIX.as_bytes()).is_ok() {
-            // simple_logger panics if it cannot write, which would end a command halfway.
-            self.verbose.log(record);
+            // simple_logger writes past the stream. It panics if it cannot write, which would end
+            // a command halfway.
+            let text = escape_control(&record.args().to_string());
+            let mut escaped = Record::builder();
+            escaped.metadata(record.metadata().clone());
+            self.verbose.log(&escaped.args(format_args!("{text}")).build());
         }
     }
 

@@ -9,7 +9,8 @@
 //! [`crontab`] and [`datadir`]. They get a `context`, send requests with the `client`, and print
 //! with `format`.
 //!
-//! Results go to standard output, and messages to standard error as `bellwether: MESSAGE`.
+//! Results go to standard output, and messages to standard error as `bellwether: MESSAGE`. Both
+//! pass through a [`Stream`], which protects a terminal.
 
 mod args;
 mod client;
@@ -26,6 +27,7 @@ mod parser;
 mod replace;
 mod request;
 mod table;
+mod terminal;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -53,6 +55,7 @@ pub use help::completion::InteractiveShell;
 use help::{completion, usage};
 use parser::Named;
 use table::Action;
+pub use terminal::Stream;
 
 /// The exit code for a wrong command line or wrong settings: nothing was started.
 pub const USAGE: u8 = 2;
@@ -170,9 +173,10 @@ pub fn start_log(action: &Invocation) {
 pub fn run(
     action: Invocation,
     world: &World,
-    out: &mut dyn Write,
+    mut stdout: Stream<'_>,
     err: &mut dyn Write,
 ) -> ExitCode {
+    let out = &mut stdout;
     let refuse = |errors| UsageError { errors, see: Some("agent") };
     let done = match action {
         Invocation::Agent(given) => match load::run_agent(&given, world) {
@@ -182,7 +186,7 @@ pub fn run(
         Invocation::CheckAgent(given) => Ok(check_config::run_for_agent(given, world, out, err)),
         Invocation::Launcher(settings, policy) => Ok(run_launcher(&settings, policy)),
         Invocation::Remote(line) => match table::find(line.command.name).map(|row| row.action) {
-            Some(Action::Remote(handler)) => Ok(commands::run(handler, &line, world, out)),
+            Some(Action::Remote(handler)) => Ok(commands::run(handler, &line, world, stdout)),
             _ => Err(format!("{} sends no request to an agent", line.command.name)),
         },
         Invocation::Import(command) => import(&command, world, out),

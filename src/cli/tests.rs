@@ -44,7 +44,7 @@ pub(crate) fn run_command(
     out: &mut dyn Write,
 ) -> (ExitCode, String) {
     let mut err = Vec::new();
-    let (code, messages) = logged(|| run(action, world, out, &mut err));
+    let (code, messages) = logged(|| run(action, world, Stream::exact(out), &mut err));
     (code, String::from_utf8(err).unwrap() + &messages)
 }
 

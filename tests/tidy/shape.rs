@@ -113,6 +113,28 @@ pub(crate) fn sleeps(source: &Source) -> Vec<Complaint> {
     complaints
 }
 
+/// The command line prints only through the stream that protects a terminal.
+pub(crate) fn streams(source: &Source) -> Vec<Complaint> {
+    let is_command_line = source.path.starts_with("src/cli/") || source.path == "src/main.rs";
+    if !is_command_line || source.path == "src/cli/terminal.rs" {
+        return Vec::new();
+    }
+    let mut complaints = Vec::new();
+    for (index, line) in source.product.lines().enumerate() {
+        let line = line.replace("Stream::std", "");
+        if ["stdout()", "stderr()", "print!", "println!"].iter().any(|way| line.contains(way)) {
+            complaints.push(complain(source, index + 1, "output that bypasses Stream"));
+        }
+    }
+    complaints
+}
+
+#[test]
+fn output_that_bypasses_the_stream_is_seen() {
+    crate::check(streams, "src/cli/x.rs", "io::stderr().write(b);\neprintln!(\"x\");", 2);
+    crate::check(streams, "src/cli/x.rs", "Stream::stderr().write(b);\ncurl.stdout(pipe);", 0);
+}
+
 /// A cluster of one is no special case.
 pub(crate) fn one_voter(source: &Source) -> Vec<Complaint> {
     let mut complaints = Vec::new();

@@ -37,6 +37,7 @@ pub(super) struct ExecutionFacts<'a> {
     /// When the process gets SIGKILL, if a user has killed the run.
     pub(super) kill_at: Option<Wall>,
     pub(super) unknown_since: Option<Wall>,
+    pub(super) held_up: bool,
     /// Whether the job was deleted while the run was open.
     pub(super) job_deleted: bool,
     /// Only for the list of open runs: whether the node is reachable, and when it last responded.
@@ -83,6 +84,7 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             skipped_count: run.skipped.map(skipped_count),
             kill_at: run.kill_at,
             unknown_since: run.unknown_since,
+            held_up: run.held_up,
             job_deleted: run.job_deleted,
             reachable: run.contact.map(|contact| contact.0),
             last_seen: run.contact.map(|contact| contact.1),
@@ -127,6 +129,7 @@ mod tests {
         skipped: None,
         kill_at: None,
         unknown_since: None,
+        held_up: false,
         job_deleted: false,
         contact: None,
     };

@@ -78,7 +78,7 @@ pub(crate) fn reason_of(view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>)
         HistoryEntry::Skip(_, _, skip) => reason::of_skip(skip.reason).into_owned(),
         HistoryEntry::Run(execution) => match Cause::of_result(job, execution) {
             Some(cause) => cause.describe(Some(&[])) + &late_report(execution),
-            None => reason::of_open(view, execution),
+            None => reason::of_open(view, execution).reason,
         },
     }
 }

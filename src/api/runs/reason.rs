@@ -14,12 +14,11 @@ use bellwether_base::text::shortened;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::http;
-use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::warnings::lasting;
 use bellwether_core::run::dispatch::RunContact;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{
-    Ending, Execution, FinalState, Impairment, Job, Killed, LockMiss, Reason, RunState, SkipReason,
+    Ending, Execution, FinalState, Job, Killed, LockMiss, Reason, RunState, SkipReason,
 };
 
 use super::contact::unknown_since;
@@ -194,41 +193,53 @@ pub(super) fn start_errno(ending: &Ending) -> Option<i32> {
     (errno != 0 && is_failed_start(ending)).then_some(errno)
 }
 
-/// The `reason` of an open run whose node has no connection to the leader.
-const NODE_UNREACHABLE: &str = "its node cannot be reached";
-
-/// Whether the `reason` of an open run says that its node cannot start it.
-pub fn is_held_up(reason: &str) -> bool {
-    reason == NODE_UNREACHABLE || Impairment::WORDS.iter().any(|(it, _)| reason == of_node(*it))
+/// What an open run waits for.
+#[derive(Default)]
+pub(crate) struct Wait {
+    /// As a clause; empty if it runs, or if only the leader knows.
+    pub(crate) reason: String,
+    /// Whether its node cannot start it.
+    pub(crate) is_held_up: bool,
 }
 
-fn of_node(cause: Impairment) -> String {
-    format!("its node {}", cause.predicate())
+impl Wait {
+    fn ordinary(reason: impl Into<String>) -> Self {
+        Self { reason: reason.into(), is_held_up: false }
+    }
+
+    /// `predicate` says what is wrong with the node.
+    fn held_up(predicate: &str) -> Self {
+        Self { reason: format!("its node {predicate}"), is_held_up: true }
+    }
 }
 
-/// What an open run waits for, as a clause; empty if it runs, or if only the leader knows.
-pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> String {
+/// What is wrong with a node that has no connection to the leader.
+const UNREACHABLE: &str = "cannot be reached";
+
+/// What an open run waits for.
+pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> Wait {
     if execution.run.is_queued() {
         let for_lock = holders::awaited(view, execution.id());
-        return for_lock
-            .unwrap_or_else(|| "it waits until another run of the job has ended".into());
+        let for_job = "it waits until another run of the job has ended";
+        return Wait::ordinary(for_lock.as_deref().unwrap_or(for_job));
     }
-    let Some(LeaderView { dispatch, .. }) = view.leads else { return String::new() };
+    let Some(LeaderView { dispatch, .. }) = view.leads else { return Wait::default() };
     let run = execution.id();
     if unknown_since(view, execution).is_some() {
         return match execution.run.killed {
-            Killed::No => NODE_UNREACHABLE.into(),
+            Killed::No => Wait::held_up(UNREACHABLE),
             Killed::OnRequest | Killed::Replaced => {
-                format!("the kill waits for {}, which does not respond", node_name(view.state, run))
+                let node = node_name(view.state, run);
+                Wait::ordinary(format!("the kill waits for {node}, which does not respond"))
             }
         };
     }
     let cause = view.condition(run.node).map(|condition| condition.cause);
     if let Some(cause) = cause.filter(|cause| cause.is_inability()) {
-        return of_node(cause);
+        return Wait::held_up(&cause.predicate());
     }
     let retried_at = execution.run.not_before.filter(|&at| at > view.now.wall);
-    match (dispatch.contact(run), retried_at) {
+    Wait::ordinary(match (dispatch.contact(run), retried_at) {
         (RunContact::Starting | RunContact::Running(_) | RunContact::Concluding, _) => "".into(),
         (_, Some(at)) => format!("it is retried at {}", format_utc(at)),
         (RunContact::Ordered, None) => match dispatch.waiting() {
@@ -237,11 +248,11 @@ pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> String {
             }
             _ => "it waits until its node accepts it".into(),
         },
-        _ if !dispatch.is_reachable(run.node) => NODE_UNREACHABLE.into(),
+        _ if !dispatch.is_reachable(run.node) => return Wait::held_up(UNREACHABLE),
         (RunContact::Nothing | RunContact::Unsent, None) => {
             "its node has not confirmed the start yet".into()
         }
-    }
+    })
 }
 
 /// Why due times were skipped, as a clause.

@@ -167,6 +167,7 @@ struct RunProgress {
     state: ExecutionState,
     started_at: Wall,
     reason: String,
+    held_up: bool,
     kill_at: Option<Wall>,
     unknown_since: Option<Wall>,
     contact: Option<(bool, Wall)>,
@@ -179,8 +180,13 @@ fn progress(
     style: Style,
     output: Option<&[u8]>,
 ) -> RunProgress {
+    let mut held_up = false;
     let reason = match execution.run.state {
-        RunState::Open | RunState::Queued(_) => reason::of_open(view, execution),
+        RunState::Open | RunState::Queued(_) => {
+            let wait = reason::of_open(view, execution);
+            held_up = wait.is_held_up;
+            wait.reason
+        }
         // The list of open runs contains a finished run only if it was given up and is still alive.
         RunState::Ended(_) if style.contact => "it was abandoned, but is still running".into(),
         RunState::Ended(_) => {
@@ -195,6 +201,7 @@ fn progress(
         state: HistoryEntry::Run(*execution).state(view),
         started_at: started(view, execution),
         reason,
+        held_up,
         kill_at: if unknown_since.is_none() { kill_at(view, job, execution) } else { None },
         unknown_since,
         contact: if shows_contact { Some(contact(view, execution.run.node)) } else { None },
@@ -220,6 +227,7 @@ pub fn execution_object<'a>(
         state: name,
         started_at,
         reason,
+        held_up: false,
         kill_at: None,
         unknown_since: None,
         contact: None,
@@ -266,6 +274,7 @@ fn run_object<'a>(
         reason: progress.reason.into(),
         job_version: state.version_at(job, execution.group),
         skipped: None,
+        held_up: progress.held_up,
         kill_at: progress.kill_at,
         unknown_since: progress.unknown_since,
         job_deleted: state.job(job.id).is_none(),
@@ -323,6 +332,7 @@ fn skip_object<'a>(job: &'a Job, index: Index, wall: Wall, skip: &'a Skip) -> ty
         skipped: Some(skip),
         kill_at: None,
         unknown_since: None,
+        held_up: false,
         job_deleted: false,
         contact: None,
     }

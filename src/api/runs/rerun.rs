@@ -300,10 +300,10 @@ fn named_due_time<'a>(call: &Call<'_>, job: &'a Job) -> Result<DueTime<'a>, ApiE
     refused(code, message)
 }
 
-/// The last second of a day, or else the second of `at`.
+/// The last second of a day or a month, or else the second of `at`.
 fn last_second(at: Wall, form: Form) -> Second {
     match form {
-        Form::Day { end } => end.plus(-1),
+        Form::Day { end } | Form::Month { end } => end.plus(-1),
         Form::Exact | Form::TimeOfDay => at.second(),
     }
 }

@@ -35,6 +35,7 @@ const SHOWN_MAX: usize = 20;
 pub(crate) fn show(call: &Call<'_>) -> Handled {
     let page = Page::first(SHOWN_MAX);
     let responder = Responder::of(call);
+    let style = call.job_style();
     let since = unaccounted_since(call.view);
     let mut runs = NewestRuns::new(RunQuery::unstarted(since), page);
     let mut alerts = AlertList::new(page);
@@ -65,7 +66,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             blocked: blocked.found.clone(),
             blocked_jobs: blocked.count,
             unstarted: brief(view, unstarted),
-            undelivered: undelivered(view, SHOWN_MAX),
+            undelivered: undelivered(view, SHOWN_MAX, style),
             notify_warnings: notify_warnings(view),
             open_runs,
             open: brief(view, &open),

@@ -81,6 +81,9 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub unknown_since: Option<Wall>,
+        /// Whether the run is open, and its node cannot be reached or cannot start runs.
+        #[serde(skip_serializing_if = "is_default")]
+        pub held_up: bool,
         /// Whether the job was deleted while the run was open.
         #[serde(skip_serializing_if = "is_default")]
         pub job_deleted: bool,

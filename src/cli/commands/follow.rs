@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
+use bellwether_api::ErrorCode;
 use bellwether_api::types::ExecutionState::{self, Ended};
 use bellwether_api::types::{self, Job};
-use bellwether_api::{ErrorCode, is_held_up};
 use bellwether_base::text::escape_control;
 use bellwether_core::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_sys::file::wait_readable;
@@ -22,7 +22,8 @@ use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
 use crate::cli::client::{Request, in_path, job_path, read_json};
 use crate::cli::context::Context;
-use crate::cli::format::table::{copy, took};
+use crate::cli::format::table::{copy_as, took};
+use crate::cli::terminal::Content;
 
 type Execution = types::Execution<'static>;
 
@@ -111,7 +112,7 @@ fn start_message((name, due): (&str, &str), runs: &[Execution]) -> String {
 
 /// Whether a run will not start in a moment. Its reason says why.
 fn waits(run: &Execution) -> bool {
-    run.state.is(ExecutionState::Queued) || is_held_up(run.reason.raw())
+    run.state.is(ExecutionState::Queued) || run.held_up
 }
 
 fn is_unstarted(run: &Execution) -> bool {
@@ -411,7 +412,7 @@ fn tail_offset(output: impl Read, lines: u64) -> io::Result<u64> {
 
 fn copy_from(cx: &Context<'_>, mut response: ClientResponse, offset: u64) -> Result<(), Failure> {
     io::copy(&mut response.body.by_ref().take(offset), &mut io::sink()).map_err(incomplete)?;
-    copy(cx, response)
+    copy_as(cx, Content::Coloured, response)
 }
 
 fn incomplete(error: io::Error) -> Failure {
@@ -580,8 +581,10 @@ mod tests {
             (&[("queued", "x"), ("claimed", no_launcher)], "a is queued as 7-n-1: x"),
             (&[("missed", "x")], "a was not started: x"),
         ] {
-            let run =
-                |(state, why): &(&str, &str)| json!({"id": "7-n-1", "state": state, "reason": why});
+            let run = |(state, why): &(&str, &str)| {
+                let held_up = why.starts_with("its node");
+                json!({"id": "7-n-1", "state": state, "reason": why, "held_up": held_up})
+            };
             let runs: Vec<Execution> =
                 serde_json::from_value(runs.iter().map(run).collect()).unwrap();
             let message = start_message(("a", ""), &runs);

@@ -30,7 +30,7 @@ pub(super) mod voters;
 pub(super) mod whoami;
 
 use std::cell::{Cell, OnceCell};
-use std::io::{self, IsTerminal, Write};
+use std::io::Write;
 use std::process::ExitCode;
 use std::sync::mpsc;
 use std::thread;
@@ -44,6 +44,7 @@ use super::command::CommandLine;
 use super::context::Context;
 pub use super::crontab;
 use super::format::color;
+use super::terminal::Stream;
 use crate::config::World;
 
 /// How long the completion waits for the names of jobs.
@@ -57,12 +58,12 @@ pub(super) fn run<'a>(
     handler: Handler,
     line: &'a CommandLine,
     world: &'a World,
-    out: &'a mut dyn Write,
+    out: Stream<'a>,
 ) -> ExitCode {
     for warning in &line.warnings {
         log::warn!("{warning}");
     }
-    let is_terminal = io::stdout().is_terminal();
+    let is_terminal = out.is_terminal();
     let cx = Context {
         client: ApiClient::new(line, world),
         line,

@@ -23,6 +23,7 @@ use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, read_json};
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, copy, length};
+use crate::cli::terminal::Content;
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -78,9 +79,13 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if cx.line.has("quiet") {
         return Ok(code);
     }
-    for part in [needs, suspended, running, next, cluster] {
+    for (at, part) in [needs, suspended, running, next, cluster].into_iter().enumerate() {
         match part(cx) {
-            Ok(text) => cx.print(text.as_bytes())?,
+            Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,
+            Err(failure) if at == 0 && is_denied(&failure) => {
+                report_denial(cx, is_ready, &failure)?;
+                break;
+            }
             Err(failure) if failure.is(ErrorCode::NotAServer) => {
                 cx.print(worker(cx, &ready)?.as_bytes())?;
                 break;
@@ -94,6 +99,25 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     Ok(code)
+}
+
+fn is_denied(failure: &Failure) -> bool {
+    failure.is(ErrorCode::Forbidden) || failure.is(ErrorCode::Unauthorized)
+}
+
+/// Tells a caller without a role what the exit code does not cover, and how to get a role.
+fn report_denial(cx: &Context<'_>, is_ready: bool, failure: &Failure) -> Result<(), Failure> {
+    let ready = if is_ready { "This node is ready. " } else { "" };
+    cx.print(format!("{ready}No job was checked, because you may not see them.\n").as_bytes())?;
+    log::warn!("{}", failure.message);
+    // The message about a token says how to get one.
+    if failure.is(ErrorCode::Forbidden) {
+        log::info!(
+            "use sudo, or have your account added to a group in socket-role, such as \
+             bellwether with the packages, and log in again"
+        );
+    }
+    Ok(())
 }
 
 /// The messages for some of the `codes` in the response of `/ready`. A pause and the other nodes

@@ -7,6 +7,7 @@ use serde::de::{DeserializeOwned, Deserializer as _, SeqAccess, Visitor};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE};
 use crate::cli::context::Context;
+use crate::cli::terminal::Content;
 use bellwether_api::types::{Execution, ExecutionState, JsonStr};
 use bellwether_base::time::Wall;
 use bellwether_core::cron::{civil, duration};
@@ -79,7 +80,7 @@ impl Lines {
 
     /// Prints what is left.
     pub(in crate::cli) fn finish(&mut self, cx: &Context<'_>) -> Result<(), Failure> {
-        cx.print(std::mem::take(&mut self.0).as_bytes())
+        cx.print_as(Content::Coloured, std::mem::take(&mut self.0).as_bytes())
     }
 }
 
@@ -176,7 +177,7 @@ impl<'a, 'b> Rows<'a, 'b> {
         }
         let text: String = rows.iter().map(|row| self.line(row, &widths)).collect();
         self.widths = Some(widths);
-        self.cx.print(text.as_bytes())
+        self.cx.print_as(Content::Coloured, text.as_bytes())
     }
 
     /// By how many characters the terminal is too narrow for columns of these `widths`.
@@ -272,13 +273,22 @@ pub(in crate::cli) fn each<T: DeserializeOwned>(
 }
 
 /// Copies the body of a response to the output, as it arrives.
-pub(in crate::cli) fn copy(cx: &Context<'_>, mut response: ClientResponse) -> Result<(), Failure> {
+pub(in crate::cli) fn copy(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
+    copy_as(cx, Content::Text, response)
+}
+
+/// Like [`copy`], for any kind of content.
+pub(in crate::cli) fn copy_as(
+    cx: &Context<'_>,
+    content: Content,
+    mut response: ClientResponse,
+) -> Result<(), Failure> {
     let mut buffer = vec![0; 64 * 1024];
     loop {
         let read = response.read_some(&mut buffer);
         match read.map_err(|message| Failure::new(NO_RESPONSE, message))? {
-            [] => return Ok(()),
-            piece => cx.print(piece)?,
+            [] => return cx.out.borrow_mut().finish().map_err(Failure::write),
+            piece => cx.print_as(content, piece)?,
         }
     }
 }

@@ -253,6 +253,6 @@ fn a_new_token_is_shown_once_and_its_line_can_be_added_to_a_file() {
     let command = parse(&["keygen", "token"]).unwrap();
     let mut out = Vec::new();
     let mut err = Broken(io::ErrorKind::StorageFull);
-    let (code, _) = logged(|| run(command, &world(&[]), &mut out, &mut err));
+    let (code, _) = logged(|| run(command, &world(&[]), Stream::exact(&mut out), &mut err));
     assert_eq!((format!("{code:?}"), out), (format!("{:?}", ExitCode::FAILURE), Vec::new()));
 }

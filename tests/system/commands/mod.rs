@@ -2,16 +2,20 @@
 
 mod dry_run;
 mod examples;
+mod hostile;
 mod incidents;
 mod migrate;
 mod mistakes;
 mod verbose;
 
-use crate::common::{Agent, DEADLINE, Net, make_key, wait_until};
+use crate::common::{
+    Agent, DEADLINE, NOBODY, Net, copy_program, has_root_for, make_key, wait_until,
+};
 use serde_json::json;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixListener;
+use std::os::unix::process::CommandExt;
 use std::process::{Command, Output, Stdio};
 
 /// Runs the program with one line of words.
@@ -543,6 +547,25 @@ fn a_long_list_is_printed_whole() {
         let names = text.lines().map(|line| line.split(' ').next().unwrap_or_default());
         assert!(names.eq((0..JOBS).map(|number| format!("job{number:04}"))), "{options:?}: {text}");
     }
+}
+
+#[test]
+fn the_status_tells_a_user_without_a_role_that_no_job_was_checked() {
+    if !has_root_for("a user without a role") {
+        return;
+    }
+    let shared = tempfile::tempdir().expect("a directory");
+    let open = std::fs::Permissions::from_mode(0o755);
+    std::fs::set_permissions(shared.path(), open).expect("it is ours");
+    let socket = shared.path().join("api.sock").display().to_string();
+    let _agent =
+        Agent::builder().args(["--socket", &socket, "--socket-role", "user:1 read"]).start();
+    let program = shared.path().join("bellwether");
+    copy_program(env!("CARGO_BIN_EXE_bellwether"), &program);
+    let mut status = Command::new(program);
+    status.arg("status").uid(NOBODY).gid(NOBODY).env_clear().env("BELLWETHER_ADDR", &socket);
+    let out = ["This node is ready. No job was checked"];
+    check_command(&mut status, 0, &out, &["added to a group in socket-role"]);
 }
 
 #[test]

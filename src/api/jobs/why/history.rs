@@ -195,7 +195,7 @@ impl<'a> WhyQuestion<'a> {
         if runs {
             return Explained::new("running", format!("It runs since {since} on {node}."));
         }
-        let mut why = reason::of_open(self.view, run);
+        let mut why = reason::of_open(self.view, run).reason;
         if why.is_empty() {
             why = format!("{node} is about to start it");
         }
