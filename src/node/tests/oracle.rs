@@ -46,9 +46,9 @@ pub(super) struct Oracle {
     owed: BTreeMap<RunId, (JobId, Wall)>,
     /// The targets of each fire, with its job, while it may still succeed.
     fires: BTreeMap<Index, (JobId, Vec<NodeId>)>,
-    /// The targets of all fires for each due time, and the reruns that leave some of them out.
-    due_targets: BTreeMap<(JobId, Second), BTreeSet<NodeId>>,
-    partial_reruns: BTreeSet<Index>,
+    /// The fires for each due time, and for each rerun those before it.
+    due_fires: BTreeMap<(JobId, Second), Vec<Index>>,
+    fires_before: BTreeMap<Index, Vec<Index>>,
     /// Fires that must follow because another job has succeeded, and since when.
     chained: BTreeMap<(JobId, Index), Wall>,
     schedules: BTreeMap<String, Schedule>,
@@ -72,8 +72,8 @@ impl Oracle {
             moved: BTreeSet::new(),
             owed: BTreeMap::new(),
             fires: BTreeMap::new(),
-            due_targets: BTreeMap::new(),
-            partial_reruns: BTreeSet::new(),
+            due_fires: BTreeMap::new(),
+            fires_before: BTreeMap::new(),
             chained: BTreeMap::new(),
             schedules: BTreeMap::new(),
             killed: BTreeSet::new(),
@@ -178,7 +178,7 @@ impl Oracle {
             (Record::Claim(claim), Some(job)) => {
                 self.claimed.insert(index, Spec::from_bytes(&job.spec).unwrap());
                 self.fires.insert(index, (job.id, claim.targets.clone()));
-                self.note_targets(claim, (index, wall));
+                self.note_due_time(claim, (index, wall));
                 self.claim(claim, &job, wall);
                 self.admit(claim, (index, wall));
             }

@@ -1,5 +1,7 @@
 //! Checks what follows the end of a run: its retry, and the fires of the jobs that run after it.
 
+use std::collections::BTreeMap;
+
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_core::job::Spec;
@@ -62,23 +64,34 @@ impl Oracle {
         targets.iter().all(last)
     }
 
-    /// Notes whether `claim` is a rerun that leaves out nodes of its due time.
-    pub(super) fn note_targets(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
+    /// Notes which fires belong to the due time of `claim`.
+    pub(super) fn note_due_time(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
         let due = claim.due.unwrap_or(wall.second());
-        let earlier = self.due_targets.entry((claim.job, due)).or_default();
-        let is_partial = earlier.iter().any(|node| !claim.targets.contains(node));
-        if claim.trigger == FireTrigger::Rerun && is_partial {
-            self.partial_reruns.insert(index);
+        let earlier = self.due_fires.entry((claim.job, due)).or_default();
+        if claim.trigger == FireTrigger::Rerun {
+            self.fires_before.insert(index, earlier.clone());
         }
-        earlier.extend(&claim.targets);
+        earlier.push(index);
+    }
+
+    /// Whether `group` is a rerun that leaves out a node on which its due time has not succeeded.
+    fn leaves_a_failure(&self, group: Index) -> bool {
+        let Some(earlier) = self.fires_before.get(&group) else { return false };
+        let (_, targets) = &self.fires[&group];
+        let mut has_succeeded = BTreeMap::new();
+        for (run, ending) in &self.ended {
+            if earlier.contains(&run.group) && !targets.contains(&run.node) {
+                has_succeeded.insert(run.node, ending.end == FinalState::Succeeded);
+            }
+        }
+        has_succeeded.values().any(|has| !has)
     }
 
     /// Handles the success of the fire `group` of `job`. Each job that runs after it must get a
     /// fire, if it may run.
     pub(super) fn succeeded(&mut self, job: JobId, group: Index, (index, wall): (Index, Wall)) {
-        // The other nodes then decide the outcome, which the simulation of views checks.
-        let is_partial = self.partial_reruns.remove(&group);
-        if is_partial && self.state.chained().all(|(_, end)| end != index) {
+        // The failure counts unless the rerun has taken its place, or the history has dropped it.
+        if self.leaves_a_failure(group) && self.state.chained().all(|(_, end)| end != index) {
             return;
         }
         let Some(parent) = self.state.job(job) else { return };
