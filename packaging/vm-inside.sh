@@ -124,7 +124,7 @@ check_config() {
         rejected "$dir/tokens: cannot be read" "token-file = $dir/tokens"
     done
     chown root /var/lib/bellwether/hard
-    rejected 'hard: it must belong to the user of the agent' ''
+    rejected 'hard: permission denied; all files there must belong' ''
     chown bellwether /var/lib/bellwether/hard
     rejected 'is for an agent with own-launcher' 'spool-dir = /var/spool/bellwether'
     rejected 'cannot listen on 127.0.0.1:443' 'http-addr = 127.0.0.1:443'

@@ -13,7 +13,7 @@ use std::path::Path;
 use log::warn;
 use mio::net::TcpListener;
 
-use bellwether_consensus::journal::{HARD_FILE, RUNS_FILE};
+use bellwether_consensus::journal::{HARD_FILE, RUNS_FILE, StorageError};
 use bellwether_sys::file::{self, Access, Dir};
 use bellwether_sys::{clock, service, user};
 
@@ -102,8 +102,8 @@ fn contents(dir: &Path) -> Vec<String> {
     let mut errors = Vec::new();
     for (attempt, path) in attempts {
         if attempt.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
-            let remedy = "it must belong to the user of the agent, see chown(1)";
-            errors.push(format!("cannot write to {}: {remedy}", path.display()));
+            let file = path.display().to_string();
+            errors.push(StorageError::Denied { op: "write to", file }.to_string());
         }
     }
     errors

@@ -27,7 +27,7 @@ impl State {
             Some(Impairment::NoResponse) => {
                 self.member(node).is_some_and(|member| member.state == MemberState::Left)
             }
-            Some(cause) => cause.stops_runs(),
+            Some(cause) => cause.is_inability(),
             None => false,
         }
     }
