@@ -28,6 +28,9 @@
 //!   nothing.
 //! - An order expires soon after the last message of its node. A run moves to another node only if
 //!   it was never ordered, or its node has given the order back.
+//! - The launcher starts no order after its deadline, however long it was suspended.
+//! - Each log keeps space in reserve, so that the commands that stop work succeed on a full disk.
+//! - A request needs its rights until its change is in the journal.
 //! - The state depends only on the journal: `apply` sees the record and the state, but not the
 //!   clock, a time zone, a schedule or a setting.
 //! - An effect that depends on a write leaves the node only after that write is on disk.
