@@ -393,12 +393,13 @@ impl JobField {
         if !self.is_secret {
             return Ok(());
         }
-        let mut masked = (self.texts)(spec);
-        masked.retain(|(_, text)| *text == MASK);
-        if masked.is_empty() {
+        if (self.texts)(spec).iter().all(|(_, text)| *text != MASK) {
             return Ok(());
         }
-        let mut stored = stored.clone();
+        let rules = notify::counterparts(&spec.notify, &stored.notify);
+        let mut masked = (self.texts)(spec);
+        masked.retain(|(_, text)| *text == MASK);
+        let mut stored = Spec { notify: rules, ..stored.clone() };
         let mut old = (self.texts)(&mut stored);
         for (name, text) in masked {
             let Some((_, old)) = old.iter_mut().find(|(old, _)| *old == name) else {

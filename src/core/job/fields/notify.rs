@@ -381,9 +381,92 @@ impl FieldType for Vec<NotificationRule> {
     }
 }
 
+/// For each of the `sent` rules, the `stored` one whose program and webhook its masks stand for. A
+/// rule for which that is not certain gets one without either.
+pub(in crate::job) fn counterparts(
+    sent: &[NotificationRule],
+    stored: &[NotificationRule],
+) -> Vec<NotificationRule> {
+    let mut unused: Vec<Option<&NotificationRule>> = stored.iter().map(Some).collect();
+    let mut found = vec![None; sent.len()];
+    // A rule that is added before a masked one moves it, like one that is removed.
+    let has_mask = |rule: &NotificationRule| rule.command == MASK || rule.webhook == MASK;
+    let keeps_places = sent.get(stored.len()..).is_some_and(|added| !added.iter().any(has_mask));
+    // First the rules that are as they were, then those that were edited.
+    for fits in [NotificationRule::shows, NotificationRule::may_hide] {
+        for is_by_place in [true, false] {
+            for (at, rule) in sent.iter().enumerate() {
+                let fits = |other: &usize| unused[*other].is_some_and(|old| fits(rule, old));
+                let mut fitting: Vec<usize> = (0..stored.len()).filter(fits).collect();
+                if is_by_place {
+                    fitting.retain(|other| keeps_places && *other == at);
+                }
+                if found[at].is_none()
+                    && let [only] = fitting[..]
+                {
+                    found[at] = unused[only].take();
+                }
+            }
+        }
+    }
+    found.into_iter().map(|rule| rule.cloned().unwrap_or_default()).collect()
+}
+
+impl NotificationRule {
+    /// Whether this is `stored`, perhaps with masks.
+    fn shows(&self, stored: &Self) -> bool {
+        let mut unmasked = self.clone();
+        if self.command == MASK && !stored.command.is_empty() {
+            unmasked.command.clone_from(&stored.command);
+        }
+        if self.webhook == MASK && !stored.webhook.is_empty() {
+            unmasked.webhook.clone_from(&stored.webhook);
+        }
+        unmasked == *stored
+    }
+
+    /// Whether this rule has masks, and `stored` a value for each.
+    fn may_hide(&self, stored: &Self) -> bool {
+        let pairs = [(&self.command, &stored.command), (&self.webhook, &stored.webhook)];
+        let mut masked = pairs.into_iter().filter(|(sent, _)| *sent == MASK).peekable();
+        masked.peek().is_some() && masked.all(|(_, old)| !old.is_empty())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A client removed the first of two masked rules, and the second one got its webhook.
+    #[test]
+    fn a_masked_rule_keeps_its_own_webhook_or_none() {
+        let rules = |text: &str| -> Vec<NotificationRule> {
+            let rule = |word: &str| NotificationRule {
+                webhook: word[..1].replace('*', MASK),
+                after: word[1..].parse().unwrap(),
+                ..NotificationRule::default()
+            };
+            text.split(' ').map(rule).collect()
+        };
+        for (stored, sent, wanted) in [
+            ("a1 b3", "*1 *3", "a,b"),
+            ("a1 b3", "*3", "b"),
+            ("a1 b3", "*3 *1", "b,a"),
+            ("a1 b3", "c1 *1 *3", ",a,b"),
+            ("a1 b3", "*3 *3", "a,b"),
+            ("a1 b3", "*5 *6", "a,b"),
+            ("a1 b3", "*5", ""),
+            ("a1 b1", "*1 *1 c1", "a,b,"),
+            ("a1 b1", "*1", ""),
+            ("a1 b1", "a1 *1", "a,b"),
+            ("a1 b1", "c1 *1 *1", ",,"),
+            ("a1", "*5", "a"),
+        ] {
+            let found = counterparts(&rules(sent), &rules(stored));
+            let found: Vec<&str> = found.iter().map(|rule| &*rule.webhook).collect();
+            assert_eq!(found.join(","), wanted, "{stored} as {sent}");
+        }
+    }
 
     /// The canonical form of `json`, or the message that refuses it.
     fn read(json: &Value) -> String {
