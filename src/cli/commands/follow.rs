@@ -31,6 +31,8 @@ type Execution = types::Execution<'static>;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a retry may take to appear after a run has failed.
 const RETRY_WITHIN: u32 = 50;
+/// How often an agent is asked in vain about a run that is followed. It may be starting again.
+const RESTART_WITHIN: u32 = 50;
 /// How often a run is requested whose start is not known.
 const TRIES: u32 = 25;
 /// Most runs that one start can have: one on each node.
@@ -297,18 +299,20 @@ fn follow_run(
     cx: &Context<'_>,
     path: &str,
     id: &str,
-    offset: u64,
+    mut offset: u64,
     exit_with: ExitWith,
 ) -> Result<Execution, Failure> {
     let run = format!("{path}/executions/{}", in_path(id));
-    let show = || {
+    let mut show = || {
         let request = Request::get(&format!("{run}/output?follow")).without_timeout();
-        copy_from(cx, cx.client.send(request)?, offset)
+        copy_from(cx, cx.client.send(request)?, &mut offset)
     };
     let mut is_read = true;
     let mut warning = String::new();
+    let mut silences = 0;
     loop {
         let shown = if is_read { show() } else { Ok(()) };
+        let is_cut = shown.is_err();
         match shown {
             Ok(()) => {}
             // The reader has gone, but the exit code must still be that of the run.
@@ -321,9 +325,15 @@ fn follow_run(
                 log::warn!("{warning}; still waiting for the end of the run");
             }
         }
-        let state = cx.client.get(&format!("{run}?output_size_limit=0"))?;
-        if !is_open(&state) {
-            return Ok(state);
+        match cx.client.get(&format!("{run}?output_size_limit=0")) {
+            Ok(state) if is_open(&state) => silences = 0,
+            // The rest of the output has come meanwhile.
+            Ok(_) if is_cut && silences > 0 => silences = 0,
+            Ok(state) => return Ok(state),
+            Err(failure) if failure.code == NO_RESPONSE && silences < RESTART_WITHIN => {
+                silences += 1;
+            }
+            Err(failure) => return Err(failure),
         }
         pause();
     }
@@ -375,7 +385,7 @@ pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let (path, id) = run_named(cx, cx.line.arg(0))?;
     let run = format!("{path}/executions/{}", in_path(&id));
     let open = || cx.client.open(&format!("{run}/output"));
-    let offset = match tail {
+    let mut offset = match tail {
         Some(lines) => tail_offset(open()?.body, lines).map_err(incomplete)?,
         None => 0,
     };
@@ -386,7 +396,7 @@ pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let code = if exit_with == ExitWith::Run { exit_code(&ended) } else { 0 };
         return Ok(ExitCode::from(code));
     }
-    copy_from(cx, open()?, offset)?;
+    copy_from(cx, open()?, &mut offset)?;
     let code = if exit_with == ExitWith::Run {
         exit_code(&cx.client.get(&format!("{run}?output_size_limit=0"))?)
     } else {
@@ -410,9 +420,14 @@ fn tail_offset(output: impl Read, lines: u64) -> io::Result<u64> {
     Ok(starts.front().copied().unwrap_or(0))
 }
 
-fn copy_from(cx: &Context<'_>, mut response: ClientResponse, offset: u64) -> Result<(), Failure> {
-    io::copy(&mut response.body.by_ref().take(offset), &mut io::sink()).map_err(incomplete)?;
-    copy_as(cx, Content::Coloured, response)
+/// Prints an output from the byte `offset` on, and moves `offset` behind what it has printed.
+fn copy_from(
+    cx: &Context<'_>,
+    mut response: ClientResponse,
+    offset: &mut u64,
+) -> Result<(), Failure> {
+    io::copy(&mut response.body.by_ref().take(*offset), &mut io::sink()).map_err(incomplete)?;
+    copy_as(cx, Content::Coloured, response, offset)
 }
 
 fn incomplete(error: io::Error) -> Failure {

@@ -274,21 +274,25 @@ pub(in crate::cli) fn each<T: DeserializeOwned>(
 
 /// Copies the body of a response to the output, as it arrives.
 pub(in crate::cli) fn copy(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
-    copy_as(cx, Content::Text, response)
+    copy_as(cx, Content::Text, response, &mut 0)
 }
 
-/// Like [`copy`], for any kind of content.
+/// Like [`copy`], for any kind of content. Adds what it has printed to `copied_bytes`.
 pub(in crate::cli) fn copy_as(
     cx: &Context<'_>,
     content: Content,
     mut response: ClientResponse,
+    copied_bytes: &mut u64,
 ) -> Result<(), Failure> {
     let mut buffer = vec![0; 64 * 1024];
     loop {
         let read = response.read_some(&mut buffer);
         match read.map_err(|message| Failure::new(NO_RESPONSE, message))? {
             [] => return cx.out.borrow_mut().finish().map_err(Failure::write),
-            piece => cx.print_as(content, piece)?,
+            piece => {
+                cx.print_as(content, piece)?;
+                *copied_bytes += piece.len() as u64;
+            }
         }
     }
 }

@@ -373,6 +373,26 @@ fn a_run_is_requested_again_with_the_same_key() {
     assert!(keys.len() == 3 && keys.iter().all(|key| *key == keys[0]), "{keys:?}");
 }
 
+/// The command printed the output from its beginning again, or gave up.
+#[test]
+fn a_run_is_followed_across_a_restart_of_the_agent_and_no_byte_is_repeated() {
+    let mut agent = Agent::start();
+    let gate = agent.home().join("gate").display().to_string();
+    let script = format!("echo one; until [ -e {gate} ]; do sleep 0.05; done; echo two");
+    check(&agent, &["add", "a", "@manually", "--", &script], 0, &[], &[]);
+    let mut follower = command(&agent, &["run", "a", "-f"]);
+    let mut follower = follower.stdout(Stdio::piped()).spawn().expect("it starts");
+    let mut out = BufReader::new(follower.stdout.take().expect("a pipe"));
+    let mut printed = String::new();
+    out.read_line(&mut printed).expect("a line");
+    agent.kill9();
+    agent.restart();
+    std::fs::write(gate, "").expect("it is written");
+    out.read_to_string(&mut printed).expect("the rest");
+    assert_eq!(printed, "one\ntwo\n");
+    assert_eq!(follower.wait().expect("it ends").code(), Some(0));
+}
+
 #[test]
 fn ctrl_c_ends_only_the_command_and_says_so() {
     let agent = Agent::start();
