@@ -49,6 +49,9 @@ pub(super) struct Conn {
     pub(super) is_shut: bool,
     /// The request that waits for its response.
     pub(in crate::agent) request: Option<RequestId>,
+    /// Whether the last request was one for a change. Its response does not break off when the
+    /// caller loses its rights, because the client would repeat a change that was made.
+    pub(super) is_change: bool,
     /// Whether the node waits for the next piece of the request's body.
     pub(super) wants_body: bool,
     /// The stream that is being sent. Kept here because an aborted `http` has forgotten it.
@@ -97,6 +100,7 @@ impl Conn {
             is_ended: false,
             is_shut: false,
             request: None,
+            is_change: false,
             wants_body: false,
             streaming: None,
             armed: None,
@@ -156,9 +160,9 @@ impl Conn {
         Some(request)
     }
 
-    /// Whether the node works on a request or a response of this connection.
+    /// Whether the node works on a request of this connection, or on the response to a read.
     pub(super) fn is_served(&self) -> bool {
-        self.request.is_some() || self.streaming.is_some()
+        self.request.is_some() || self.streaming.is_some() && !self.is_change
     }
 
     /// The refusal of the request that is being served, if its caller has lost its rights.

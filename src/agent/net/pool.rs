@@ -13,7 +13,7 @@ use bellwether_base::ident::RequestId;
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_base::timer::TimerQueue;
 use bellwether_core::audit::AccessRule;
-use bellwether_http::{Body, Connection, Limits, ListenerSettings, Response};
+use bellwether_http::{Body, Connection, Limits, ListenerSettings, Method, Response};
 
 use super::access::{ApiAccess, Credentials, SocketUser};
 use super::connection::{Conn, ConnRequest};
@@ -261,6 +261,7 @@ impl Conns {
                 self.next_request += 1;
                 let id = RequestId(self.next_request);
                 conn.request = Some(id);
+                conn.is_change = request.method != Method::Get;
                 self.requests.insert(id, token);
                 wanted.push(ConnRequest::Respond(id, conn.caller.clone(), Box::new(request)));
             }
