@@ -27,7 +27,7 @@ impl Agent<'_> {
             }
             Err(why) => {
                 error!(why; "the old certificate stays in use");
-                report.errors.push(why);
+                report.errors.push(format!("{why}; the old files stay in use, and admit clients"));
             }
         }
         self.report_tls_files();

@@ -211,7 +211,9 @@ fn unknown_caller(origin: CallerOrigin) -> ApiError {
             ("Bearer", format!("a token is needed, as in \"Authorization: Bearer TOKEN\"; {how}"))
         }
         CallerOrigin::WithoutToken(TokenError::Wrong) => {
-            let message = format!("the token is not in the token-file of this node; {how}");
+            let message = format!(
+                "the token is not in the token-file of this node, or has another name; {how}"
+            );
             ("Bearer error=\"invalid_token\"", message)
         }
         CallerOrigin::Network | CallerOrigin::WithToken | CallerOrigin::Forwarded => {

@@ -19,7 +19,7 @@ const REASON_MAX_BYTES: usize = 300;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RequestLine {
     line: String,
-    /// The job that the path names.
+    /// The job that the path or the query names.
     job: Option<String>,
 }
 
@@ -31,6 +31,8 @@ impl RequestLine {
             ["/v1/jobs/", "/v1/executions/"].iter().any(|it| request.path.starts_with(it));
         let segments = if names_job { request.segments().ok() } else { None };
         let job = segments.and_then(|segments| segments.into_iter().nth(2));
+        let in_query = request.query.iter().find(|(key, _)| key == "job");
+        let job = job.or_else(|| in_query.map(|(_, name)| name.clone()));
         Self { line, job: job.map(|job| shortened(&job, JOB_MAX_BYTES).to_owned()) }
     }
 
@@ -60,7 +62,12 @@ impl RequestLine {
         if REFUSING.contains(&response.status) {
             return Some(self.refused_by(response));
         }
-        if response.status != 404 || scope.contains(state.job_named(self.job.as_ref()?)?) {
+        if response.status != 404 || !scope.is_limited() {
+            return None;
+        }
+        let name = self.job.as_deref()?;
+        let deleted = || state.deleted_jobs().filter(|job| *job.name == *name).last();
+        if scope.contains(state.job_named(name).or_else(deleted)?) {
             return None;
         }
         Some(self.refused(404, None, &format!("the job is not among the {scope}")))

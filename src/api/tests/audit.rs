@@ -201,6 +201,8 @@ fn a_refusal_names_the_job_and_the_reason() {
         (Some(Role::Write), "b*", "POST /v1/jobs/a/run", (404, "a", outside)),
         (Some(Role::Write), "b*", "DELETE /v1/jobs/a", (404, "a", outside)),
         (Some(Role::Write), "b*", "GET /v1/executions/a", (404, "a", outside)),
+        (Some(Role::Write), "b*", "GET /v1/executions?job=a", (404, "a", outside)),
+        (Some(Role::Write), "b*", "GET /v1/timeline?job=a", (404, "a", outside)),
         (Some(Role::Write), "b*", "DELETE /v1/jobs/unknown", none),
         (Some(Role::Write), "a*", "GET /v1/jobs/a/executions/1-n1-1", none),
         (Some(Role::Write), "", "GET /v1/jobs/a", none),

@@ -58,6 +58,8 @@ pub enum NodeAction {
     Transfer,
     /// A client has made the node leave its cluster.
     Leave,
+    /// A client has restored a backup. The log of changes has the jobs that this has changed.
+    Restore,
 }
 
 variants!(NodeAction "action" {
@@ -68,6 +70,7 @@ variants!(NodeAction "action" {
     Backup = 4 "backup",
     Transfer = 5 "transfer",
     Leave = 6 "leave",
+    Restore = 7 "restore",
 });
 
 /// Where rules come from. Each source reports all its rules at once.

@@ -11,15 +11,17 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use bellwether_api::{self as api, ApiError, ErrorCode, ReadStep, Restore, Uploader};
+use bellwether_base::english::counted;
 use bellwether_base::ident::{Index, JobId, NodeId, RequestId};
 use bellwether_base::time::Mono;
+use bellwether_core::audit::{AuditTask, NodeAction, NodeEvent};
 use bellwether_core::store::{Record, RestoreCommit, RestorePart, Restored, StateChange};
 use bellwether_http::{BodyPiece, Response};
 
 use super::changes::has_undecided_due_times;
 use super::{Context, Leader, NO_LONGER_LEADS};
 use crate::PIECE_WAIT;
-use crate::effect::{DiskSpace, Level};
+use crate::effect::{DiskSpace, Effect, Level};
 use crate::unavailable::{clock_untrusted, disk_full, no_leader, overloaded_by, stopping};
 use crate::view::View;
 
@@ -157,6 +159,12 @@ impl Restoring {
             ("replaced", count(Restored::Replaced)),
             ("removed", count(Restored::Removed)),
         ];
+        if self.restore.is_backup {
+            let actor = Some(self.restore.actor.clone());
+            let note = counted(restored.len(), "job");
+            let event = NodeEvent::Action { actor, action: NodeAction::Restore, note };
+            cx.effects.push(Effect::Audit(AuditTask::Note(cx.now.wall, event)));
+        }
         let message = if self.restore.is_backup { "restored" } else { "job definitions applied" };
         cx.effects.log(
             Level::Info,

@@ -33,9 +33,15 @@ impl Responder<'_> {
 
     /// Logs `action`, which this node is about to carry out, if the journal will not show it.
     pub(crate) fn audit_action(&mut self, who: &CallerName, action: &ApiAction) {
+        let mut note = String::new();
+        if let ApiAction::Transfer(Some(to)) = action
+            && let Some(member) = self.view.state().member(*to)
+        {
+            note = format!("to {}", member.name);
+        }
         if let Some(action) = action.node_action() {
             let actor = Some(who.to_string());
-            let event = NodeEvent::Action { actor, action, note: String::new() };
+            let event = NodeEvent::Action { actor, action, note };
             self.effects.push(Effect::Audit(AuditTask::Note(self.view.now.wall, event)));
         }
     }

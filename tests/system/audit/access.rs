@@ -45,8 +45,9 @@ fn changes_of_tokens_and_roles_are_logged_also_if_the_agent_was_stopped() {
     let mut known = expect(&agent, "node", 0, &[start, &format!("node grant {first}")]);
 
     put(&agent, "secret");
-    ask(&agent.tcp(), &ci.token, "GET", "/v1/backup", None).expect(200);
-    known = expect(&agent, "node", known, &["ci backup n"]);
+    let backup = ask(&agent.tcp(), &ci.token, "GET", "/v1/backup", None).expect(200).text();
+    ask(&agent.tcp(), &ci.token, "POST", "/v1/restore?replace", Some(&backup)).expect(200);
+    known = expect(&agent, "node", known, &["ci backup n", "ci restore n: 1 job"]);
     file.write(&format!("{} jobs=shop-*\n", shop.line.trim_end()));
     agent.signal(libc::SIGHUP);
     let wanted = [&format!("node revoke {first}"), "node grant token shop: run *jobs=shop-*"];
