@@ -104,7 +104,10 @@ impl ExecutionItem {
     ) -> Option<(&'a Job, HistoryEntry<'a>)> {
         let job = view.job_or_deleted(job)?;
         let shown = match self {
-            Self::Run(id) => HistoryEntry::Run(job.execution(id)?),
+            // The run may have moved to another node since the list was made.
+            Self::Run(id) => HistoryEntry::Run(
+                job.execution(id).or_else(|| job.moved_execution(id.group, id.attempt))?,
+            ),
             Self::Skip(wanted) => {
                 let (index, wall, skip) = job.skips().find(|(index, _, _)| *index == wanted)?;
                 HistoryEntry::Skip(*index, *wall, skip)

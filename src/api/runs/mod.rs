@@ -120,18 +120,16 @@ pub(super) fn find_named<'a>(
     found.ok_or_else(|| existing_job(call, name).err().unwrap_or_else(unknown))
 }
 
-/// The run that may have had the id `id` before it moved: the only one of that claim and attempt.
+/// The run that may have had the id `id` before it moved.
 pub(super) fn moved_from(view: &ApiView<'_>, job: &Job, id: &str) -> Option<Execution> {
     let group = group_in(id)?;
     let (node, attempt) = id.split_once('-')?.1.rsplit_once('-')?;
     let is_named = |member: &Member| view.state.name_at(member.id, group) == Some(node);
-    if job.facts.per_node || !view.state.members().any(is_named) {
+    let number: u32 = attempt.parse().ok()?;
+    if number.to_string() != attempt || !view.state.members().any(is_named) {
         return None;
     }
-    let is_meant = |it: &Execution| it.group == group && it.run.attempt.to_string() == attempt;
-    let mut runs = job.newest_executions().filter(is_meant);
-    let run = runs.next()?;
-    runs.next().is_none().then_some(run)
+    job.moved_execution(group, number)
 }
 
 /// The job `name`.

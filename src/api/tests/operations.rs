@@ -169,6 +169,19 @@ fn a_run_that_is_over_is_shown_with_its_output_by_every_server() {
 
 /// A container gets another name each time. The runs of the earlier ones could not be found.
 #[test]
+fn a_list_has_a_run_that_moves_while_the_list_is_sent() {
+    let mut world = world();
+    world.talk(&[(&put("b", r#""run_on":"any""#), "201"), ("POST /v1/jobs/b/run", "200")]);
+    let run = world.state.job_named("b").unwrap().open_runs().next().unwrap();
+    let list = handle(world.view(), &request("GET /v1/jobs/b/executions"), &world.peer);
+    let ApiAction::Stream(_, mut stream) = list else { panic!("a stream") };
+    let other = if run.node == node(2) { 3 } else { 2 };
+    world.apply(Record::Move { run, node: node(other) });
+    let listed: Value = serde_json::from_slice(&world.read(&mut stream)).unwrap();
+    assert_eq!(listed[0]["node_name"], format!("n{other}"), "{listed}");
+}
+
+#[test]
 fn a_run_keeps_its_id_when_its_node_gets_another_name_or_is_removed() {
     let mut world = world();
     let register = |world: &mut World, number: u32, name: &str| {

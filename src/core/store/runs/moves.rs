@@ -3,12 +3,25 @@
 //! The leader decides a move only when the first node can no longer start the run. The run keeps
 //! its attempt, its times and its place in its job, and requests its lock again.
 
-use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
-use super::fires::{Killed, Queue, RunState};
+use super::fires::{Execution, Killed, Queue, RunState};
 use crate::job::Lock;
-use crate::store::{State, StateChange};
+use crate::store::{Job, State, StateChange};
+
+impl Job {
+    /// The run that any id with this claim and attempt stands for after a move: the only such one.
+    pub fn moved_execution(&self, group: Index, attempt: u32) -> Option<Execution> {
+        if self.facts.per_node {
+            return None;
+        }
+        let is_meant = |it: &Execution| it.group == group && it.run.attempt == attempt;
+        let mut runs = self.newest_executions().filter(is_meant);
+        let run = runs.next()?;
+        runs.next().is_none().then_some(run)
+    }
+}
 
 impl State {
     /// Whether the open `run` is free to leave its node.
