@@ -82,10 +82,11 @@ pub(crate) fn answers(
 pub(crate) fn told(baseline: &Baseline, path: &str, reply: &Reply, without: &[&str]) -> String {
     let mut text = format!("{path}\n{}\n", reply.status);
     // Masked texts may have other lengths, each answer has a date of its own, lists did not
-    // have tags, and no answer had a rule for caches.
+    // have tags, and no answer had a rule for caches or the age of the audit log.
     let is_list = reply.header("transfer-encoding").is_some();
     let varies = |name: &str| {
-        ["cache-control", "content-length", "date"].contains(&name) || (is_list && name == "etag")
+        ["cache-control", "content-length", "date", "x-audit-age"].contains(&name)
+            || (is_list && name == "etag")
     };
     for (name, value) in reply.headers.iter().filter(|(name, _)| !varies(name)) {
         text.push_str(&format!("{name}: {value}\n"));
