@@ -1,6 +1,6 @@
 #!/bin/bash
-# The packaged agent, in its sandbox, names the user who has logged in and then used sudo. Runs in
-# the machine of vm-machine.sh, whose user admin has a key for ssh(1).
+# The packaged agent, in its sandbox, names the user who has logged in and then used sudo, also in
+# journald. Runs in the machine of vm-machine.sh, whose user admin has a key for ssh(1).
 set -euo pipefail
 
 # shellcheck source=packaging/vm-common.sh
@@ -30,4 +30,19 @@ step "a service has no such user"
 check "add" bellwether add other @manually true
 until_true 10 "the audit log" prints 'root  create  other' bellwether audit --user root
 check "it is not blamed on the user" fails prints other bellwether audit --user admin
+
+step "journald gets the entries and the runs with fields"
+echo 'audit-journald = true' >>/etc/bellwether/bellwether.conf
+check "restart" systemctl restart bellwether
+until_true 10 "the agent is ready" bellwether status --quiet
+check "add" logged_in "$as_root add backup @manually true"
+check "run" bellwether run backup --wait
+check "another run" bellwether run other --wait
+entries() { journalctl -o cat BELLWETHER_AUDIT=changes "$@"; }
+until_true 10 "the entry" prints '"name":"backup"' entries BELLWETHER_LOGIN=admin BELLWETHER_USER=root
+check "it is the line of the log" \
+    test "$(entries BELLWETHER_NAME=backup)" = "$(bellwether audit -o json --log changes --job backup)"
+check "a restart sends no entry again" fails prints payroll entries
+until_true 10 "the run" prints backup journalctl BELLWETHER_JOB=backup
+check "and no other run" fails prints other journalctl BELLWETHER_JOB=backup
 step "passed"
