@@ -41,7 +41,7 @@
 //!   `launcher`, `sys` and `base`, which have a common limit on their size.
 //!
 //! # The crates, lowest layer first
-//! Each is a directory below `src`. This package adds the last four modules, and the two programs.
+//! Each is a directory below `src`. This package adds the last five modules, and the two programs.
 //!
 //! | crate | modules | what it knows |
 //! |---|---|---|
@@ -73,6 +73,9 @@ pub use {bellwether_launcher as launcher, bellwether_sys as sys};
 
 // TLS for the API and the command line.
 pub mod tls;
+
+// Reads crontabs.
+pub mod crontab;
 
 // Connects a node to sockets, disks and the launcher.
 pub mod agent;

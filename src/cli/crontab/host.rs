@@ -8,11 +8,10 @@ use bellwether_base::text::{abridged, quoted};
 use bellwether_sys::clock;
 use bellwether_sys::user::{self, User};
 
-use super::files::account;
-use super::session::Session;
-use super::types::{Crontab, Dialect, ImportRules, ImportedJob};
-use super::variables::has_session;
 use crate::config::World;
+use crate::crontab::files::account;
+use crate::crontab::session::Session;
+use crate::crontab::{Crontab, Dialect, ImportRules, ImportedJob, has_session};
 
 /// Users of system crontabs that the importing host may lack.
 const USUAL_USERS: [&str; 5] = ["root", "www-data", "apache", "nginx", "postgres"];
@@ -21,7 +20,7 @@ const NAMED_MAX: usize = 8;
 
 /// Leaves out the jobs that cannot have run on the system below `root`, and remarks on what they
 /// got from it and jobs do not. `is_installed` says that the crontab is not from another host.
-pub(in crate::cli) fn check_on_host(
+pub(super) fn check_on_host(
     crontab: &mut Crontab,
     root: &Path,
     rules: &ImportRules,

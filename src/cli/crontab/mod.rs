@@ -1,24 +1,13 @@
 //! `bellwether import crontab`: turns crontabs into a file of jobs, and changes nothing.
 //!
-//! The rules are those that Debian's cron 3.0pl1 and cronie 1.7 follow, also where crontab(5) does
-//! not have them. [`read_crontab`] is pure; `files`, `session` and `host` look at the system.
-//! `migrate` has `bellwether migrate cron`, which moves the lines of crontabs into jobs.
+//! `sources` finds the files, [`crate::crontab`] reads them, and `host` compares the jobs with this
+//! system. `migrate` has `bellwether migrate cron`, which moves the lines of crontabs into jobs.
 
-mod command;
-mod files;
 mod host;
-mod line;
 pub(super) mod migrate;
-mod names;
-mod random;
-mod read;
-mod schedule;
-mod session;
 mod sources;
 #[cfg(test)]
 mod tests;
-mod types;
-mod variables;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -33,16 +22,13 @@ use bellwether_sys::user;
 use crate::cli::command::CommandLine;
 use crate::cli::commands::check_config::POLICY_FILE;
 use crate::config::World;
-pub(in crate::cli) use files::{ignored_by_cron, package_of, spool_dir};
-pub(in crate::cli) use host::check_on_host;
-use names::JobNames;
-pub use random::RandomTimes;
-pub(in crate::cli) use read::FILE_MAX_BYTES;
-pub use read::read_crontab;
-pub(in crate::cli) use session::session_env;
+use crate::crontab::files::spool_dir;
+use crate::crontab::names::JobNames;
+use crate::crontab::read::{FILE_MAX_BYTES, beyond_limits};
+use crate::crontab::session::session_env;
+use crate::crontab::{Crontab, CrontabKind, Dialect, ImportRules, Remark, read_crontab};
+use host::check_on_host;
 use sources::{STDIN, Source, sources};
-pub(in crate::cli) use types::CrontabKind;
-pub use types::{Crontab, Dialect, ImportRules, ImportedJob, Remark};
 
 /// What `bellwether import crontab` reads, and how.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -127,7 +113,7 @@ fn import(
     }
     let bytes =
         content(&source.path, world).map_err(|error| format!("{}: {error}", quoted(&path)))?;
-    if let Some(why) = read::beyond_limits(&bytes) {
+    if let Some(why) = beyond_limits(&bytes) {
         return Err(format!("{name}: {why}"));
     }
     let mut rules = given.clone();

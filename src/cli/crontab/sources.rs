@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use bellwether_base::text::quoted;
 
-use super::files::{ignored_name, inner_spool, kind_of_dir};
-use super::{CrontabKind, ImportRules, ignored_by_cron, package_of};
+use crate::crontab::files::{ignored_by_cron, ignored_name, inner_spool, kind_of_dir, package_of};
+use crate::crontab::{CrontabKind, ImportRules};
 
 /// The argument for standard input.
 pub(super) const STDIN: &str = "-";

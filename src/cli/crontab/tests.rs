@@ -4,9 +4,11 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use bellwether_core::job::format::file;
 
-use super::read::{CRONIE_MAX, DEBIAN_LINES_MAX, JOBS_MAX_BYTES, LINES_MAX};
 use super::*;
 use crate::cli::tests::command_line;
+use crate::crontab::ImportedJob;
+use crate::crontab::line::DEBIAN_TEXT_MAX_BYTES;
+use crate::crontab::read::{CRONIE_MAX, DEBIAN_LINES_MAX, JOBS_MAX_BYTES, LINES_MAX};
 
 fn debian() -> ImportRules {
     ImportRules::new(Dialect::Debian)
@@ -261,7 +263,7 @@ fn the_limits_of_each_cron_hold() {
     let long = |count: usize| format!("@daily {}\n", "a".repeat(count));
     let rows: [(_, &dyn Fn(usize) -> String, _); 5] = [
         (debian(), &repeated("\n"), DEBIAN_LINES_MAX - 1),
-        (debian(), &long, line::DEBIAN_TEXT_MAX_BYTES),
+        (debian(), &long, DEBIAN_TEXT_MAX_BYTES),
         (cronie(), &repeated("x\n"), entries - 1),
         (cronie(), &repeated("A=b\n"), variables),
         (cronie(), &repeated("\n"), comments),

@@ -16,13 +16,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::{Dialect, ImportRules, ImportedJob, check_on_host, read_crontab, session_env};
+use super::host::check_on_host;
 use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
 use crate::cli::context::{Context, confirm, named_jobs};
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
+use crate::crontab::session::session_env;
+use crate::crontab::{Dialect, ImportRules, ImportedJob, read_crontab};
 use bellwether_api::ErrorCode;
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;

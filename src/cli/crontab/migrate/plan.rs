@@ -6,7 +6,7 @@ use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Second;
 
 use super::marker;
-use crate::cli::crontab::ImportedJob;
+use crate::crontab::ImportedJob;
 
 /// A stored job that was made from a line of the crontab.
 #[derive(Clone, PartialEq, Eq, Debug)]

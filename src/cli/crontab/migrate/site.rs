@@ -27,10 +27,10 @@ use crate::cli::client::{Request, in_path, job_path};
 use crate::cli::commands::apply::parse_file;
 use crate::cli::commands::follow::pause;
 use crate::cli::context::Context;
-use crate::cli::crontab::files::account;
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
 use crate::cli::replace::replace;
+use crate::crontab::files::account;
 
 /// The `disabled_reason` of a staged job.
 const STAGED: &str = "bellwether migrate cron has not finished; repeat it";

@@ -8,7 +8,7 @@ use super::handover::{Site, hand_over, stranded};
 use super::marker;
 use super::plan::{Direction, JobState, MovedJob, NewJob, Plan};
 use crate::cli::client::failure::Failure;
-use crate::cli::crontab::ImportedJob;
+use crate::crontab::ImportedJob;
 
 /// Each line is due every minute.
 const CRONTAB: &[u8] = b"# two lines\n* * * * * a\n* * * * * b\n";

@@ -1,7 +1,8 @@
 //! The import of a crontab.
 
 use super::checks::check_message;
-use bellwether::cli::commands::crontab::{Dialect, ImportRules, Imported, read_crontab};
+use bellwether::cli::commands::crontab::Imported;
+use bellwether::crontab::{Dialect, ImportRules, read_crontab};
 use bellwether::job::format::file;
 use std::collections::BTreeSet;
 

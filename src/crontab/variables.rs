@@ -182,7 +182,7 @@ fn recipients(mailto: &str) -> Result<String, String> {
 }
 
 /// Whether cron asks PAM before it runs a line of `user`.
-pub(super) fn has_session(rules: &ImportRules, user: &str) -> bool {
+pub(crate) fn has_session(rules: &ImportRules, user: &str) -> bool {
     !(rules.dialect == Dialect::Cronie && rules.is_system && user == "root")
 }
 

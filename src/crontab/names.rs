@@ -28,7 +28,7 @@ const OPTIONS_WITH_VALUE: [&str; 5] = ["-u", "-g", "-s", "-t", "-p"];
 
 /// The names of the imported jobs.
 #[derive(Debug, Default)]
-pub(super) struct JobNames {
+pub(crate) struct JobNames {
     used: BTreeSet<String>,
     /// The last number that was appended to each name.
     suffixes: BTreeMap<String, usize>,
@@ -36,7 +36,7 @@ pub(super) struct JobNames {
 
 impl JobNames {
     /// Reserves the first unused name of `base`, `base-2`, `base-3` and so on.
-    pub(super) fn reserve(&mut self, base: &str) -> String {
+    pub(crate) fn reserve(&mut self, base: &str) -> String {
         let suffix = self.suffixes.entry(base.to_owned()).or_insert(1);
         let mut name = base.to_owned();
         while !self.used.insert(name.clone()) {
@@ -50,7 +50,7 @@ impl JobNames {
 impl ImportedJob {
     /// The name with user, host and a hash of what runs when. Separate imports know nothing of each
     /// other, so only the hash keeps a line from replacing the job of a similar one.
-    pub(in crate::cli) fn full_name(&self, host: &str) -> String {
+    pub(crate) fn full_name(&self, host: &str) -> String {
         let mut identity = format!("{host}\0{}", self.user);
         for (key, value) in &self.keys {
             if !["note", "disabled"].contains(&key.as_str()) && !key.starts_with("notify") {

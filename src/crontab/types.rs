@@ -16,7 +16,7 @@ pub enum Dialect {
 
 /// Where cron has a crontab.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::cli) enum CrontabKind {
+pub(crate) enum CrontabKind {
     /// `/etc/crontab` or a file in `/etc/cron.d`. Each line names its user.
     System,
     /// A file below `/var/spool/cron`, which has the name of its user.
@@ -87,7 +87,7 @@ pub struct ImportedJob {
 
 impl ImportedJob {
     /// Appends the job as the section `name` of a job file.
-    pub(in crate::cli) fn write(&self, name: &str, out: &mut String) {
+    pub(crate) fn write(&self, name: &str, out: &mut String) {
         out.push_str(&format!("[{name}]\n"));
         for (key, value) in &self.keys {
             entry(out, key, &value.as_str().into());
@@ -95,7 +95,7 @@ impl ImportedJob {
     }
 
     /// The value of `key`.
-    pub(in crate::cli) fn get(&self, key: &str) -> Option<&str> {
+    pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.keys.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 }
@@ -113,12 +113,12 @@ pub struct Remark {
 
 impl Crontab {
     /// Adds a remark on a line.
-    pub(super) fn remark(&mut self, line: usize, text: &str) {
+    pub(crate) fn remark(&mut self, line: usize, text: &str) {
         self.remarks.push(Remark { line, text: escape_control(text), is_left_out: false });
     }
 
     /// Says why a line has no job.
-    pub(super) fn leave_out(&mut self, line: usize, why: &str) {
+    pub(crate) fn leave_out(&mut self, line: usize, why: &str) {
         self.remarks.push(Remark { line, text: escape_control(why), is_left_out: true });
     }
 }

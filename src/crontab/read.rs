@@ -23,16 +23,16 @@ use super::types::{Crontab, Dialect, ImportRules, ImportedJob};
 use super::variables::{Keys, Variables};
 
 /// Largest crontab that is read, in bytes.
-pub(in crate::cli) const FILE_MAX_BYTES: u64 = 16 << 20;
+pub(crate) const FILE_MAX_BYTES: u64 = 16 << 20;
 /// Most lines in a crontab that is read.
-pub(super) const LINES_MAX: usize = 1_000_000;
+pub(crate) const LINES_MAX: usize = 1_000_000;
 /// Most memory for the jobs of one crontab, each of which has a copy of the variables, in bytes.
-pub(super) const JOBS_MAX_BYTES: usize = file::FILE_MAX_BYTES;
+pub(crate) const JOBS_MAX_BYTES: usize = file::FILE_MAX_BYTES;
 
 /// The last line that may be more than a comment for Debian's cron.
-pub(super) const DEBIAN_LINES_MAX: usize = 10_003;
+pub(crate) const DEBIAN_LINES_MAX: usize = 10_003;
 /// cronie's limits for the crontab of a user: entries, variables, and bytes of comments in a row.
-pub(super) const CRONIE_MAX: [usize; 3] = [10_000, 1_000, 32_768];
+pub(crate) const CRONIE_MAX: [usize; 3] = [10_000, 1_000, 32_768];
 
 /// How the comments begin that programs write, such as crontab(1). They are no notes.
 const BOILERPLATE: [&str; 8] = [
@@ -76,7 +76,7 @@ pub(super) fn users(bytes: &[u8], rules: &ImportRules) -> Vec<(usize, String)> {
 }
 
 /// Which limit on the size of a crontab `bytes` exceed.
-pub(super) fn beyond_limits(bytes: &[u8]) -> Option<String> {
+pub(crate) fn beyond_limits(bytes: &[u8]) -> Option<String> {
     if bytes.len() as u64 > FILE_MAX_BYTES {
         return Some(format!("the file is larger than {FILE_MAX_BYTES} bytes"));
     }

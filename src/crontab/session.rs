@@ -21,7 +21,7 @@ const SERVICE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/s
 
 /// The variables that cron's jobs get from the system below `root`, sorted by name. `PATH` is among
 /// them only if cron does not set its own.
-pub(in crate::cli) fn session_env(root: &Path, dialect: Dialect) -> Vec<(String, String)> {
+pub(crate) fn session_env(root: &Path, dialect: Dialect) -> Vec<(String, String)> {
     let mut variables = Session::read(root, dialect).variables;
     let path = variables.remove("PATH");
     let path = if dialect == Dialect::Debian { path } else { None };
@@ -48,19 +48,19 @@ fn inherits_path(root: &Path, dialect: Dialect) -> bool {
 
 /// The configuration of PAM for cron.
 #[derive(Debug, Default)]
-pub(super) struct Session {
+pub(crate) struct Session {
     variables: BTreeMap<String, String>,
     /// The variables whose values depend on the user, and which jobs therefore do not get.
-    pub(super) personal: BTreeSet<String>,
+    pub(crate) personal: BTreeSet<String>,
     /// The entries of limits.conf: for whom, and which limit.
-    pub(super) limits: Vec<(String, String)>,
+    pub(crate) limits: Vec<(String, String)>,
     /// The lines of `/etc/shadow`, by user.
     shadow: BTreeMap<String, String>,
 }
 
 impl Session {
     /// Reads the files below `root`. Those that cannot be read count as empty.
-    pub(super) fn read(root: &Path, dialect: Dialect) -> Self {
+    pub(crate) fn read(root: &Path, dialect: Dialect) -> Self {
         let mut session = Self::default();
         for module in modules(root, dialect) {
             let option = |name: &str| module.split(' ').find_map(|word| word.strip_prefix(name));
@@ -91,7 +91,7 @@ impl Session {
     }
 
     /// Why PAM refuses to run the lines of `user` on the day `today`, counted from 1970.
-    pub(super) fn refusal(&self, user: &str, today: i64) -> Option<&'static str> {
+    pub(crate) fn refusal(&self, user: &str, today: i64) -> Option<&'static str> {
         let fields = self.shadow.get(user)?;
         let day = |at| fields.split(':').nth(at)?.parse::<i64>().ok().filter(|day| *day >= 0);
         let changed = day(0);
