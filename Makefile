@@ -101,7 +101,7 @@ VIEWS        ?= 1000
 sim:
 	SIM_SEEDS=$(SEEDS) SIM_FAILOVERS=$(FAILOVERS) SIM_HOURS=1 SIM_GATE=15 \
 		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --include-ignored --nocapture
-	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) CONDITION_SEEDS=$(VIEWS) \
+	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) CONDITION_SEEDS=$(VIEWS) FILE_SEEDS=$(VIEWS) \
 		$(CARGO) test --locked --release -p bellwether-node tests::cluster
 	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::a_node_keeps
 	GOSSIP_SEEDS=$(GOSSIPS) $(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::worlds
@@ -149,6 +149,7 @@ install-service:
 	$(INSTALL) -d "$(DESTDIR)$(sysconfdir)/bellwether" "$(DESTDIR)$(unitdir)" \
 		"$(DESTDIR)$(sysusersdir)" "$(DESTDIR)$(sysconfdir)/needrestart/conf.d" \
 		"$(DESTDIR)$(datadir)/bellwether/notify"
+	$(INSTALL) -d "$(DESTDIR)$(sysconfdir)/bellwether/jobs.d" "$(DESTDIR)$(sysconfdir)/bellwether/cron.d"
 	$(INSTALL) -m 755 packaging/notify/* "$(DESTDIR)$(datadir)/bellwether/notify"
 	for unit in bellwether.service bellwether-launcher.service; do \
 		sed "s|@bindir@|$(bindir)|" packaging/systemd/$$unit >"$(DESTDIR)$(unitdir)/$$unit" || exit 1; \

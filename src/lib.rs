@@ -20,7 +20,8 @@
 //!    metrics and the notifications read that.
 //!
 //! [`agent`] is the event loop around all this. A request arrives through [`http`] and [`api`] and
-//! continues with step 2. Messages from other nodes arrive through [`mesh`].
+//! continues with step 2. Messages from other nodes arrive through [`mesh`]. The agent reads
+//! [`job_files`], and the leader turns their differences into records.
 //!
 //! # Rules that always hold
 //! - No process without a claim: a start is decided once and is on disk before anything starts.
@@ -41,7 +42,7 @@
 //!   `launcher`, `sys` and `base`, which have a common limit on their size.
 //!
 //! # The crates, lowest layer first
-//! Each is a directory below `src`. This package adds the last five modules, and the two programs.
+//! Each is a directory below `src`. This package adds the last six modules, and the two programs.
 //!
 //! | crate | modules | what it knows |
 //! |---|---|---|
@@ -76,6 +77,9 @@ pub mod tls;
 
 // Reads crontabs.
 pub mod crontab;
+
+// Checks the files that define jobs.
+pub mod job_files;
 
 // Connects a node to sockets, disks and the launcher.
 pub mod agent;

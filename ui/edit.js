@@ -360,6 +360,10 @@ const renderFile = (editor) => h("div.edit-field", { key: "file" },
 
 function renderActions(editor) {
   const { error, file, stored } = editor;
+  if (stored?.source_file) {
+    return h("p.edit-actions.edit-quiet", { key: "actions" },
+      `Only ${stored.source_file} on ${stored.tags.node} can change this job.`);
+  }
   if (!editor.maySave()) {
     return h("p.edit-actions.edit-quiet", { key: "actions" }, "Your role cannot save this job.");
   }

@@ -4,7 +4,7 @@ import { getOptional, path } from "./api.js";
 import { action, dialogAction, send, sendToEach, showDialog } from "./actions.js";
 import { h, input, select } from "./dom.js";
 import { notice } from "./page.js";
-import { may } from "./roles.js";
+import { may, mayDefine } from "./roles.js";
 import { count, moment, quote, runPath, span } from "./text.js";
 
 const UNDO_MS = 10_000;
@@ -105,6 +105,7 @@ export function silenceButton(job, isSilenced) {
  * @returns {Element | false}
  */
 export function disableButton(job) {
+  if (job.source_disabled) return false;
   const { name } = job;
   if (!may("write", job)) return false;
   if (job.disabled) {
@@ -162,7 +163,7 @@ export function deleteButton(job) {
     const close = notice(`${name} will be deleted in ${span(UNDO_MS)}.`, command, button);
     location.hash = "#/jobs";
   };
-  return may("write", job)
+  return mayDefine(job)
     && h("button.danger", { key: command, "data-command": command, onclick: remove }, "Delete");
 }
 

@@ -28,6 +28,10 @@ export const jobFacts = (job) => [
   ["Expires", job.expires_at && full(job.expires_at, zoneOf(job))],
   ["User", job.run_as_user || h("span.off", "the default user of the node")],
   ["Nodes", nodesOf(job)],
+  ["Defined in", job.source_file && [
+    h("code", job.source_file), ` on ${job.tags.node}`,
+    h("small", "To change or delete the job, edit that file and reload the node."),
+  ]],
   ["Parent", job.parent_job && jobLink(job.parent_job)],
   ["Children", childrenOf(job)],
   ["Limits", joined([

@@ -6,7 +6,7 @@ import { deleteButton, disableButton, runButton, silenceButton } from "./job-act
 import { commandOf, jobFacts } from "./job-facts.js";
 import { historyPlot, readHistory } from "./plot.js";
 import { causeOf, circumstancesOf, readRun, statesUnknown, undelivered } from "./problems.js";
-import { may } from "./roles.js";
+import { mayDefine } from "./roles.js";
 import { RUN_FIELDS, isOpen, runTable } from "./run-table.js";
 import { banner, outcomeOf } from "./states.js";
 import { away, ownZone, runPath, sentence, short, stamp, time, zoneOf } from "./text.js";
@@ -87,7 +87,7 @@ async function readDetails(name, failedId, why) {
 
 const tools = (job) => [
   runButton(job, { class: "main", "data-key": "r" }),
-  may("write", job) && [
+  mayDefine(job) && [
     h("a.button", { key: "edit", href: `#${path("jobs", job.name, "edit")}`, "data-key": "e" },
       "Edit"),
     h("a.button", { key: "copy", href: `#/new${query({ from: job.name })}` }, "Duplicate"),

@@ -36,6 +36,13 @@ export const may = (right, job) => identity.roles.some((role, at) =>
   ROLES[right].includes(role.role) && (!job || at === 0 || isInScope(job, role)));
 
 /**
+ * Whether the caller can edit or delete a job. Nobody can if a file on a node defines it.
+ * @param {{name: string, source_file?: string}} job
+ * @returns {boolean}
+ */
+export const mayDefine = (job) => !job.source_file && may("write", job);
+
+/**
  * Whether the caller has a right for what concerns all jobs.
  * @param {"read" | "audit" | "write" | "admin"} right
  * @returns {boolean}

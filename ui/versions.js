@@ -5,7 +5,7 @@ import { get, getOptional, path } from "./api.js";
 import { differences } from "./changes.js";
 import { card, h, joined } from "./dom.js";
 import { background, draw } from "./page.js";
-import { may } from "./roles.js";
+import { mayDefine } from "./roles.js";
 import { time } from "./text.js";
 
 /** How many versions are shown before the list is unfolded. */
@@ -62,7 +62,7 @@ function contentOf({ deleted, changes }) {
   return changes.length ? differences(changes) : h("p.off", "No key has changed.");
 }
 
-const rollbackButton = (job, version) => may("write", job) && action("Roll back to this", {
+const rollbackButton = (job, version) => mayDefine(job) && action("Roll back to this", {
   path: path("jobs", job.name, "rollback"),
   body: { version },
   command: `bellwether job rollback ${job.name} ${version}`,

@@ -42,6 +42,18 @@ if [ $1 -eq 1 ] && [ -d /run/systemd/system ]; then
 fi
 
 %preun
+if [ $1 -eq 0 ]; then
+    crontabs=$(grep -rls '^#bellwether ' /etc/crontab /etc/cron.d /var/spool/cron || :)
+    if [ -n "$crontabs" ]; then
+        printf '%%s\n' "bellwether: warning: the lines that were moved from these crontabs no longer run:" \
+            "$crontabs" "To give them back to cron, remove '#bellwether NAME TIME ' from each line," \
+            "or install bellwether again and run: bellwether migrate cron --all --undo" >&2
+    fi
+    files=$(find /etc/bellwether/jobs.d /etc/bellwether/cron.d -mindepth 1 -maxdepth 1 2>/dev/null || :)
+    if [ -n "$files" ]; then
+        printf '%%s\n' "bellwether: warning: the jobs of these files no longer run:" "$files" >&2
+    fi
+fi
 if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
     # The agent first: the launcher then remembers how its jobs ended.
     systemctl --no-reload disable --now %{agent} || :
@@ -65,6 +77,8 @@ fi
 %license /usr/share/licenses/bellwether/LICENSE
 %doc /usr/share/doc/bellwether
 %dir /etc/bellwether
+%dir /etc/bellwether/jobs.d
+%dir /etc/bellwether/cron.d
 %attr(640, root, bellwether) %config(noreplace) /etc/bellwether/bellwether.conf
 %config(noreplace) /etc/bellwether/launcher.conf
 %ghost %attr(644, root, root) %config(noreplace) /etc/bellwether/defaults.conf

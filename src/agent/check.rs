@@ -22,6 +22,8 @@ use super::disk::storage::SEGMENTS_DIR;
 use super::net::peers::Port;
 use super::secrets::{self, Reader};
 use super::{AgentSettings, FileZones, certificates, startup};
+use crate::job_files::directories::JobDirs;
+use crate::job_files::local_context;
 
 /// The errors in the files that `settings` name, for `reader`.
 pub(crate) fn files(settings: &AgentSettings, reader: Reader) -> Vec<String> {
@@ -70,7 +72,13 @@ pub(crate) fn host(settings: &AgentSettings) -> Vec<String> {
         errors.push(format!("cannot listen on {}: {error}", path.display()));
     }
     errors.extend(addresses(settings, is_running));
-    errors.extend(startup::default_zone(values.timezone.as_deref(), &FileZones::system()).err());
+    // An agent starts in spite of these.
+    let zones = FileZones::system();
+    let context = local_context(&zones, clock::now().wall);
+    for error in JobDirs::of(values).read(&settings.node_name, &context).errors {
+        warn!("{error}");
+    }
+    errors.extend(startup::default_zone(values.timezone.as_deref(), &zones).err());
     errors
 }
 

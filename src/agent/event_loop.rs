@@ -4,6 +4,7 @@
 //! its effects, and then moves the bytes of connections. No other step of a turn waits.
 
 mod audit;
+mod files;
 mod meet;
 mod reload;
 mod signals;
@@ -118,6 +119,7 @@ pub(super) struct Agent<'a> {
     zones: Rc<FileZones>,
     /// The setting, which overrides the time zone of the system.
     timezone: Option<String>,
+    files: files::JobFiles,
     publisher: Publisher,
     now: Now,
     manager: ServiceManager,
@@ -140,6 +142,7 @@ impl Agent<'_> {
         self.read_tokens("the tokens were read");
         self.audit_access();
         self.apply_socket_roles();
+        self.read_job_files(None);
         self.watch_certificate();
         self.watch_clock();
         while !self.is_over() {
@@ -250,6 +253,7 @@ impl Agent<'_> {
 
     fn effects(&mut self) {
         let mut requests = Vec::new();
+        let mut progresses = Vec::new();
         while let Some(effect) = self.node.poll_effect() {
             match effect {
                 Effect::Reply(id, response) => {
@@ -282,6 +286,7 @@ impl Agent<'_> {
                         self.node.handle(Input::Launcher(refusal), self.now);
                     }
                 }
+                Effect::Files(progress) => progresses.push(progress),
                 Effect::StopLauncher => self.link.stop_launcher(),
                 Effect::Watch(run, process) => {
                     match self.watches.add(run, process, self.poll.registry()) {
@@ -303,6 +308,9 @@ impl Agent<'_> {
         self.tend_manager();
         for request in requests {
             self.grant(request);
+        }
+        for progress in progresses {
+            self.files_progressed(progress);
         }
     }
 

@@ -8,7 +8,10 @@ use std::ops::Deref;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 use bellwether_core::job::fields::recipient::{Recipient, recipients};
-use bellwether_core::job::{Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob};
+use bellwether_core::job::node_files::Source;
+use bellwether_core::job::{
+    Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob, differences,
+};
 use bellwether_core::schedule::{NODE_TAG, timing};
 use bellwether_core::store::{
     Claim, EndRules, Facts, Finished, Job, JobPut, Operation, Overlap, Record, Rollback, Servers,
@@ -21,6 +24,9 @@ use super::{Caller, Role, Scope};
 
 /// How a message names a child job outside the scope.
 pub(super) const HIDDEN_CHILD: &str = "a job that is not yours";
+
+/// The keys that suspend a job.
+pub(super) const SUSPENSION_KEYS: [&str; 3] = ["disabled", "disabled_reason", "disabled_until"];
 
 /// What a request may commit.
 #[derive(Debug)]
@@ -126,10 +132,27 @@ impl Editor {
         Ok(Authorized(job.id))
     }
 
+    /// Authorizes deleting `job`.
+    ///
+    /// # Errors
+    /// Those of [`Editor::change`], and 409 if a file defines the job.
+    pub(super) fn delete(
+        &self,
+        view: &ApiView<'_>,
+        job: &Job,
+    ) -> Result<Authorized<JobId>, ApiError> {
+        let authorized = self.change(view, job)?;
+        match job.source() {
+            Some(source) => Err(defined_by(&source, "remove it there").of_job(&*job.name)),
+            None => Ok(authorized),
+        }
+    }
+
     /// Authorizes storing `job`, against both its definition and the one that it replaces.
     ///
     /// # Errors
-    /// Those of [`Editor::change`], for either definition, and 403 if `job` is outside the scope.
+    /// Those of [`Editor::change`], for either definition; 403 if `job` is outside the scope; and
+    /// 409 if only a file may make this change.
     pub(super) fn put(
         &self,
         view: &ApiView<'_>,
@@ -137,12 +160,14 @@ impl Editor {
         times: Times,
     ) -> Result<Authorized<JobPut>, ApiError> {
         self.check_scope(view, job.spec())?;
-        if let Some(stored) = view.state.job_named(&job.spec().name) {
+        let stored = view.state.job_named(&job.spec().name);
+        if let Some(stored) = stored {
             self.change(view, stored)?;
         }
         if !self.is_admin {
             self.check_user(view, job.spec())?;
         }
+        check_source(view, stored, job)?;
         Ok(Authorized(self.put_of(view, job, times)))
     }
 
@@ -287,7 +312,42 @@ impl From<Change> for Record {
     }
 }
 
-fn put_of(view: &ApiView<'_>, job: &ValidJob, Times { mark, anchor }: Times) -> JobPut {
+/// Keeps the jobs of files apart from the others. A client can only suspend and resume them.
+fn check_source(view: &ApiView<'_>, stored: Option<&Job>, job: &ValidJob) -> Result<(), ApiError> {
+    let spec = job.spec();
+    let error = if let Some(stored) = stored
+        && let Some(source) = stored.source()
+    {
+        let changed = differences(&stored.spec, job.canonical());
+        let is_edited = changed.iter().any(|(key, ..)| !SUSPENSION_KEYS.contains(&key.as_str()));
+        let is_resumed = !spec.disabled || spec.disabled_until.is_some();
+        if is_edited {
+            defined_by(&source, "change it there")
+        } else if spec.source_disabled && is_resumed {
+            defined_by(&source, "remove disabled = true there")
+        } else {
+            return Ok(());
+        }
+    } else if !spec.source_file.is_empty() || spec.source_disabled {
+        let detail = "only the file of a node can define such a job; put it there, or remove \
+                      source_file and source_disabled";
+        ApiError::new(ErrorCode::Conflict, detail).in_field("source_file")
+    } else if let Some(source) = view.state.job_named(&spec.parent_job).and_then(Job::source) {
+        let Source { node, path } = source;
+        let detail = format!("{path} on {node} defines that job; only its jobs can run after it");
+        ApiError::new(ErrorCode::Conflict, detail).in_field("parent_job")
+    } else {
+        return Ok(());
+    };
+    Err(error.of_job(&*spec.name))
+}
+
+fn defined_by(Source { node, path }: &Source, remedy: &str) -> ApiError {
+    let detail = format!("{path} on {node} defines the job; {remedy}, and reload that node");
+    ApiError::new(ErrorCode::Conflict, detail)
+}
+
+pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, Times { mark, anchor }: Times) -> JobPut {
     let spec = job.spec();
     JobPut {
         name: spec.name.clone(),

@@ -47,6 +47,8 @@ pub enum ProblemKind {
     Superseded,
     NotJoined,
     AuditLog,
+    JobFileInvalid,
+    JobFilesPending,
 }
 
 impl HostStatus {
@@ -57,6 +59,11 @@ impl HostStatus {
             return None;
         }
         self.policy.as_ref()?.refusal(user)
+    }
+
+    /// Why the launcher of this node would refuse the user or a secret of a job, if that is known.
+    pub fn refusal_of_job(&self, spec: &Spec) -> Option<String> {
+        self.refusal_of(&spec.run_as_user).or_else(|| self.secret_refusal(spec))
     }
 
     /// Why the launcher of this node would not give a job one of its secrets. `None` if it would,
@@ -152,6 +159,8 @@ impl ProblemKind {
             Self::Superseded => "superseded",
             Self::NotJoined => "not_joined",
             Self::AuditLog => "audit_log",
+            Self::JobFileInvalid => "job_file_invalid",
+            Self::JobFilesPending => "job_files_pending",
         }
     }
 
@@ -181,6 +190,8 @@ impl ProblemKind {
             Self::Superseded => "the cluster was recovered without this node; see its log",
             Self::NotJoined => "this node has a cluster of its own, and does not join another",
             Self::AuditLog => "the audit log of this node is not complete",
+            Self::JobFileInvalid => "a file in jobs-dir or cron-dir has an error",
+            Self::JobFilesPending => "the files in jobs-dir and cron-dir are not stored yet",
         }
     }
 }

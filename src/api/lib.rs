@@ -54,6 +54,7 @@ pub use error::{ApiError, ErrorCode, Remedy};
 pub use host::HostStatus;
 pub use index::Overview;
 pub use jobs::definition::{ROLLBACK_FIELD, RunOnce, StoredJobResponse};
+pub use jobs::node_files::{FileChange, FilePlan, plan_files};
 pub use jobs::notify::{NotificationTest, NotificationTestResult};
 pub use jobs::recipients::DeliveryTools;
 pub use jobs::render::JobStyle;
@@ -119,6 +120,8 @@ pub struct LeaderView<'a> {
     pub dispatch: &'a Dispatch,
     /// The connections to the other nodes.
     pub sessions: &'a Sessions,
+    /// The paths of the files and directories of each node whose jobs were not stored.
+    pub invalid_files: &'a BTreeMap<NodeId, Vec<String>>,
 }
 
 /// The data that a handler may read.

@@ -160,7 +160,12 @@ impl World {
     }
 
     fn view(&self) -> ApiView<'_> {
-        let leads = LeaderView { dispatch: &self.dispatch, sessions: &self.sessions };
+        static VALID: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+        let leads = LeaderView {
+            dispatch: &self.dispatch,
+            sessions: &self.sessions,
+            invalid_files: &VALID,
+        };
         ApiView {
             scope: Scope::default(),
             state: &self.state,

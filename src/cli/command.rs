@@ -136,7 +136,10 @@ static JOB_KEYS: LazyLock<Vec<Opt>> = LazyLock::new(|| {
     static TEXTS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
         FIELDS.iter().map(|field| (field.key.replace('_', "-"), field.manual())).collect()
     });
-    let all = FIELDS.iter().zip(&*TEXTS).filter(|(field, _)| !POSITIONAL_KEYS.contains(&field.key));
+    let all = FIELDS
+        .iter()
+        .zip(&*TEXTS)
+        .filter(|(field, _)| !POSITIONAL_KEYS.contains(&field.key) && !field.is_set_by_node);
     all.map(|(field, (name, help))| Opt::for_key(field, name).help(help)).collect()
 });
 

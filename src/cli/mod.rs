@@ -77,6 +77,8 @@ pub enum Invocation {
     Remote(CommandLine),
     /// Print a crontab as a file of jobs.
     Import(crontab::ImportCommand),
+    /// Check files of jobs.
+    CheckJobs(CommandLine),
     /// Show due times.
     Next(CommandLine),
     /// Check a file, or all files of the installation.
@@ -190,6 +192,7 @@ pub fn run(
             _ => Err(format!("{} sends no request to an agent", line.command.name)),
         },
         Invocation::Import(command) => import(&command, world, out),
+        Invocation::CheckJobs(line) => Ok(commands::check::run(&line, world, out)),
         Invocation::Next(line) => Ok(next::run(&line, out, err)),
         Invocation::CheckConfig(file) => Ok(check_config::run(file.as_deref(), world, out, err)),
         Invocation::Reload(command) => reload::run(&command, out),

@@ -9,7 +9,9 @@ use super::types::ImportedJob;
 
 /// Longest name from a command or a comment, in characters.
 const NAME_MAX_CHARS: usize = 60;
-/// Longest user or host in a name, in characters.
+/// The same in a name that also has the names of a file and of a node.
+const LASTING_MAX_CHARS: usize = 32;
+/// Longest user, file or host in a name, in characters.
 const OWNER_MAX_CHARS: usize = 24;
 
 /// How Cronitor, Ansible, Puppet, Chef and Salt name a line in the comment above it.
@@ -45,9 +47,29 @@ impl JobNames {
         }
         name
     }
+
+    /// The part of a name that stands for a file.
+    pub(crate) fn part_for_file(file_name: &str) -> String {
+        let part = slug(file_name, OWNER_MAX_CHARS);
+        if part == file_name { part } else { format!("{part}-{}", short_hash(file_name)) }
+    }
 }
 
 impl ImportedJob {
+    /// A name that depends neither on the schedule, nor on the variables or the other lines. If a
+    /// comment has given it, it does not depend on the command either.
+    pub(crate) fn lasting_name(&self) -> String {
+        let short = slug(&self.name, LASTING_MAX_CHARS);
+        if !self.is_named {
+            let parts = [Some(&*self.user), self.get("command"), self.get("payload")];
+            format!("{short}-{}", short_hash(&parts.map(Option::unwrap_or_default).join("\0")))
+        } else if short != self.name {
+            format!("{short}-{}", short_hash(&self.name))
+        } else {
+            short
+        }
+    }
+
     /// The name with user, host and a hash of what runs when. Separate imports know nothing of each
     /// other, so only the hash keeps a line from replacing the job of a similar one.
     pub(crate) fn full_name(&self, host: &str) -> String {
@@ -57,13 +79,17 @@ impl ImportedJob {
                 identity.extend(["\0", key, "\0", value]);
             }
         }
-        let hash = format!("{:06x}", stable_hash(identity.as_bytes()) & 0xff_ffff);
+        let hash = short_hash(&identity);
         let host = host.split('.').next().unwrap_or_default();
         let user = slug(&self.user, OWNER_MAX_CHARS);
         let host = slug(host, OWNER_MAX_CHARS);
         let parts = [&*self.name, &user, &host, &hash];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-")
     }
+}
+
+fn short_hash(text: &str) -> String {
+    format!("{:06x}", stable_hash(text.as_bytes()) & 0xff_ffff)
 }
 
 /// The name that a comment gives to the line below it.
@@ -83,6 +109,13 @@ pub(super) fn name_of(script: &str) -> String {
 /// `may_nest` allows a script in an argument, as after `sh -c`.
 fn name_of_command(words: &[String], may_nest: bool) -> Option<String> {
     let is_in = |list: &str, word: &str| list.split(' ').any(|known| known == word);
+    // A random delay, as in `perl -e 'sleep int(rand(43200))'`.
+    if let [program, _, script] = words
+        && (program.contains("perl") && script.starts_with("sleep")
+            || program.contains("python") && script.contains("time.sleep("))
+    {
+        return None;
+    }
     let mut words = words.iter().map(String::as_str);
     // flock names a file, and su a user, before the command.
     let mut has_operand = false;
@@ -141,7 +174,7 @@ fn slug(text: &str, max_chars: usize) -> String {
 
 /// The words of each command of `script`, without quotes, redirections and substitutions. This is
 /// not the whole grammar of a shell, but enough for a name.
-fn simple_commands(script: &str) -> Vec<Vec<String>> {
+pub(super) fn simple_commands(script: &str) -> Vec<Vec<String>> {
     let mut commands = Vec::new();
     let mut words = Vec::new();
     let mut word = String::new();
@@ -204,6 +237,8 @@ mod tests {
             ("tar /b-$(date +", "tar-b"),
             ("cd / && run-parts --report /etc/cron.hourly", "cron-hourly"),
             ("test -x /usr/sbin/anacron || { run-parts /etc/cron.daily/; }", "cron-daily"),
+            ("test -x /a && perl -e 'sleep int(rand(43200))' && certbot -q renew", "certbot-renew"),
+            ("python3 -c 'import time; time.sleep(9)' && certbot renew", "certbot-renew"),
             ("run-parts .", "run-parts"),
             ("true", "true"),
             ("$(x)", "job"),

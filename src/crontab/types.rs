@@ -36,6 +36,8 @@ pub struct ImportRules {
     pub takes_disabled: bool,
     /// Whether the lines that run `/etc/cron.daily` and the like are taken, too.
     pub takes_all: bool,
+    /// Whether the other lines count although cron would ignore the whole file for one of them.
+    pub reads_past_errors: bool,
     /// Whether the output of each run is mailed, to `MAILTO` or else to the user.
     pub mails_output: bool,
     /// The variables that PAM gives to cron's jobs. `PATH` replaces cron's default.
@@ -51,6 +53,7 @@ impl ImportRules {
             dialect,
             takes_disabled: false,
             takes_all: false,
+            reads_past_errors: false,
             mails_output: false,
             session_env: Vec::new(),
         }
@@ -77,6 +80,8 @@ pub struct ImportedJob {
     pub line: usize,
     /// A valid name of at most 60 characters, without user and host. Other jobs may have it, too.
     pub name: String,
+    /// Whether a comment has given the name.
+    pub is_named: bool,
     /// The user, as in the key `run_as_user`; empty if it is not known.
     pub user: String,
     /// The entries of a job file, such as `env.PATH`.
@@ -109,16 +114,20 @@ pub struct Remark {
     pub text: String,
     /// Whether the line has no job for this reason.
     pub is_left_out: bool,
+    /// Whether the line is a comment that looks like an entry.
+    pub is_comment: bool,
 }
 
 impl Crontab {
     /// Adds a remark on a line.
     pub(crate) fn remark(&mut self, line: usize, text: &str) {
-        self.remarks.push(Remark { line, text: escape_control(text), is_left_out: false });
+        let text = escape_control(text);
+        self.remarks.push(Remark { line, text, is_left_out: false, is_comment: false });
     }
 
     /// Says why a line has no job.
     pub(crate) fn leave_out(&mut self, line: usize, why: &str) {
-        self.remarks.push(Remark { line, text: escape_control(why), is_left_out: true });
+        let text = escape_control(why);
+        self.remarks.push(Remark { line, text, is_left_out: true, is_comment: false });
     }
 }

@@ -16,6 +16,7 @@ use bellwether_consensus::cluster::{Envelope, Promise};
 use bellwether_consensus::journal::LogPosition;
 use bellwether_consensus::journal::RawRecord;
 use bellwether_core::audit::{ArchiveEvent, AuditTask, Excerpt, LogName, RefusedRequest};
+use bellwether_core::job::node_files::{FileFault, NodeFiles};
 use bellwether_core::metrics::SystemMeasures;
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::run::session;
@@ -77,6 +78,8 @@ pub enum Input {
     ZonesChanged,
     /// New jobs that name no time zone get this one from now on.
     DefaultZone(String),
+    /// The agent has read the files that define jobs.
+    Files(Box<NodeFiles>),
     /// The password of the mail server has changed to this one.
     MailPassword(String),
     /// The launcher has reported the state of its policy.
@@ -186,6 +189,8 @@ pub enum Effect {
     Audit(AuditTask),
     /// Ask the launcher to end its runs and itself. The second time, it kills them.
     StopLauncher,
+    /// What has become of the newest [`Input::Files`].
+    Files(FileProgress),
     /// Send a message to another node. It may get lost.
     Send(NodeId, PeerMessage),
     /// Read records of the journal from this index on, as many as fit in one message, and return
@@ -226,6 +231,26 @@ pub enum Effect {
     LogRunEnd(LogRecord),
     /// Send all waiting data, then end the process.
     Exit,
+}
+
+/// How far the files of a node have come.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FileProgress {
+    /// Their jobs are stored, except those of the files with these faults.
+    Stored(Vec<FileFault>),
+    /// They are not stored yet, and the node goes on trying.
+    Delayed(FileDelay),
+}
+
+/// Why the files of a node are not stored yet.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FileDelay {
+    /// The node has no leader.
+    NoLeader,
+    /// A server is of a version that does not know such jobs.
+    NotUpgraded,
+    /// The leader has them, and makes no changes now.
+    LeaderBusy,
 }
 
 /// A message between two nodes. The module `wire` defines its bytes.

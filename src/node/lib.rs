@@ -13,6 +13,7 @@
 mod audit;
 mod clock;
 mod effect;
+mod file_sender;
 mod health;
 mod leader;
 mod lifecycle;
@@ -32,9 +33,9 @@ mod wire;
 
 pub use clock::{CLOCK_TIMEOUT, RELEASE};
 pub use effect::{
-    Batch, DirectoryIdentity, DiskSpace, Durable, Effect, ForwardedRequest, ForwardedResponse,
-    Input, Level, LogRecord, PeerMessage, Produced, RecoveredData, SnapshotEvent, SnapshotPart,
-    SnapshotWork,
+    Batch, DirectoryIdentity, DiskSpace, Durable, Effect, FileDelay, FileProgress,
+    ForwardedRequest, ForwardedResponse, Input, Level, LogRecord, PeerMessage, Produced,
+    RecoveredData, SnapshotEvent, SnapshotPart, SnapshotWork,
 };
 pub use local::NodeSettings;
 pub use recovery::Recovery;
@@ -50,6 +51,7 @@ use bellwether_core::store::State;
 use audit::Auditor;
 use clock::{ClockGuard, newest_wall};
 use effect::Effects;
+use file_sender::FileSender;
 use health::Health;
 use leader::Leader;
 use lifecycle::Lifecycle;
@@ -83,6 +85,7 @@ pub struct Node {
     health: Health,
     lifecycle: Lifecycle,
     auditor: Auditor,
+    files: FileSender,
     requests: Requests,
     /// What the node has only while it leads: from when the first record of its epoch is committed
     /// until another node may lead.
@@ -113,6 +116,7 @@ impl Node {
             health: Health::default(),
             lifecycle: Lifecycle::default(),
             auditor: Auditor::default(),
+            files: FileSender::default(),
             requests: Requests::new(seed),
             leader: None,
             effects: Effects::default(),

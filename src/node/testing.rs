@@ -160,6 +160,7 @@ pub(super) fn sync_one(node: &mut Node, answers: &mut Vec<Response>) -> bool {
             | Effect::CompactRuns(_)
             | Effect::Launcher(_)
             | Effect::StopLauncher
+            | Effect::Files(_)
             | Effect::Watch(..)
             | Effect::Publish(..)
             | Effect::Log(_)

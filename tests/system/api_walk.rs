@@ -157,7 +157,8 @@ fn every_field_of_a_job_comes_back_as_it_was_sent() {
     let mut export = base.clone();
     export["name"] = "export".into();
     client.post("/v1/jobs", &export).expect(201);
-    for field in FIELDS.iter().filter(|field| !field.example.is_empty() && field.key != "name") {
+    let settable = FIELDS.iter().filter(|field| !field.is_set_by_node);
+    for field in settable.filter(|field| !field.example.is_empty() && field.key != "name") {
         let mut job = base.clone();
         job["name"] = field.key.into();
         let example: Value = serde_json::from_str(field.example).expect("an example is JSON");

@@ -21,6 +21,7 @@ mod common;
 mod crontab;
 mod disk_full;
 mod durability;
+mod files;
 mod golden;
 mod harness;
 mod import;

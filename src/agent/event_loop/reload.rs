@@ -7,7 +7,6 @@ use bellwether_api::host::ProblemKind;
 use bellwether_launcher::ReloadReport;
 use bellwether_node::Input;
 
-use super::super::RELOAD_SOCKET;
 use super::Agent;
 use crate::agent::{secrets, startup};
 
@@ -25,7 +24,7 @@ impl Agent<'_> {
         self.read_tls_files(&mut report);
         self.review_rights();
         self.audit_access();
-        report.send(&self.dir, RELOAD_SOCKET);
+        self.read_job_files(Some(report));
     }
 
     /// Gives the accounts of `socket-role` that were found their roles, and reports the others.

@@ -22,6 +22,7 @@ use bellwether_sys::{limits, process};
 
 use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
+use super::files::JobFiles;
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
 use crate::agent::disk::audit::AuditWriter;
 use crate::agent::disk::audit_copy::JournaldCopy;
@@ -93,8 +94,7 @@ impl<'a> Agent<'a> {
             conns,
             dirty: VecDeque::new(),
             waiting: BTreeMap::new(),
-            link: launcher_link(settings, &opened.dir)
-                .map_err(failed("open the data directory"))?,
+            link: launcher_link(settings, &opened.dir)?,
             link_has_more: false,
             watches: Watches::default(),
             disk,
@@ -110,6 +110,7 @@ impl<'a> Agent<'a> {
             certificate,
             zones,
             timezone: settings.values.timezone.clone(),
+            files: JobFiles::new(settings),
             publisher: Publisher::default(),
             now,
             manager: ServiceManager::of_environment(now.mono),
@@ -167,13 +168,14 @@ fn disk_threads(
 }
 
 /// The link to the launcher that serves `dir`.
-fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink> {
+fn launcher_link(settings: &AgentSettings, dir: &Dir) -> Result<LauncherLink, StartupError> {
+    let dir = dir.try_clone().map_err(failed("open the data directory"))?;
     let path = settings.values.data_dir.clone();
     let env = settings.job_env.clone();
     // The ballast is made again when two and a half times its size is free.
     let reserve_bytes = settings.values.ballast_bytes.saturating_mul(3);
     let spool = SpoolLimits { bytes: settings.values.spool_bytes, reserve_bytes };
-    let mut link = LauncherLink::new(dir.try_clone()?, path, LAUNCHER, env, spool);
+    let mut link = LauncherLink::new(dir, path, LAUNCHER, env, spool);
     link.has_own_launcher = settings.values.has_own_launcher;
     if link.has_own_launcher {
         // If the launcher is killed, its jobs become children of this process, which then learns

@@ -92,6 +92,8 @@ pub struct Restore {
     refused: Vec<ApiError>,
     /// The number of further invalid jobs.
     refused_more: usize,
+    /// The names of the jobs that files of nodes define. Only these files can bring them back.
+    of_files: Vec<String>,
     /// Whether invalid jobs are left out.
     partial: bool,
     /// The number of these jobs that did not exist when they were read.
@@ -152,6 +154,7 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
         ready: Vec::new(),
         refused: Vec::new(),
         refused_more: 0,
+        of_files: Vec::new(),
         partial,
         new: 0,
         warnings: BTreeMap::new(),
@@ -290,6 +293,10 @@ impl Restore {
                 continue;
             }
             let name = object.get("name").and_then(Value::as_str).map(str::to_owned);
+            if object.get("source_file").and_then(Value::as_str).is_some_and(|it| !it.is_empty()) {
+                self.skip(name.as_deref().unwrap_or_default(), position)?;
+                continue;
+            }
             match self.part(view, id, object) {
                 Ok(part) => {
                     check_schema(view, &part, position)?;
@@ -297,9 +304,7 @@ impl Restore {
                     self.add(view, part);
                 }
                 Err(mut error) => {
-                    let shown =
-                        |name: String| escape_control(&name).chars().take(NAME_MAX_CHARS).collect();
-                    error.job = name.map(shown);
+                    error.job = name.as_deref().map(shown_name);
                     self.refuse(position.locate(error))?;
                 }
             }
@@ -336,6 +341,7 @@ impl Restore {
             unchanged: self.plan.take_unchanged(),
             warnings: std::mem::take(&mut self.warnings),
             left_out: std::mem::take(&mut self.refused).into_iter(),
+            skipped: std::mem::take(&mut self.of_files).into_iter(),
             differences: std::mem::take(&mut self.plan.differences),
         };
         let items = Items::Restored(results);
@@ -373,7 +379,7 @@ impl Restore {
         if !object.contains_key("end") {
             return Ok(false);
         }
-        let jobs = self.names.len() + self.refused.len() + self.refused_more;
+        let jobs = self.names.len() + self.of_files.len() + self.refused.len() + self.refused_more;
         if number("jobs") != Some(jobs as u64) {
             let why = format!("the last line gives another number of jobs than {jobs}");
             return Err(malformed(position, &why));
@@ -394,6 +400,18 @@ impl Restore {
         } else {
             self.waiting.entry(parent.clone()).or_default().push(part);
         }
+    }
+
+    /// Passes over the job of a file.
+    fn skip(&mut self, name: &str, position: TextPosition) -> Result<(), ApiError> {
+        if self.of_files.len() >= JOBS_MAX {
+            let message = format!("at most {JOBS_MAX} jobs are restored at once");
+            return Err(position.locate(ApiError::new(ErrorCode::TooManyJobs, message)));
+        }
+        let name = shown_name(name);
+        self.plan.rows_bytes += size_of::<String>() + name.len();
+        self.of_files.push(name);
+        Ok(())
     }
 
     /// Counts an invalid job.
@@ -567,6 +585,11 @@ impl Restore {
             self.warnings.insert(put.name.clone(), limited(warnings));
         }
     }
+}
+
+/// A name that is not checked, for a response.
+fn shown_name(name: &str) -> String {
+    escape_control(name).chars().take(NAME_MAX_CHARS).collect()
 }
 
 /// Refuses a job that not all servers can read.

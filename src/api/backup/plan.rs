@@ -21,13 +21,15 @@ use bellwether_core::store::{Job, RestorePart, SET_KEY, set_of};
 use super::locks::RestoredLocks;
 use super::report::UnchangedJobs;
 use super::settle::{Link, LinkCheck, Links, Pruned, SetMembers, check_unchanged};
-use crate::change::Editor;
+use crate::change::{Editor, SUSPENSION_KEYS};
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::definition::invalid;
 use crate::jobs::dry_run::next_of;
 use crate::jobs::render;
 use crate::router::call::bad_query;
-use crate::router::params::{ADOPT, APPLY, DELETE_UP_TO, DRY_RUN, PARTIAL, PRUNE, REPLACE, SET};
+use crate::router::params::{
+    ADOPT, APPLY, DELETE_UP_TO, DRY_RUN, KEEP_DISABLED, PARTIAL, PRUNE, REPLACE, SET,
+};
 use crate::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
 use crate::{ApiView, Call};
 
@@ -67,6 +69,8 @@ pub(super) struct RestorePlan {
     replace: bool,
     /// Whether the jobs are definitions from files, not those of a backup or of Dkron.
     is_apply: bool,
+    /// Whether a suspension without an end stays too.
+    keeps_disabled: bool,
     pub(crate) is_dry: bool,
     /// The jobs so far, if they must be checked before the commit.
     links: Links,
@@ -113,6 +117,7 @@ impl RestorePlan {
                                         the other jobs of the set",
             ),
             (set.is_none() && (prune || adopt), "prune and adopt need the name of a set in set"),
+            (call.has(&KEEP_DISABLED) && !call.has(&APPLY), "keep-disabled needs apply"),
         ];
         if let Some((_, message)) = refused.iter().find(|(is_wrong, _)| *is_wrong) {
             return Err(bad_query(message));
@@ -133,6 +138,7 @@ impl RestorePlan {
             delete_up_to: call.number(&DELETE_UP_TO)?,
             replace,
             is_apply: call.has(&APPLY),
+            keeps_disabled: call.has(&KEEP_DISABLED),
             is_dry: call.has(&DRY_RUN),
             links: Links::new(),
             locks: RestoredLocks::default(),
@@ -157,7 +163,7 @@ impl RestorePlan {
     }
 
     /// Gives a definition from a file that does not have the key `disabled` the suspension of the
-    /// stored job, if that ends by itself. Returns whether it did.
+    /// stored job, if that ends by itself or the client wants it. Returns whether it did.
     pub(super) fn keep_suspension(
         &mut self,
         view: &ApiView<'_>,
@@ -172,11 +178,11 @@ impl RestorePlan {
         let Some(job) = job.filter(|job| self.editor.scope.contains(job)) else { return false };
         // A suspension that begins or ends before the commit must not be undone.
         self.depend_on(view, &job.name);
-        if job.disabled_until().is_none() {
+        if job.disabled_until().is_none() && !(self.keeps_disabled && job.facts.disabled) {
             return false;
         }
         let mut stored: Map<String, Value> = serde_json::from_slice(&job.spec).unwrap_or_default();
-        for key in ["disabled", "disabled_reason", "disabled_until"] {
+        for key in SUSPENSION_KEYS {
             object.insert(key.into(), stored.remove(key).unwrap_or_default());
         }
         true
@@ -400,7 +406,10 @@ impl RestorePlan {
             if view.scope.contains_within(job, budget) {
                 if self.prune && set_of(&job.spec) == self.set {
                     members.add(job, &self.links);
-                } else if self.replace && !self.links.contains_key(&*job.name) {
+                } else if self.replace
+                    && !self.links.contains_key(&*job.name)
+                    && job.source().is_none()
+                {
                     self.say(RestoredJob::new(&job.name, RestoreResult::Removed))?;
                 }
             }

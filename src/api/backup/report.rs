@@ -32,6 +32,8 @@ pub(crate) struct RestoreResults {
     pub(crate) warnings: BTreeMap<String, Vec<String>>,
     /// Why jobs were left out.
     pub(crate) left_out: std::vec::IntoIter<ApiError>,
+    /// The names of the jobs of files.
+    pub(super) skipped: std::vec::IntoIter<String>,
     /// What has changed in replaced jobs, by name.
     pub(super) differences: BTreeMap<String, Vec<JobDifference>>,
 }
@@ -59,6 +61,10 @@ impl RestoreResults {
             None => self.jobs.next().map(|(name, id, result)| (name, id, result_of(result))),
         };
         let Some((name, id, result)) = next else {
+            if let Some(name) = self.skipped.next() {
+                RestoredJob::new(&name, RestoreResult::Skipped).write_json(out);
+                return Some(());
+            }
             let error = self.left_out.next()?;
             let name = error.job.map(Into::into);
             let error = Some(error.message.into());

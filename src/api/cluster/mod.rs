@@ -301,6 +301,7 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         MemberRole::Worker
     };
     let tzdata = if member.id == view.me { view.zones.version() } else { None };
+    let invalid = view.leads.and_then(|leads| leads.invalid_files.get(&member.id));
     types::Member {
         address: address.into(),
         delegate_current: view.state.schema(),
@@ -319,6 +320,7 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         drained: view.state.is_drained(member.id),
         epoch: None,
         id: member.id.to_string().into(),
+        invalid_files: invalid.into_iter().flatten().map(|path| path.clone().into()).collect(),
         last_seen: last_seen(view, member),
         role: role.into(),
         status: status.into(),

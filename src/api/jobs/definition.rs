@@ -114,8 +114,7 @@ pub(super) fn known_body(call: &Call<'_>, known: &[Param]) -> Result<Map<String,
 /// A warning if `spec` may run on a node whose launcher would refuse it. The policies of other
 /// nodes are not known.
 pub(crate) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
-    let refusal = view.host.refusal_of(&spec.run_as_user);
-    if let Some(refusal) = refusal.or_else(|| view.host.secret_refusal(spec))
+    if let Some(refusal) = view.host.refusal_of_job(spec)
         && view.state.member(view.me).is_some_and(|me| fits(me, &spec.tags))
     {
         return Some(format!("the job would fail on {}: {refusal}", view.node_name));

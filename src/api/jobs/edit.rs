@@ -47,7 +47,7 @@ pub(crate) fn merge(call: &Call<'_>) -> Handled {
 /// query has `kill`.
 pub(crate) fn delete(call: &Call<'_>) -> Handled {
     let job = call.job()?;
-    let authorized = call.editor().change(call.view, job)?;
+    let authorized = call.editor().delete(call.view, job)?;
     check_version(call, Some(job))?;
     if let Some(children) = children(call.view, job) {
         let message =

@@ -4,7 +4,8 @@
 //! `preview` lists its due times; `why` explains one; `notify` tests its recipients; `versions`
 //! rolls it back; `silence` suspends its notifications until an `expiry`. `definition` reads a job
 //! from a request and `stored` from the state, `locks` checks its lock and `takeover` a change of
-//! its user, and `render` writes it, with its `dependents` and its `state`.
+//! its user, and `render` writes it, with its `dependents` and its `state`. `node_files` is no
+//! route: it makes the changes that the files of a node ask for.
 
 pub(super) mod definition;
 pub(super) mod dependents;
@@ -12,6 +13,7 @@ pub(super) mod dry_run;
 pub(super) mod edit;
 pub(super) mod expiry;
 pub(super) mod locks;
+pub(super) mod node_files;
 pub(super) mod notify;
 pub(super) mod preview;
 pub(super) mod recipients;

@@ -3,7 +3,7 @@
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
 use bellwether_core::job::fields::recipient::{
-    OWNER, Recipient, names_owner, program_label, recipients,
+    OWNER, Recipient, mails_only_output, names_owner, program_label, recipients,
 };
 use bellwether_core::job::shell_words::command_words;
 use bellwether_core::job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
@@ -78,6 +78,14 @@ pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     let mut warnings = view.delivery.warnings(&spec.notify, view.node_name);
     if spec.notify.iter().any(|rule| names_owner(&rule.mail)) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
+    }
+    if mails_only_output(&spec.notify) && view.notification_rules.iter().any(|rule| !rule.each_run)
+    {
+        warnings.push(
+            "notify: has only the event output, so a failure without output reaches nobody, and no \
+             alert reaches the recipients in the settings; add the events failure and recovery"
+                .into(),
+        );
     }
     let rules = if spec.notify.is_empty() { view.notification_rules } else { &spec.notify };
     let alerts = rules.iter().filter(|rule| !rule.each_run);

@@ -247,6 +247,8 @@ pub(crate) const WAIT: Param = text(
 pub(crate) const REPLACE: Param = flag("replace", "Delete all jobs that the body does not have");
 pub(crate) const SET: Param = text("set", "The set to which the jobs belong");
 pub(crate) const ADOPT: Param = flag("adopt", "Take over jobs that are not of the set");
+pub(crate) const KEEP_DISABLED: Param =
+    flag("keep-disabled", "With apply, also keep a suspension that has no end");
 pub(crate) const PRUNE: Param = flag("prune", "Delete the jobs of the set that the body lacks");
 pub(crate) const APPLY: Param = flag(
     "apply",

@@ -15,10 +15,10 @@ use super::params::{
     ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER,
     COUNT, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
     ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
-    JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT, NAME, NEW, NODE,
-    NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE, REACHES,
-    READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET,
-    SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
+    JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT,
+    NAME, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL,
+    PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE,
+    SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -346,7 +346,7 @@ fn data_routes() -> Vec<Route> {
     vec![
         restore("/v1/restore", backup::restore)
             .does("Store all jobs of a backup or a list", Filtered)
-            .takes(&[REPLACE, PARTIAL, SET, ADOPT, PRUNE, DELETE_UP_TO, APPLY])
+            .takes(&[REPLACE, PARTIAL, SET, ADOPT, PRUNE, DELETE_UP_TO, APPLY, KEEP_DISABLED])
             .with(BodyKind::Backup),
         Route { role: Some(Role::Admin), ..reads("/v1/backup", ReplyBody::Backup, backup::backup) }
             .does("Download all jobs", Refused)

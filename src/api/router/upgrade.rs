@@ -13,7 +13,7 @@ use bellwether_core::json;
 use bellwether_core::store::SCHEMA;
 use bellwether_http::Request;
 
-use super::params::{ENDS_AFTER, ENDS_AT};
+use super::params::{ENDS_AFTER, ENDS_AT, KEEP_DISABLED};
 use super::route::{BodyKind, Route};
 use crate::{ApiError, ApiView, ErrorCode};
 
@@ -33,6 +33,10 @@ pub(crate) fn check(view: &ApiView<'_>, route: &Route, request: &Request) -> Res
             let keys: Map<String, Value> = keys();
             let is_given = |key: &&str| keys.get(*key).is_some_and(|value| !value.is_null());
             [ENDS_AFTER.key, ENDS_AT.key].into_iter().find(is_given)
+        }
+        BodyKind::Backup if !Feature::NodeFiles.is_in(schema) => {
+            let is_given = request.query.iter().any(|(key, _)| key == KEEP_DISABLED.key);
+            is_given.then_some(KEEP_DISABLED.key)
         }
         BodyKind::Keys(_) | BodyKind::None | BodyKind::Backup => None,
     };

@@ -37,7 +37,7 @@ json_struct! {
     pub struct RestoredJob<'a> {
         /// The name of the job, if it is known.
         pub name: Option<JsonStr<'a>>,
-        /// created, replaced, unchanged, removed or left_out.
+        /// created, replaced, unchanged, removed, left_out or skipped.
         pub result: Keyword<RestoreResult>,
         /// Messages about parts of the definition that do not work as written.
         #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -78,6 +78,8 @@ keywords! {
         LeftOut = "left_out",
         /// The job was already as wanted.
         Unchanged = "unchanged",
+        /// A file of a node defines the job, so a restore does not.
+        Skipped = "skipped",
     }
 }
 

@@ -142,6 +142,9 @@ json_struct! {
         pub epoch: Option<u64>,
         /// The number of the node.
         pub id: JsonStr<'a>,
+        /// The first files and directories of the node with an error. Their former jobs stay.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub invalid_files: Vec<JsonStr<'a>>,
         /// When it last responded. Without a leader, this may be some seconds off.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]

@@ -11,6 +11,7 @@ use serde_json::Value;
 use bellwether_api::ApiError;
 use bellwether_api::types::RestoredJob;
 use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::job::Feature;
 use bellwether_core::job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
 
 use crate::cli::client::Request;
@@ -28,7 +29,8 @@ type Jobs = BTreeMap<String, (String, FileJob)>;
 /// Stores the jobs of the files that `--file` names.
 pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let path = cx.line.option("file").ok_or_else(|| Failure::usage("job apply needs -f PATH"))?;
-    let jobs = load(path).map_err(Failure::usage)?;
+    // An empty file is more often a mistake than the wish to delete all jobs of the set.
+    let jobs = load(path, cx.line.has("delete-up-to")).map_err(Failure::usage)?;
     let locate = |error: &ApiError| {
         let (file, job) = jobs.get(error.job.as_ref()?)?;
         Some(place(file, job, error))
@@ -39,6 +41,9 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     if cx.line.has("set") {
         cx.client.require_support("--set")?;
+    }
+    if cx.line.has("keep-disabled") {
+        cx.client.require_feature(Feature::NodeFiles, "--keep-disabled")?;
     }
     let mut target = cx.with_options("/v1/restore?apply");
     let body = body(cx, &jobs);
@@ -80,8 +85,8 @@ fn body(cx: &Context<'_>, jobs: &Jobs) -> Value {
 /// Reads the jobs at `path`.
 ///
 /// # Errors
-/// A line for each error in any of the files, or that there is no job.
-fn load(path: &str) -> Result<Jobs, String> {
+/// A line for each error in any of the files, or that there is no job unless `may_be_empty`.
+fn load(path: &str, may_be_empty: bool) -> Result<Jobs, String> {
     let mut jobs = Jobs::new();
     let mut errors = Vec::new();
     for file in files(Path::new(path))? {
@@ -97,8 +102,12 @@ fn load(path: &str) -> Result<Jobs, String> {
             }
         }
     }
-    if errors.is_empty() && jobs.is_empty() {
-        errors.push(format!("{} has no job", quoted(path)));
+    if errors.is_empty() && jobs.is_empty() && !may_be_empty {
+        let hint = if Path::new(path).is_dir() { " in a file that ends with .conf" } else { "" };
+        errors.push(format!(
+            "{} has no job{hint}; to empty a set, give --prune and --delete-up-to",
+            quoted(path)
+        ));
     }
     if errors.is_empty() { Ok(jobs) } else { Err(errors.join("\n")) }
 }
@@ -130,14 +139,11 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
     }
     let shown = quoted(&path.to_string_lossy());
     let entries = fs::read_dir(path).map_err(|error| format!("{shown}: {error}"))?;
-    let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
+    let files: Result<Vec<PathBuf>, _> = entries.map(|entry| Ok(entry?.path())).collect();
+    let mut files = files.map_err(|error: std::io::Error| format!("{shown}: {error}"))?;
     files.retain(|file| file.extension().is_some_and(|end| end == "conf"));
     files.sort();
-    if files.is_empty() {
-        Err(format!("{shown}: no file in it ends with .conf"))
-    } else {
-        Ok(files)
-    }
+    Ok(files)
 }
 
 fn read(path: &Path) -> std::io::Result<Vec<u8>> {

@@ -343,7 +343,8 @@ mod tests {
         }
         let line = command_line("add a @daily x");
         let plain = definition(&line).unwrap();
-        for key in FIELDS.iter().map(|field| field.key).filter(|key| plain.get(key).is_none()) {
+        let settable = FIELDS.iter().filter(|field| !field.is_set_by_node);
+        for key in settable.map(|field| field.key).filter(|key| plain.get(key).is_none()) {
             assert!(line.command.options().any(|option| option.job_key == Some(key)), "{key}");
         }
     }

@@ -7,6 +7,7 @@ pub(super) mod api;
 pub(super) mod apply;
 pub(super) mod audit;
 pub(super) mod backup;
+pub(super) mod check;
 pub(super) mod check_config;
 pub(super) mod cluster;
 pub(super) mod edit;

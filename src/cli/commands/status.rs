@@ -27,10 +27,11 @@ use crate::cli::terminal::Content;
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How many jobs that need someone are shown, and how many runs and impaired nodes.
+/// How many jobs that need someone are shown, and how many runs, impaired nodes and invalid files.
 const JOBS_SHOWN: usize = 10;
 const RUNS_SHOWN: usize = 3;
 const NODES_SHOWN: usize = 5;
+const FILES_SHOWN: usize = 5;
 /// How many of the oldest open runs are sorted into the lines.
 const RUNS_READ: usize = 200;
 
@@ -370,6 +371,7 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     let (workers, worker_text) = count(true);
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
     let mut notes = impaired(cx, &members);
+    notes.extend(invalid_files(&members));
     notes.extend(out_of_service(&members));
     if quorum.working() < quorum.voters {
         notes.push(quorum.describe());
@@ -409,6 +411,27 @@ fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     }
     if let more @ 1.. = others.len().saturating_sub(NODES_SHOWN) {
         notes.push(format!("and {more} more; see: bellwether nodes"));
+    }
+    notes
+}
+
+/// The files with an error, each with its nodes.
+fn invalid_files(members: &[Member<'_>]) -> Vec<String> {
+    let mut nodes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for node in members {
+        for path in &node.invalid_files {
+            nodes.entry(path.to_string()).or_default().push(node.name.raw());
+        }
+    }
+    let more = nodes.len().saturating_sub(FILES_SHOWN);
+    let mut notes = Vec::new();
+    for (path, mut names) in nodes.into_iter().take(FILES_SHOWN) {
+        names.sort_unstable();
+        let names = escape_control(&listed(&names));
+        notes.push(format!("{path} has an error on {names}; bellwether status there says which"));
+    }
+    if more > 0 {
+        notes.push(format!("and {} with an error", counted(more, "more file")));
     }
     notes
 }

@@ -215,7 +215,7 @@ impl Imported {
             self.text.push('\n');
         }
         self.jobs += crontab.jobs.len();
-        for Remark { line, text, is_left_out } in &crontab.remarks {
+        for Remark { line, text, is_left_out, .. } in &crontab.remarks {
             if *is_left_out {
                 self.lines_left_out += 1;
             }

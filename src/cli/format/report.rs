@@ -6,14 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::RestoreResult::{self, Created, LeftOut, Removed, Replaced, Unchanged};
+use bellwether_api::types::RestoreResult::{
+    self, Created, LeftOut, Removed, Replaced, Skipped, Unchanged,
+};
 use bellwether_api::types::RestoredJob;
 use bellwether_base::text::escape_control;
 use bellwether_core::job::FIELDS;
 use bellwether_core::job::fields::value::Word;
+use bellwether_core::json::object::ToJson;
 use bellwether_core::json::rfc3339;
 
-use super::table::each;
+use super::table::{Format, each};
 use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
 use crate::cli::context::{Context, named_jobs};
@@ -41,12 +44,17 @@ impl<'a, 'b> Report<'a, 'b> {
         for warning in &job.warnings {
             log::warn!("{name}: {warning}");
         }
+        if self.is_json() {
+            let separator = if self.counts.values().sum::<usize>() == 1 { b"[" } else { b"," };
+            let row = [&separator[..], &job.to_json()].concat();
+            return self.cx.print(&row).or_else(Failure::unless_closed_pipe);
+        }
         let mark = match result {
             Created => '+',
             Replaced => '~',
             Removed => '-',
             LeftOut => '!',
-            Unchanged => return Ok(()),
+            Unchanged | Skipped => return Ok(()),
         };
         let changes = job.changes.as_deref().unwrap_or_default();
         let change_of = |key: &str| changes.iter().find(|change| change.key == key);
@@ -81,12 +89,25 @@ impl<'a, 'b> Report<'a, 'b> {
     /// Prints the counts. Returns whether anything has changed, or would change.
     pub(in crate::cli) fn finish(self) -> Result<bool, Failure> {
         let count = |result| self.counts.get(&result).copied().unwrap_or(0);
-        let shown = RestoreResult::WORDS.iter().filter(|row| row.0 != LeftOut || count(row.0) > 0);
-        let counts =
-            shown.map(|(result, word)| format!("{} {}", count(*result), word.replace('_', " ")));
-        let counts = counts.collect::<Vec<_>>().join(", ");
-        self.cx.report(&counts, &format!("be {counts}; nothing was changed"))?;
+        if self.is_json() {
+            let end = if self.counts.is_empty() { "[]\n" } else { "]\n" };
+            self.cx.print(end.as_bytes()).or_else(Failure::unless_closed_pipe)?;
+        } else {
+            let is_shown = |result| ![LeftOut, Skipped].contains(&result) || count(result) > 0;
+            let shown = RestoreResult::WORDS.iter().filter(|(result, _)| is_shown(*result));
+            let counts = shown
+                .map(|(result, word)| format!("{} {}", count(*result), word.replace('_', " ")));
+            let counts = counts.collect::<Vec<_>>().join(", ");
+            self.cx.report(&counts, &format!("be {counts}; nothing was changed"))?;
+        }
+        if count(Skipped) > 0 {
+            log::info!("the skipped jobs have a source_file, and only that file can define them");
+        }
         Ok([Created, Replaced, Removed].into_iter().any(|result| count(result) > 0))
+    }
+
+    fn is_json(&self) -> bool {
+        Format::of(self.cx) == Format::Json
     }
 }
 

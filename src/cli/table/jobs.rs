@@ -418,6 +418,29 @@ name. Use it if a version has a password:
   bellwether job export > jobs.conf",
         )
         .remote(jobs::export),
+    reads("job check", "find the errors in files of jobs")
+        .args(&[Arg::new("PATH", Kind::File).repeated()])
+        .takes(&[
+            Opt::flag("jobs-dir").excludes("cron-dir").help(
+                "Checks job files by the rules of the setting jobs-dir. This is the default in a \
+                 directory named jobs.d.",
+            ),
+            Opt::flag("cron-dir").help(
+                "Checks crontabs by the rules of the setting cron-dir. This is the default in a \
+                 directory named cron.d, and for a file that looks like a crontab.",
+            ),
+        ])
+        .guesses(&["job validate", "job lint", "validate", "lint"])
+        .help(
+            "Prints each error with its file and line, and exits with 1 if there is one. It needs no
+agent. PATH is a file with any name, a directory, or - for standard input:
+  bellwether job check jobs.conf
+
+Other files are checked as job apply reads them. What depends on the cluster is not checked, such
+as the names of other jobs, the nodes and the users: job apply --dry-run shows that. Neither are
+the owners and modes of files.",
+        )
+        .local(|line| Ok(Invocation::CheckJobs(line.clone()))),
     changes("job apply", "create and replace jobs from files")
         .takes(&[
             FILE.help(
@@ -431,12 +454,16 @@ name. Use it if a version has a password:
             Opt::value("delete-up-to", "N")
                 .sent()
                 .requires("prune")
-                .help("How many jobs may be deleted, even if they are most of the set."),
+                .help("How many jobs may be deleted, even if they are most or all of the set."),
             Opt::flag("adopt")
                 .sent()
                 .requires("set")
                 .help("Takes over existing jobs that do not belong to the set."),
             Opt::flag("disabled").help("Stores the jobs disabled."),
+            Opt::flag("keep-disabled")
+                .sent()
+                .help("A disabled job stays so, unless its file has the key disabled."),
+            OUTPUT_JSON,
             Opt::flag("exit-code")
                 .requires("dry-run")
                 .help("Exits with 1 if something would change."),
@@ -585,6 +612,10 @@ other. To replace the jobs of an earlier import, use job apply with --set and --
             Opt::flag("all").help(
                 "Moves all crontabs of this host. A file that belongs to a package stays, unless \
                  it is named as FILE. Needs root.",
+            ),
+            Opt::flag("check").excludes("undo").help(
+                "Moves nothing, but prints the lines that run twice, nowhere or with an old text, \
+                 and exits with 1 if there is one.",
             ),
             Opt::flag("undo").help("Gives the lines back to cron, and deletes their jobs."),
             Opt::value("node", "NODE").kind(Kind::Name).help(

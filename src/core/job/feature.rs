@@ -68,6 +68,8 @@ pub enum Feature {
     WholeKeys,
     /// The audit log masks the secrets in `executor_config` whatever the executor is.
     MasksByKey,
+    /// Nodes deliver the jobs of their files, and a restore can keep every suspension.
+    NodeFiles,
 }
 
 impl Feature {
@@ -96,7 +98,8 @@ impl Feature {
             | Self::FullAudit
             | Self::Persons
             | Self::WholeKeys
-            | Self::MasksByKey => 9,
+            | Self::MasksByKey
+            | Self::NodeFiles => 9,
         }
     }
 

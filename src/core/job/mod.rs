@@ -9,7 +9,8 @@
 //! [`SpecReader`] reads single fields of these bytes.
 //!
 //! [`spec`] has the table of fields, [`fields`] their types, [`format`](mod@format) the forms of a
-//! whole job, and `dkron` the spellings of Dkron's clients.
+//! whole job, and `dkron` the spellings of Dkron's clients. [`node_files`] has the rules for the
+//! jobs that a file on a node defines.
 
 mod dkron;
 mod error;
@@ -19,6 +20,7 @@ pub mod format;
 mod lock;
 mod mask;
 mod new;
+pub mod node_files;
 pub mod shell_words;
 pub mod spec;
 mod valid;

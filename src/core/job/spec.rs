@@ -52,6 +52,8 @@ pub const KEY_MAX_BYTES: usize = 128;
 pub const VALUE_MAX_BYTES: usize = 4_096;
 /// Longest `payload`, and longest value in `executor_config`, in bytes.
 pub const PAYLOAD_MAX_BYTES: usize = 32_000;
+/// Longest `source_file`, in bytes.
+pub const SOURCE_MAX_BYTES: usize = 512;
 /// The longest wait before a retry.
 pub const RETRY_WAIT_MAX: Duration = Duration::from_secs(300);
 
@@ -86,6 +88,8 @@ pub struct JobField {
     /// Whether clients without the right to see secrets get [`MASK`] instead of the field's
     /// strings.
     pub is_secret: bool,
+    /// Whether no client and no file may set the field.
+    pub is_set_by_node: bool,
     /// Whether a value such as 0 or `false` is checked like any other. In other fields that version
     /// 0.1.0 did not have, it stands for a missing value.
     pub(super) is_strict: bool,
@@ -116,8 +120,8 @@ pub struct JobField {
 ///
 /// `key: type = default of new jobs, bounds, JSON omitted from stored bytes, more columns;`
 ///
-/// "More columns" are the fields `dkron`, `example`, `is_secret`, `is_strict` and `schema` of
-/// [`JobField`], if they differ from `None`, an empty string, `false`, `false` and 1.
+/// "More columns" are the fields `dkron`, `example`, `schema` and the flags of [`JobField`], if
+/// they differ from `None`, an empty string, 1 and `false`.
 macro_rules! job_fields {
     ($(
         $(#[doc = $meaning:literal])+
@@ -174,6 +178,7 @@ macro_rules! job_fields {
                 dkron: None,
                 example: "",
                 is_secret: false,
+                is_set_by_node: false,
                 is_strict: false,
                 schema: |_| 1,
                 label: concat!("\"", stringify!($key), "\":"),
@@ -360,6 +365,14 @@ job_fields! {
     /// user.
     run_as_uid: Option<u32> = None, (), "null", schema = |_| Feature::Accounts.schema(),
         example = "1000", is_strict = true;
+    /// The file in `jobs-dir` or `cron-dir` that defines the job, on the node in its tag `node`.
+    /// Only that node sets this key, and only the file can change the job.
+    source_file: String = String::new(), SOURCE_MAX_BYTES, EMPTY,
+        schema = |_| Feature::NodeFiles.schema(), is_set_by_node = true,
+        example = r#""/etc/bellwether/jobs.d/backup.conf""#;
+    /// Whether the file in `source_file` disables the job. Only its node sets this key.
+    source_disabled: bool = false, (), "false", schema = |_| Feature::NodeFiles.schema(),
+        is_set_by_node = true, example = "true";
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new
@@ -547,7 +560,7 @@ mod tests {
                 crate::json::read_object(&spec.to_bytes()).unwrap().into_iter().map(|(key, _)| key),
             );
         }
-        for field in &FIELDS {
+        for field in FIELDS.iter().filter(|field| !field.is_set_by_node) {
             let is_stored = !field.json(&Spec::default()).is_empty();
             assert_eq!(stored.contains(field.key), is_stored, "{}", field.key);
         }

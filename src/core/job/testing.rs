@@ -113,6 +113,8 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
         lock_timeout: seconds(rng, 90_000),
         kill_leftovers: rng.chance(1, 2),
         run_as_uid: None,
+        source_file: String::new(),
+        source_disabled: false,
         sent: SentValues::default(),
     };
     if !spec.run_as_user.is_empty() && spec.kill_leftovers {

@@ -15,6 +15,7 @@ use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::ident::{Epoch, RunId};
 use bellwether_base::time::{Mono, Wall};
 
+use crate::job::node_files::{FileReceipt, NodeFiles};
 use crate::store::{Ending, Impairment, Member};
 
 pub use leader_session::LeaderSession;
@@ -75,6 +76,11 @@ pub enum SessionBody {
     /// To the leader: what is wrong with the node. This needs no session, so that a new leader
     /// knows it before it gives the node any work.
     Condition(Option<Impairment>),
+    /// To the leader: the files of the node, in each session and after each reload. Like the next
+    /// one, this needs schema 9 on all servers.
+    Files(Box<NodeFiles>),
+    /// To the node: these files are stored.
+    FilesStored(FileReceipt),
 }
 
 /// An order to start a run.

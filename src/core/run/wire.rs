@@ -19,7 +19,7 @@ use super::session::{Order, RunReport, SessionBody, SessionMessage};
 use crate::store::{Impairment, Member};
 
 /// The kinds of the messages of a session.
-pub const KINDS: RangeInclusive<u8> = 16..=28;
+pub const KINDS: RangeInclusive<u8> = 16..=30;
 
 /// Most bytes of a registration, because gossip can't send more.
 pub const MEMBER_MAX_BYTES: usize = 544;
@@ -57,7 +57,10 @@ impl SessionMessage {
                 }
             }
             SessionBody::Condition(Some(Impairment::NoResponse)) => Err("reported condition"),
+            SessionBody::Files(files) if !files.is_valid() => Err("list of files"),
             SessionBody::Report(..)
+            | SessionBody::Files(_)
+            | SessionBody::FilesStored(_)
             | SessionBody::Withdraw(_)
             | SessionBody::ConditionWanted
             | SessionBody::Condition(_)
@@ -106,6 +109,8 @@ variants!(SessionBody "kind" {
     Withdraw = 26 (run),
     ConditionWanted = 27,
     Condition = 28 (cause),
+    Files = 29 (files),
+    FilesStored = 30 (receipt),
 });
 
 /// An order, whose epoch is that of the frame.

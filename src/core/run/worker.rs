@@ -178,6 +178,8 @@ impl Worker {
             | SessionBody::Report(..)
             | SessionBody::Beat(..)
             | SessionBody::ConditionWanted
+            | SessionBody::Files(_)
+            | SessionBody::FilesStored(_)
             | SessionBody::Condition(_)
             | SessionBody::Over(_) => {}
         }

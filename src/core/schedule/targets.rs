@@ -7,6 +7,7 @@ use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Second;
 
 use crate::job::fields::value::Texts;
+pub use crate::job::node_files::NODE_TAG;
 use crate::job::spec::split_tag;
 use crate::job::{RunOn, Spec};
 use crate::store::{Fire, Impairment, Job, Member, MemberState, Overlap, State, TARGETS_MAX};
@@ -19,8 +20,6 @@ const DKRON_TAGS: [(&str, &str, bool); 5] = [
     ("role", "dkron", false),
     ("server", "true", true),
 ];
-/// The tag of a job that matches the name of a node, unless the node has a tag with this key.
-pub const NODE_TAG: &str = "node";
 /// Most nodes that [`why_no_node`] names.
 const NAMED_MAX: usize = 5;
 

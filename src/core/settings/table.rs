@@ -114,6 +114,14 @@ settings! {
              addresses if token-file or anonymous is set. An address that is not loopback requires \
              one of these two.",
         );
+    path("jobs-dir", "DIR").help(
+        "Defines the jobs of the files DIR/*.conf for this node, at the start and at each reload. \
+         The jobs of a file that is removed are deleted, and so are all if this setting is. Only \
+         root or the user of the agent may write to DIR and its files. See bellwether-job(5).",
+    ) => jobs_dir: Option<PathBuf>;
+    path("cron-dir", "DIR").help(
+        "Like jobs-dir, for files in the format of /etc/cron.d. Cron must not read DIR too.",
+    ) => cron_dir: Option<PathBuf>;
     path("socket", "PATH").help(
         "Serves the API at the Unix socket PATH, too. Every user can connect to it, and has the \
          role that socket-role gives. The directory must exist.",

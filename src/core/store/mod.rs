@@ -24,6 +24,7 @@ mod runs;
 mod snapshot;
 mod unapplied;
 
+pub use crate::job::node_files::SET_KEY;
 pub use crate::job::{Counts, Feature, Status};
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overridden};
 pub use audit::{AUDIT_MAX, AuditCounts};
@@ -37,7 +38,7 @@ pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::revisions::DELETED_MAX;
-pub use jobs::sets::{SET_KEY, set_of};
+pub use jobs::sets::set_of;
 pub use jobs::silences::{PLANNED_SILENCES_MAX, Silence, Silences};
 pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
 pub use jobs::{Job, REVISIONS_MAX, Revision, SKIPS_MAX};

@@ -4,7 +4,7 @@
 //! previous one. A request waits while a record that affects its job is not applied yet. After
 //! that, the request is handled from the beginning.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bellwether_api::{
     self as api, ChangeKey, ChangeRequest, OnApplied, RunOnce, Scope, StoredJobResponse,
@@ -42,6 +42,8 @@ pub(super) struct Changes {
     keys: BTreeMap<String, Index>,
     /// Requests that wait for the change of an object, oldest first.
     waiting: Vec<WaitingChange>,
+    /// The objects in `locked` that no client changes, with the records that change them.
+    of_leader: VecDeque<(Index, ChangeKey)>,
 }
 
 /// A request that waits for the change of an object.
@@ -67,6 +69,12 @@ struct PendingChange {
 }
 
 impl Changes {
+    /// Lets the requests about `lock` wait until the record at `index` is applied.
+    pub(super) fn lock_until(&mut self, lock: ChangeKey, index: Index) {
+        self.locked.insert(lock.clone());
+        self.of_leader.push_back((index, lock));
+    }
+
     /// When [`Leader::respond_late`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
         let waiting = self.pending.values().find(|pending| pending.request.is_some());
@@ -174,7 +182,12 @@ impl Leader {
 
     /// Decides all due times of a job up to now, because its schedule is about to change. False if
     /// there are more than can be decided at once.
-    fn decide_due_times(&self, cx: &mut Context<'_>, job: JobId, disables: bool) -> bool {
+    pub(super) fn decide_due_times(
+        &self,
+        cx: &mut Context<'_>,
+        job: JobId,
+        disables: bool,
+    ) -> bool {
         // What has become due on a full disk must not start later because the job was disabled.
         let withdraws = disables && self.full_since.is_some();
         if !withdraws && !cx.view().may_decide() {
@@ -244,7 +257,7 @@ impl Leader {
     }
 
     /// Whether another change of `lock` or a restore is being made.
-    fn is_locked(&self, lock: &ChangeKey) -> bool {
+    pub(super) fn is_locked(&self, lock: &ChangeKey) -> bool {
         self.is_restoring() || self.changes.locked.contains(lock)
     }
 
@@ -256,6 +269,11 @@ impl Leader {
         index: Index,
         change: &StateChange,
     ) {
+        if self.changes.of_leader.front().is_some_and(|(at, _)| *at <= index)
+            && let Some((_, lock)) = self.changes.of_leader.pop_front()
+        {
+            self.changes.locked.remove(&lock);
+        }
         let Some(mut pending) = self.changes.pending.remove(&index) else { return };
         let mut is_void = matches!(change, StateChange::Void(_));
         if let OnApplied::Stored(StoredJobResponse { warnings, run_once, .. }) = &mut pending.then {

@@ -8,6 +8,7 @@ mod context;
 mod expiries;
 mod failures;
 mod handover;
+mod node_files;
 mod notifications;
 mod notify_check;
 mod restore;
@@ -36,6 +37,7 @@ use crate::{BY_NODE, BY_SCHEDULER};
 
 use changes::Changes;
 use conditions::ConditionWatch;
+use node_files::FileDeliveries;
 use notifications::Notifier;
 use notify_check::NotificationTests;
 use restore::Restoring;
@@ -71,6 +73,7 @@ pub(crate) struct Leader {
     /// The last checkpoint that this leader has appended.
     checkpoint: Index,
     changes: Changes,
+    files: FileDeliveries,
     /// The restore that may write to the journal, and the others in the order of their next turns.
     restoring: Option<Restoring>,
     uploads: VecDeque<Restoring>,
@@ -106,6 +109,7 @@ impl Leader {
             servers: servers(cx.view()),
             checkpoint: Index(0),
             changes: Changes::default(),
+            files: FileDeliveries::default(),
             restoring: None,
             uploads: VecDeque::new(),
             unreadable: BTreeSet::new(),
@@ -117,6 +121,7 @@ impl Leader {
             leader.receive(cx, from, message);
         }
         leader.follow_space(cx);
+        leader.forget_files_of_former_nodes(cx.view());
         if cx.lifecycle.is_leaving() {
             // The registration at the beginning of this epoch records that this node has left.
             leader.try_handover(cx);
@@ -147,7 +152,11 @@ impl Leader {
     /// What responses show of this leader.
     pub(crate) fn data(&mut self) -> LeaderData<'_> {
         LeaderData {
-            view: LeaderView { dispatch: &self.dispatch, sessions: &self.sessions },
+            view: LeaderView {
+                dispatch: &self.dispatch,
+                sessions: &self.sessions,
+                invalid_files: &self.files.invalid,
+            },
             metrics: &mut self.metrics,
             notifications: self.notifier.outbox.counts,
         }
@@ -188,6 +197,7 @@ impl Leader {
             // Only a leader may correct the clock.
             view.clock.poll_timeout(),
             self.changes.poll_timeout(),
+            self.files_timeout(view),
             self.restore_timeout(),
             self.can_read_restore(view).then_some(view.now.mono),
             self.is_settling_restore().then_some(view.now.mono),
@@ -322,7 +332,11 @@ impl Leader {
     }
 
     fn view(&self) -> LeaderView<'_> {
-        LeaderView { dispatch: &self.dispatch, sessions: &self.sessions }
+        LeaderView {
+            dispatch: &self.dispatch,
+            sessions: &self.sessions,
+            invalid_files: &self.files.invalid,
+        }
     }
 
     fn api_view<'a>(&'a self, cx: &'a Context<'_>) -> ApiView<'a> {

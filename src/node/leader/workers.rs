@@ -58,6 +58,7 @@ impl Leader {
     /// ends those of removed nodes.
     pub(crate) fn members_changed(&mut self, cx: &mut Context<'_>) {
         self.servers = servers(cx.view());
+        self.forget_files_of_former_nodes(cx.view());
         self.dispatch.members_changed(cx.replica.state(), cx.now);
         let is_gone = |node: &NodeId| cx.replica.state().member(*node).is_none();
         let gone: Vec<NodeId> = self.sessions.open().filter(is_gone).collect();
@@ -106,6 +107,7 @@ impl Leader {
             Some(SessionBody::Report(run, report)) => {
                 self.dispatch.report(cx.replica.state(), run, report, now);
             }
+            Some(SessionBody::Files(files)) => self.receive_files(cx.view(), from, files),
             Some(SessionBody::Over(_)) => self.end_session(cx, from, None),
             Some(_) | None => {}
         }

@@ -49,6 +49,9 @@ impl Node {
         if let SessionBody::Over(Some(why)) = body {
             return self.health.rejected(why, &mut self.effects);
         }
+        if let SessionBody::FilesStored(receipt) = body {
+            return self.files.stored(receipt, &mut self.effects);
+        }
         let is_welcome = matches!(body, SessionBody::Welcome(..));
         self.runner.receive(body, self.now);
         if is_welcome {
@@ -92,9 +95,14 @@ impl Node {
     /// The epoch of the leader, if it reads the condition of this node.
     fn leader_to_report_to(&self) -> Option<Epoch> {
         let (_, epoch) = self.view().other_leader()?;
-        let is_read = self.runner.session().is_condition_wanted()
-            || self.state().supports(Feature::Conditions);
-        is_read.then_some(epoch)
+        self.is_cluster_current().then_some(epoch)
+    }
+
+    /// Whether all servers read the conditions and the files of nodes. A worker has no state, and
+    /// learns it from the leader.
+    pub(super) fn is_cluster_current(&self) -> bool {
+        const _: () = assert!(Feature::NodeFiles.is_in(Feature::Conditions.schema()));
+        self.runner.session().is_condition_wanted() || self.state().supports(Feature::Conditions)
     }
 
     /// Greets the leader, or sends it a beat, when this is due.

@@ -21,6 +21,7 @@ use bellwether_core::store::{Feature, Record};
 
 use crate::audit::Auditor;
 use crate::effect::{DiskSpace, Effects, Input, PeerMessage};
+use crate::file_sender::Channel;
 use crate::leader::{Context, Leader};
 use crate::requests::{ClientRequest, Requests, Responder};
 use crate::view::View;
@@ -65,6 +66,10 @@ impl Node {
                 self.schedule.zones_changed(&self.local, self.replica.state());
             }
             Input::DefaultZone(name) => self.local.settings.default_zone = name,
+            Input::Files(mut files) => {
+                files.zone.clone_from(&self.local.settings.default_zone);
+                self.files.set_files(files, self.now.mono);
+            }
             Input::MailPassword(password) => {
                 self.local.settings.notifications.set_mail_password(password);
             }
@@ -108,6 +113,7 @@ impl Node {
             self.lifecycle.poll_timeout(),
             self.requests.poll_timeout(self.now.mono),
             self.auditor.poll_timeout(),
+            self.files.poll_timeout(),
         ];
         timeouts.into_iter().flatten().min()
     }
@@ -136,6 +142,7 @@ impl Node {
         } else {
             self.follow();
         }
+        self.deliver_files();
         self.runner.tick(now);
         self.continue_requests();
         self.fill_audit_holes();
@@ -162,8 +169,32 @@ impl Node {
         if leader.continue_restore(&mut cx, is_tick) {
             self.retry_waiting_changes();
         }
-        if let Some((leader, mut cx)) = self.leading() {
-            leader.send_notifications(&mut cx);
+        let Some((leader, mut cx)) = self.leading() else { return };
+        leader.send_notifications(&mut cx);
+        if is_tick && let Some(receipt) = leader.store_files(&mut cx) {
+            self.files.stored(receipt, &mut self.effects);
+        }
+    }
+
+    /// Gives the files of this node to the leader, unless it has them.
+    fn deliver_files(&mut self) {
+        let view = self.view();
+        let session = match view.own_epoch {
+            Some(epoch) => view.is_registered().then_some((epoch, 0)),
+            None => view.other_leader().map(|(_, epoch)| epoch).zip(view.runner.session().number()),
+        };
+        let channel = match session {
+            None => Channel::Closed,
+            Some(_) if !self.is_cluster_current() => Channel::TooOld,
+            Some((epoch, number)) => Channel::Open(epoch, number),
+        };
+        let Some(files) = self.files.poll(channel, self.now.mono, &mut self.effects) else {
+            return;
+        };
+        if let Some((leader, cx)) = self.leading() {
+            leader.receive_files(cx.view(), cx.local.me(), files);
+        } else {
+            self.runner.deliver(files, &mut self.effects);
         }
     }
 

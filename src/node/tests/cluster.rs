@@ -12,6 +12,7 @@ mod conditions;
 mod controls;
 mod crowd;
 mod failovers;
+mod files;
 mod health;
 mod injected_faults;
 mod machine;

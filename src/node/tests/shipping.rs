@@ -188,6 +188,7 @@ impl Group {
                 | Effect::CompactRuns(_)
                 | Effect::Launcher(_)
                 | Effect::StopLauncher
+                | Effect::Files(_)
                 | Effect::Watch(..)
                 | Effect::Publish(..)
                 | Effect::Audit(_)

@@ -469,6 +469,7 @@ impl World {
                     }
                     self.launcher.send(command);
                 }
+                Effect::Files(_) => panic!("this node has no files"),
                 Effect::StopLauncher => {
                     let now = self.now();
                     self.launcher.kill_all(&mut self.rng, now);
@@ -776,7 +777,7 @@ impl World {
             Effect::StreamReady(stream) => stream.0,
             Effect::Halt(why) => stable_hash(why.as_bytes()),
             Effect::CompactRuns(live) => live.len() as u64,
-            Effect::StopLauncher => 11,
+            Effect::StopLauncher | Effect::Files(_) => 11,
             Effect::Launcher(LauncherCommand::Spawn(order)) => order.run.group.0 << 32,
             Effect::Launcher(LauncherCommand::Kill(run) | LauncherCommand::Ack(run)) => run.group.0,
             Effect::Launcher(LauncherCommand::Leftovers(question)) => question.asker.1,

@@ -2,7 +2,7 @@
 
 use super::driver::Browser;
 use super::{add_job, address, open, run_to_end};
-use crate::common::Agent;
+use crate::common::{Agent, DEADLINE, wait_until};
 use bellwether::api::{Role, token_line};
 use serde_json::json;
 use std::fs;
@@ -65,6 +65,26 @@ fn what_a_role_may_not_do_is_not_on_the_page() {
         assert_eq!(status, if for_cluster.is_empty() { 403 } else { 200 }, "{role:?}");
         tab.complaints();
     }
+}
+
+#[test]
+fn the_job_of_a_file_names_that_file_and_cannot_be_edited() {
+    let Some(browser) = Browser::start() else { return };
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("<b>.conf");
+    fs::write(&file, "[a]\nschedule = @daily\ncommand = true\n").expect("room");
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("it is ours");
+    let agent = Agent::builder().flag("--jobs-dir", dir.path().to_str().expect("a path"));
+    let agent = agent.flag("--node-name", "n").start();
+    add_job(&agent, "other", json!({"command": "true"}));
+    wait_until(DEADLINE, "the job", || (agent.get("/v1/jobs/a.n").status == 200).then_some(()));
+    let tab = open(&browser, &agent, "");
+    tab.go("#/jobs/a.n", &format!("{} on n", file.display()));
+    assert_eq!(tab.texts(TOOLS).join(" "), "Run Silence Disable");
+    tab.click("main", "file=<b>.conf");
+    tab.wait("location.hash.startsWith('#/jobs?') && document.querySelector('main tbody tr')");
+    assert!(tab.text().contains("a.n") && !tab.text().contains("other"), "{}", tab.text());
+    tab.go("#/jobs/a.n/edit", "on n can change this job");
 }
 
 /// Lets the page see the roles of a local user who may read all jobs, and change some.

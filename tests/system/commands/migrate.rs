@@ -88,7 +88,17 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
     let saved = fs::read_dir(host.file("saved")).expect("a directory").flatten();
     assert!(saved.map(|file| fs::read_to_string(file.path()).expect("text")).eq([CRONTAB]));
 
-    fs::write(host.file("table"), "").expect("room");
+    check_command(&mut host.migrate(&["--check"]), 0, &["The jobs agree with crontab of"], &[]);
+    for (changed, wanted) in [
+        (table.replace("0 3 1 1", "0 4 1 1"), "line 2: runs with its old text"),
+        (table.replace(&name, "gone"), "line 2: runs nowhere: the job gone"),
+        (CRONTAB.replace("0 3 1 1", "45 3 1 1"), "line 2: runs twice: the job backup-2."),
+        (String::new(), "is gone, but the job still runs"),
+    ] {
+        fs::write(host.file("table"), changed).expect("room");
+        check_command(&mut host.migrate(&["--check"]), 1, &[wanted], &[]);
+        check_command(&mut host.migrate(&["--dry-run"]), 0, &[], &[wanted]);
+    }
     let stays = format!("no crontab has a line for 1 job ({name})");
     check_command(&mut host.migrate(&["--undo"]), 0, &["no line to move back"], &[&stays]);
     fs::write(host.file("table"), table).expect("room");

@@ -12,8 +12,9 @@ use crate::survival::audit::{Job, Losses, audit};
 use crate::survival::jobs::{by_hand, every_second, is_busy};
 use crate::survival::observer::{JobVersions, Observer};
 use serde_json::{Value, json};
-use std::fs;
-use std::os::unix::fs::symlink;
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+use std::os::unix::fs::{OpenOptionsExt, symlink};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -161,6 +162,39 @@ fn servers_of_two_versions_run_each_due_time_once() {
 }
 
 /// An older leader would ignore the keys that it does not know.
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn the_files_of_a_node_wait_for_the_upgrade_of_all_servers() {
+    let mut cluster = Cluster::found();
+    let dir = tempfile::tempdir().expect("a directory");
+    let file =
+        OpenOptions::new().create_new(true).write(true).mode(0o600).open(dir.path().join("a.conf"));
+    file.and_then(|mut it| it.write_all(b"[a]\nschedule = @daily\ncommand = true\n"))
+        .expect("room");
+    for at in [3, 0] {
+        cluster.agents[at].add_flag("--jobs-dir", dir.path().to_str().expect("a path"));
+        cluster.replace(at, Version::This, false);
+    }
+    for leader in [1, 0] {
+        cluster.transfer_to(leader);
+        for at in [3, 0] {
+            cluster.agents[at].wait_until_ready_again();
+            let mut reload = Command::new(program());
+            reload.args(["reload", "--data-dir"]).arg(cluster.agents[at].data_dir());
+            let reload = reload.output().expect("it runs");
+            let said = String::from_utf8_lossy(&reload.stderr);
+            assert!(said.contains("all servers must first be upgraded"), "{reload:?}");
+            assert_eq!(reload.status.code(), Some(1));
+        }
+    }
+    cluster.replace(1, Version::This, false);
+    cluster.replace(2, Version::This, false);
+    for path in ["/v1/jobs/a.n1", "/v1/jobs/a.n4"] {
+        let is_there = || (cluster.agents[0].unix().get(path).status == 200).then_some(());
+        wait_until(AGAIN_WITHIN, path, is_there);
+    }
+}
+
 #[test]
 #[ignore = "needs the released program: make compat"]
 fn locks_and_suspensions_are_refused_unless_all_servers_know_them() {

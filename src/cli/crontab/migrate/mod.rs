@@ -2,9 +2,12 @@
 //!
 //! `plan` and `handover` decide; `source` and `site` access the crontabs and the agent. The state
 //! of a migration is in the crontab (`marker`) and in the jobs, so the command can be repeated.
+//! `compare` finds where the two have drifted apart since, and `managed` where they will.
 
+mod compare;
 mod handover;
 mod host;
+mod managed;
 mod marker;
 mod plan;
 mod site;
@@ -23,6 +26,7 @@ use crate::cli::client::{Request, job_path};
 use crate::cli::context::{Context, confirm, named_jobs};
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
+use crate::crontab::read::why_ignored;
 use crate::crontab::session::session_env;
 use crate::crontab::{Dialect, ImportRules, ImportedJob, read_crontab};
 use bellwether_api::ErrorCode;
@@ -32,6 +36,7 @@ use bellwether_base::time::Second;
 use bellwether_core::cron::civil::format_in;
 use bellwether_core::cron::{Zone, Zones};
 use bellwether_sys::user::{self, User};
+use compare::{HostJob, Mismatch, MismatchKind, compare};
 use handover::Site;
 use host::Host;
 use plan::{Direction, JobState, MovedJob, Plan};
@@ -39,9 +44,6 @@ use site::{ListedJob, RealSite};
 use source::Source;
 
 const STAYS: &str = "stays in the crontab: ";
-/// Comments by which configuration management marks its lines.
-const MANAGED: [&str; 3] =
-    ["#Ansible:", "# Puppet Name:", "# Lines below here are managed by Salt"];
 
 /// Moves the crontabs that the command line selects.
 pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -62,11 +64,11 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         _ => "these crontabs".into(),
     };
     let mut planner = Planner::new(cx, &host, dialect).map_err(advise)?;
+    if cx.line.has("check") {
+        return planner.check(sources, &place);
+    }
     let work = planner.prepare_all(sources).map_err(advise)?;
-    let postponed = Some(planner.postponed.join(", ")).filter(|labels| !labels.is_empty());
-    let result = postponed.map_or(Ok(ExitCode::SUCCESS), |labels| {
-        Err(Failure::refused(format!("not moved because of random times: {labels}")))
-    });
+    let result = planner.result();
     if work.is_empty() {
         let back = if cx.line.has("undo") { "back to" } else { "from" };
         if result.is_ok() {
@@ -144,7 +146,8 @@ fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Vec<Sourc
     }
     if cx.line.has("all") {
         for source in Source::all(dialect).map_err(Failure::refused)? {
-            if !sources.contains(&source) && !cx.line.has("undo") && source.belongs_to_package() {
+            let is_moved = !cx.line.has("undo") && !cx.line.has("check");
+            if !sources.contains(&source) && is_moved && source.belongs_to_package() {
                 log::info!("{} belongs to a package, and stays unless it is named", source.label());
             } else {
                 sources.insert(source);
@@ -162,8 +165,11 @@ struct Planner<'a, 'b> {
     stored: BTreeSet<String>,
     /// The jobs that are from crontabs of this host, by their origins.
     moved: BTreeMap<String, Vec<MovedJob>>,
-    /// The labels of the crontabs that must not change now.
+    /// The enabled jobs of this host.
+    on_host: Vec<HostJob>,
+    /// The labels of the crontabs that must not change now, and of those that cannot.
     postponed: Vec<String>,
+    skipped: Vec<String>,
     /// The warnings of the agent, each with the names of its jobs.
     warnings: BTreeMap<String, Vec<String>>,
     /// The last number that each name has got.
@@ -175,9 +181,11 @@ impl<'a, 'b> Planner<'a, 'b> {
     fn new(cx: &'a Context<'b>, host: &'a Host, dialect: Dialect) -> Result<Self, Failure> {
         let mut stored = BTreeSet::new();
         let mut moved = BTreeMap::<_, Vec<_>>::new();
+        let mut on_host = Vec::new();
         let prefix = host.origin_prefix();
         each(cx.client.open(ListedJob::ALL)?, &mut |job: ListedJob| {
             stored.insert(job.name.clone());
+            on_host.extend(job.on_host(&host.node));
             if let Some((origin, job)) = job.moved().filter(|it| it.0.starts_with(&prefix)) {
                 moved.entry(origin).or_default().push(job);
             }
@@ -194,11 +202,101 @@ impl<'a, 'b> Planner<'a, 'b> {
             host,
             stored,
             moved,
+            on_host,
             postponed: Vec::new(),
+            skipped: Vec::new(),
             warnings: BTreeMap::new(),
             numbers: BTreeMap::new(),
             rules,
         })
+    }
+
+    /// Fails if a crontab was passed over.
+    fn result(&self) -> Result<ExitCode, Failure> {
+        let mut errors = Vec::new();
+        if !self.postponed.is_empty() {
+            errors
+                .push(format!("not moved because of random times: {}", self.postponed.join(", ")));
+        }
+        if !self.skipped.is_empty() {
+            errors.push(format!("passed over because of an error: {}", self.skipped.join(", ")));
+        }
+        if errors.is_empty() {
+            Ok(ExitCode::SUCCESS)
+        } else {
+            Err(Failure::refused(errors.join("\n")))
+        }
+    }
+
+    /// Prints where `sources` and the jobs disagree. `place` is the name of all of them.
+    fn check(&mut self, sources: Vec<Source>, place: &str) -> Result<ExitCode, Failure> {
+        let mut lines = Vec::new();
+        let mut selected = BTreeSet::new();
+        for source in sources {
+            let mut site = RealSite::new(self.cx, self.host, source);
+            selected.insert(site.origin());
+            let Some(crontab) = self.read(&mut site).map_err(|it| about(&site, it))? else {
+                continue;
+            };
+            let moved = self.moved.get(&site.origin()).map_or(&[][..], Vec::as_slice);
+            let found = self.mismatches(&site, &crontab, moved);
+            lines.extend(found.iter().map(|it| described(&site.source.label(), it)));
+        }
+        lines.extend(self.of_removed_crontabs(&selected));
+        if lines.is_empty() && self.skipped.is_empty() {
+            self.cx.print(format!("The jobs agree with {place}.\n").as_bytes())?;
+        }
+        for line in &lines {
+            self.cx.print(format!("{line}\n").as_bytes())?;
+        }
+        self.result().map(|code| if lines.is_empty() { code } else { ExitCode::FAILURE })
+    }
+
+    /// With `--all`, a line for each job whose crontab is none of the `selected` origins.
+    fn of_removed_crontabs(&self, selected: &BTreeSet<String>) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (origin, moved) in &self.moved {
+            if self.cx.line.has("all") && !selected.contains(origin) {
+                let label = escape_control(&Source::label_of_key(origin));
+                lines.extend(compare(b"", &[], moved, &[]).iter().map(|it| described(&label, it)));
+            }
+        }
+        lines
+    }
+
+    fn mismatches(
+        &self,
+        site: &RealSite<'_, '_>,
+        crontab: &[u8],
+        moved: &[MovedJob],
+    ) -> Vec<Mismatch> {
+        let mut active = Vec::new();
+        if site.source.why_ignored(self.rules.dialect).is_none() {
+            active = read_crontab(&marker::blanked(crontab), &self.rules).jobs;
+        }
+        compare(crontab, &active, moved, &self.on_host)
+    }
+
+    /// The content of `site`, for which it also sets the rules. With `--all`, one crontab that
+    /// cannot be read must not hide the others.
+    fn read(&mut self, site: &mut RealSite<'_, '_>) -> Result<Option<Vec<u8>>, Failure> {
+        (self.rules.is_system, self.rules.user) = match &site.source {
+            Source::User { name, .. } => (false, name.clone()),
+            Source::System(_) => (true, String::new()),
+        };
+        match site.read() {
+            Err(failure) if self.cx.line.has("all") => {
+                self.skip(site, &failure.message);
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
+    fn skip(&mut self, site: &RealSite<'_, '_>, why: &str) {
+        log::warn!("{}: {why}", site.source.label());
+        self.moved.remove(&site.origin());
+        self.skipped.push(site.source.label());
     }
 
     /// The plans for those of `sources` that have something to do.
@@ -217,7 +315,11 @@ impl<'a, 'b> Planner<'a, 'b> {
         for (text, names) in &self.warnings {
             log::warn!("{}: {text}", named_jobs(names));
         }
-        if self.cx.line.has("undo") {
+        if !self.cx.line.has("undo") {
+            for line in self.of_removed_crontabs(&selected) {
+                log::warn!("{line}");
+            }
+        } else {
             let all = self.moved.iter();
             let all =
                 all.filter(|(origin, _)| self.cx.line.has("all") || selected.contains(*origin));
@@ -246,17 +348,17 @@ impl<'a, 'b> Planner<'a, 'b> {
             log::warn!("{label}: left out: {why}");
             return Ok(None);
         }
-        (self.rules.is_system, self.rules.user) = match &site.source {
-            Source::User { name, .. } => (false, name.clone()),
-            Source::System(_) => (true, String::new()),
-        };
-        let crontab = site.read()?;
+        let Some(crontab) = self.read(site)? else { return Ok(None) };
         let moved = self.resume(site, &crontab)?;
         let mut plan = if cx.line.has("undo") {
             Plan::to_cron(crontab, &moved, &|name| self.stored.contains(name))
         } else {
-            self.import(crontab, &moved)
+            self.import(site, crontab, &moved)
         };
+        if let Some(why) = self.why_refused(&plan) {
+            self.skip(site, &why);
+            return Ok(None);
+        }
         if !plan.lines.is_empty() {
             site.source.check_writable().map_err(Failure::refused)?;
             match self.deadline(&plan, site.now().second()) {
@@ -340,7 +442,21 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(deadline)
     }
 
-    fn import(&mut self, crontab: Vec<u8>, moved: &[MovedJob]) -> Plan {
+    /// Why crontab(1) would refuse the crontab with the comments of `plan`.
+    fn why_refused(&self, plan: &Plan) -> Option<String> {
+        if plan.direction == Direction::ToCron || plan.lines.is_empty() {
+            return None;
+        }
+        let marked = marker::comment_out(&plan.crontab, &plan.lines, self.cx.now);
+        let (line, why) = why_ignored(&marked, &self.rules)?;
+        Some(format!(
+            "cron would refuse it with the moved lines: at line {line}, {why}; put a line such as \
+             MOVED=1 between each 100 of them"
+        ))
+    }
+
+    fn import(&mut self, site: &RealSite<'_, '_>, crontab: Vec<u8>, moved: &[MovedJob]) -> Plan {
+        let mismatches = self.mismatches(site, &crontab, moved);
         let mut found = read_crontab(&marker::blanked(&crontab), &self.rules);
         check_on_host(&mut found, Path::new("/"), &self.rules, true);
         let hostname = &self.cx.world.hostname;
@@ -352,19 +468,26 @@ impl<'a, 'b> Planner<'a, 'b> {
             remarks.extend(name.as_ref().map(|name| (job.line, text(name))));
             name.is_none()
         });
-        let lines: BTreeMap<usize, &[u8]> = marker::lines(&crontab).collect();
-        let is_comment =
-            |number| lines.get(&number).is_some_and(|it| it.trim_ascii().starts_with(b"#"));
-        for remark in found.remarks.into_iter().filter(|remark| !is_comment(remark.line)) {
+        for remark in found.remarks.into_iter().filter(|remark| !remark.is_comment) {
             let verdict = if remark.is_left_out { STAYS } else { "" };
             remarks.push((remark.line, format!("{verdict}{}", remark.text)));
         }
-        let is_managed = |line: &[u8]| MANAGED.iter().any(|it| line.starts_with(it.as_bytes()));
-        if let Some((number, _)) = lines.iter().find(|(_, line)| is_managed(line)) {
-            let text = "configuration management may write its lines again; remove them there";
-            remarks.push((*number, text.into()));
+        if let Some(number) = managed::first_mark(&crontab) {
+            remarks.push((number, format!("a program {}", managed::ADVICE)));
+        } else if let Some(job) = found.jobs.first()
+            && site.source.belongs_to_package()
+        {
+            remarks.push((job.line, format!("an upgrade of its package {}", managed::ADVICE)));
         }
         let mut plan = Plan::from_cron(crontab, found.jobs, moved, &mut |job| self.new_name(job));
+        for mismatch in mismatches {
+            // The plan gives such a line back to its job.
+            let is_mended = mismatch.kind == MismatchKind::Twice
+                && mismatch.line.and_then(|line| plan.lines.get(&line)) == Some(&mismatch.job);
+            if !is_mended {
+                log::warn!("{}", described(&site.source.label(), &mismatch));
+            }
+        }
         plan.remarks.extend(remarks);
         plan.remarks.sort();
         plan
@@ -379,6 +502,14 @@ impl<'a, 'b> Planner<'a, 'b> {
             name = self.host.qualified(&format!("{}-{number}", job.name), &job.user);
         }
         name
+    }
+}
+
+/// `mismatch` in the crontab `label`, for a person.
+fn described(label: &str, mismatch: &Mismatch) -> String {
+    match mismatch.line {
+        Some(line) => format!("{label}, line {line}: {}", mismatch.message()),
+        None => format!("{label}: {}", mismatch.message()),
     }
 }
 

@@ -12,11 +12,12 @@ use bellwether_api::ErrorCode;
 use bellwether_api::types::RestoredJob;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil::format_utc;
-use bellwether_core::schedule::NODE_TAG;
+use bellwether_core::job::node_files::{FILE_KEY, NODE_TAG};
 use bellwether_sys::signal::{self, Blocked};
 use bellwether_sys::user::User;
 use bellwether_sys::{clock, user};
 
+use super::compare::HostJob;
 use super::handover::Site;
 use super::host::Host;
 use super::plan::{JobState, MovedJob, NewJob};
@@ -60,12 +61,35 @@ pub(super) struct ListedJob {
     #[serde(default)]
     disabled_reason: String,
     metadata: BTreeMap<String, String>,
+    #[serde(default)]
+    tags: Option<BTreeMap<String, String>>,
+    #[serde(default)]
+    run_as_user: String,
+    #[serde(default)]
+    command: String,
+    #[serde(default)]
+    schedule: String,
 }
 
 impl ListedJob {
     /// The request for all jobs.
-    pub(super) const ALL: &str =
-        "/v1/jobs?consistent&fields=name,disabled,disabled_reason,metadata";
+    pub(super) const ALL: &str = "/v1/jobs?consistent&fields=name,disabled,disabled_reason,\
+                                  metadata,tags,run_as_user,command,schedule";
+
+    /// The job, if it is enabled and runs on `node` and nowhere else.
+    pub(super) fn on_host(&self, node: &str) -> Option<HostJob> {
+        if self.disabled || self.tags.as_ref()?.get(NODE_TAG)? != node {
+            return None;
+        }
+        let is_of_cron_dir = self.metadata.get(FILE_KEY).is_some_and(|it| !it.ends_with(".conf"));
+        Some(HostJob {
+            name: self.name.clone(),
+            user: self.run_as_user.clone(),
+            command: self.command.clone(),
+            schedule: self.schedule.clone(),
+            is_from_cron: is_of_cron_dir || self.metadata.contains_key(CRONTAB_KEY),
+        })
+    }
 
     /// The job and its [origin](RealSite::origin); `None` if it is not from a crontab.
     pub(super) fn moved(mut self) -> Option<(String, MovedJob)> {

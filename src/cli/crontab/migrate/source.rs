@@ -76,6 +76,15 @@ impl Source {
         }
     }
 
+    /// The name in messages for a text that ends in a [`Source::key`], after a node and a colon.
+    pub(super) fn label_of_key(origin: &str) -> String {
+        let key = origin.split_once(':').map_or(origin, |(_, key)| key);
+        match key.strip_prefix("user:") {
+            Some(name) => format!("crontab of {name}"),
+            None => key.trim_start_matches("file:").to_owned(),
+        }
+    }
+
     /// The parts of the name of its set, without the node.
     pub(super) fn set_name(&self) -> (&'static str, String) {
         match self {
@@ -110,6 +119,9 @@ impl Source {
         let bytes = match self {
             Self::User { .. } => match self.crontab("-l", Stdio::null()) {
                 Err(why) if why.contains("no crontab for") => Vec::new(),
+                Err(why) if why.contains("use this program") => {
+                    return Err(format!("{why}; see cron.allow and cron.deny in crontab(1)"));
+                }
                 result => result?,
             },
             Self::System(path) => {

@@ -8,7 +8,7 @@ use bellwether_base::rng::stable_hash;
 use super::mailbox::mailboxes;
 use super::url::server;
 use super::value::MASK;
-use crate::job::{NotificationRule, SpecReader};
+use crate::job::{NotificationKind, NotificationRule, SpecReader};
 
 /// A recipient of notifications.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -72,11 +72,19 @@ pub fn program_label(word: &str) -> String {
 pub const OWNER: &str = "owner_email";
 
 /// The rules of a job with the stored definition `spec`: its own, or else `defaults`. Those for
-/// Dkron's webhooks apply to every job, because programs keep their records by them.
+/// Dkron's webhooks apply to every job, because programs keep their records by them. The job of a
+/// node's file that only mails its output, as cron does, has the `defaults` too.
 pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [NotificationRule]> {
     let mut spec = SpecReader::new(spec);
     let owner = spec.owner_email();
-    match spec.notify().get() {
+    let own = spec.notify().get();
+    let is_like_cron = mails_only_output(&own) && !spec.source_file().is_default();
+    match own {
+        mut rules if is_like_cron => {
+            let owner = owner.get();
+            rules.extend(defaults.iter().map(|rule| for_owner(rule, &owner)));
+            Cow::Owned(rules)
+        }
         mut rules if !rules.is_empty() => {
             for each_run in defaults.iter().filter(|rule| rule.each_run) {
                 // The webhook would hear of a run twice.
@@ -95,6 +103,11 @@ pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [Noti
         }
         _ => Cow::Borrowed(defaults),
     }
+}
+
+/// Whether there are `rules`, and they have no other event than the output of a run.
+pub fn mails_only_output(rules: &[NotificationRule]) -> bool {
+    !rules.is_empty() && rules.iter().all(|rule| rule.on == [NotificationKind::Output])
 }
 
 /// The rules in the stored definition `spec`.

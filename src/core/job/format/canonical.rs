@@ -392,7 +392,7 @@ mod tests {
         r#""keep":100,"idempotent":false,"notify":[],"expect":"","warn_after":"","note":"","#,
         r#""disabled_reason":"","success_codes":[0],"secrets":{},"disabled_until":null,"#,
         r#""lock":"","lock_slots":1,"lock_scope":"cluster","lock_timeout":"24h0m0s","#,
-        r#""kill_leftovers":false,"run_as_uid":null"#,
+        r#""kill_leftovers":false,"run_as_uid":null,"source_file":"","source_disabled":false"#,
     );
 
     #[test]

@@ -59,9 +59,15 @@ impl FileJob {
 /// # Errors
 /// What is wrong, up to [`ERRORS_MAX`] mistakes.
 pub fn parse(bytes: &[u8]) -> Result<Vec<FileJob>, Vec<FileError>> {
+    let (jobs, mistakes) = parse_partly(bytes);
+    if mistakes.is_empty() { Ok(jobs) } else { Err(mistakes) }
+}
+
+/// Like [`parse`], but returns the jobs also if there are mistakes. They lack the wrong lines.
+pub fn parse_partly(bytes: &[u8]) -> (Vec<FileJob>, Vec<FileError>) {
     let mut mistakes = Vec::new();
     let jobs = read(bytes, usize::MAX, &mut mistakes);
-    if mistakes.is_empty() { Ok(jobs) } else { Err(mistakes) }
+    (jobs, mistakes)
 }
 
 /// Reads a file with a single job.
@@ -244,9 +250,11 @@ fn is_object(field: &JobField) -> bool {
 
 /// The value as JSON of the type that the field has.
 fn typed(field: &JobField, value: String) -> Result<Value, String> {
-    let is_word = ["true", "false"].contains(&value.as_str());
+    // Ansible and Python write `True`.
+    let is_true = value.eq_ignore_ascii_case("true");
+    let is_word = is_true || value.eq_ignore_ascii_case("false");
     match field.stored_default.as_bytes().first() {
-        Some(b't' | b'f') if is_word => Ok((value == "true").into()),
+        Some(b't' | b'f') if is_word => Ok(is_true.into()),
         Some(b't' | b'f') if field.key != "shell" => {
             Err(format!("{}: must be true or false, and is {}", field.key, quoted(&value)))
         }
@@ -414,7 +422,7 @@ mod tests {
     #[test]
     fn a_file_has_jobs_with_typed_values() {
         let text = "# jobs\n[backup]\nschedule = 0 3 * * *\ncommand  = dump a | gzip # no comment\n\
-                    shell = true\nretries = 2\ntags.role = db\nprocessors.syslog = {}\n\
+                    shell = True\nretries = 2\ntags.role = db\nprocessors.syslog = {}\n\
                     note <<X\n  two\nlines\nX\n[b]\nshell = /bin/bash\n";
         let jobs = parse(text.as_bytes()).expect("valid");
         let wanted = r#"{"name":"backup","schedule":"0 3 * * *","shell":true,"retries":2,

@@ -13,6 +13,7 @@ use bellwether_base::time::Mono;
 use super::{
     BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, RunReport, SessionBody, SessionMessage,
 };
+use crate::job::node_files::NodeFiles;
 use crate::run::rules;
 use crate::store::{Impairment, Member};
 
@@ -153,6 +154,16 @@ impl LeaderSession {
     /// The message that reports a run to the leader; `None` without a session.
     pub fn report(&mut self, run: RunId, report: RunReport) -> Option<(NodeId, SessionMessage)> {
         if self.is_open() { self.message(SessionBody::Report(run, report)) } else { None }
+    }
+
+    /// The message that delivers `files` to the leader; `None` without a session.
+    pub fn deliver(&mut self, files: Box<NodeFiles>) -> Option<(NodeId, SessionMessage)> {
+        if self.is_open() { self.message(SessionBody::Files(files)) } else { None }
+    }
+
+    /// The number of the session, while it is open.
+    pub fn number(&self) -> Option<u64> {
+        self.is_open().then_some(self.session)
     }
 
     /// Whether a leader has said that every server reads the condition of this node.

@@ -26,6 +26,7 @@ use super::runs::history::History;
 use super::runs::lost::Lost;
 use super::runs::summary::Summary;
 use super::{State, StateChange};
+use crate::job::node_files::Source;
 use crate::job::{Counts, Feature, Lock};
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, JobId, RunId};
@@ -388,7 +389,9 @@ impl State {
     pub(super) fn put_job(&mut self, put: JobPut, index: Index, wall: Wall) -> StateChange {
         let is_itself = |(_, job): (_, &Job)| *job.name == put.name;
         let agrees = Lock::of(&put.spec).is_none_or(|lock| self.disagreeing(&lock).all(is_itself));
-        if !agrees || !self.is_linked(&put) {
+        // The jobs of a file change their lock one after another. The leader has checked the end.
+        let may_differ = || Source::of(&put.spec).is_some();
+        if !agrees && !may_differ() || !self.is_linked(&put) {
             return StateChange::Void(self.names.get(put.name.as_str()).copied());
         }
         let (name, definition) = self.timings.define(put);

@@ -78,7 +78,7 @@ enum RestoreStep {
     Check,
     /// Create or replace it.
     Put,
-    /// Delete it, unless it was restored. It is the next job after this name.
+    /// Delete it, unless it was restored or a file defines it. It is the next job after this name.
     Remove(Rc<str>),
     /// Discard it. After the last job, the record reports this change.
     Forget(StateChange),
@@ -307,7 +307,8 @@ impl State {
                 match self.names.range::<str, _>(after).next() {
                     Some((name, &id)) => {
                         *last = Rc::clone(name);
-                        if self.job(id).is_some_and(|job| job.version != index.0) {
+                        let is_extra = |job: &Job| job.version != index.0 && job.source().is_none();
+                        if self.job(id).is_some_and(is_extra) {
                             let audited = self.audited_removal(last);
                             self.remove_job(id, *wall);
                             self.add_audit(audited, *index, *wall);

@@ -8,6 +8,7 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::journal::sim::SimStorage;
 use bellwether_consensus::mesh::seal;
+use bellwether_core::job::node_files::NodeFiles;
 use bellwether_core::store::SCHEMA;
 
 use super::super::disk::Disk;
@@ -15,7 +16,7 @@ use super::super::launcher::{Launcher, Launchers};
 use super::super::world::BEGIN;
 use super::audit::AuditLog;
 use super::readiness::Stall;
-use crate::{DirectoryIdentity, Node};
+use crate::{DirectoryIdentity, FileProgress, Node};
 
 pub(super) const MS: u64 = 1_000_000;
 pub(super) const SECOND: u64 = 1_000 * MS;
@@ -72,6 +73,9 @@ pub(super) struct Machine {
     /// Whether it stores the journal, and whether it runs jobs.
     pub(super) server: bool,
     pub(super) work: bool,
+    /// The files that define jobs, and what the node has last said about them.
+    pub(super) files: Option<Box<NodeFiles>>,
+    pub(super) file_progress: Option<FileProgress>,
     pub(super) disk: Disk,
     pub(super) audit: AuditLog,
     pub(super) launcher: Launcher,
@@ -126,6 +130,8 @@ impl Machine {
         Self {
             id,
             name: format!("n{number}"),
+            files: None,
+            file_progress: None,
             server: true,
             work: true,
             disk: Disk::new(id, StoreId(u64::from(number) + 100), first),

@@ -132,6 +132,8 @@ impl World {
             SessionBody::Greeting(_)
             | SessionBody::Beat(..)
             | SessionBody::ConditionWanted
+            | SessionBody::Files(_)
+            | SessionBody::FilesStored(_)
             | SessionBody::Condition(_)
             | SessionBody::Welcome(..)
             | SessionBody::Over(None) => return,

@@ -519,6 +519,9 @@ impl World {
         let named = |machine: &Machine| (machine.id, machine.name.clone());
         let servers = self.machines.iter().filter(is_server).map(named).collect();
         self.input(at, Input::Servers(servers));
+        if let Some(files) = self.machines[at].files.clone() {
+            self.input(at, Input::Files(files));
+        }
     }
 
     // ---- what moves ----
@@ -666,6 +669,7 @@ impl World {
             }
             Effect::ReadBody(id) => return self.send_body(at, id),
             Effect::Publish(..) => return,
+            Effect::Files(progress) => return self.machines[at].file_progress = Some(progress),
             Effect::StreamReady(stream) => return self.read_answer(at, stream),
             Effect::Log(note) | Effect::LogRunEnd(note) => {
                 *self.notes.entry(note.message).or_default() += 1;

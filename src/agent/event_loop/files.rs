@@ -1,0 +1,148 @@
+//! Reads the files that define jobs, and reports what has become of them. A reload is over only
+//! when the leader has stored them, or the node has given a reason why it has not.
+
+use std::collections::BTreeMap;
+
+use log::{error, warn};
+
+use bellwether_api::host::ProblemKind;
+use bellwether_launcher::ReloadReport;
+use bellwether_node::{FileDelay, FileProgress, Input};
+
+use super::super::RELOAD_SOCKET;
+use super::Agent;
+use crate::agent::AgentSettings;
+use crate::job_files::directories::{FileProblem, JobDirs, Reading};
+use crate::job_files::local_context;
+
+/// Most errors in files that `/ready` shows.
+const SHOWN_MAX: usize = 16;
+
+/// The files of this node.
+pub(super) struct JobFiles {
+    dirs: JobDirs,
+    node: String,
+    reading: Reading,
+    /// Whether the leader may have to change a job for that reading.
+    is_awaited: bool,
+    /// The report of a reload that waits for that.
+    report: Option<ReloadReport>,
+}
+
+impl JobFiles {
+    pub(super) fn new(settings: &AgentSettings) -> Self {
+        Self {
+            dirs: JobDirs::of(&settings.values),
+            node: settings.node_name.clone(),
+            reading: Reading::default(),
+            is_awaited: false,
+            report: None,
+        }
+    }
+}
+
+impl Agent<'_> {
+    /// Reads the files, and gives them to the node. A `report` is sent now or later.
+    pub(super) fn read_job_files(&mut self, mut report: Option<ReloadReport>) {
+        let JobFiles { dirs, node, reading, is_awaited, .. } = &mut self.files;
+        let mut new = dirs.read(node, &local_context(&*self.zones, self.now.wall));
+        new.files.number = reading.files.number + 1;
+        *is_awaited |= !new.files.is_empty() || !reading.files.is_empty();
+        *reading = new;
+        for why in &reading.errors {
+            error!(why:%; "a file has an error, so its former jobs stay");
+        }
+        for why in &reading.ignored {
+            warn!(why:%; "a file defines no jobs");
+        }
+        if let Some(report) = &mut report {
+            report.errors.extend(reading.errors.iter().map(ToString::to_string));
+            report.warnings.extend(reading.ignored.iter().map(ToString::to_string));
+            report.warnings.extend(self.refused_jobs());
+        }
+        self.files.report = report;
+        self.show_file_errors(Vec::new());
+        if !self.files.is_awaited {
+            self.send_report(|_| {});
+        }
+        self.input(Input::Files(Box::new(self.files.reading.files.clone())));
+    }
+
+    /// Handles what the node says about the files.
+    pub(super) fn files_progressed(&mut self, progress: FileProgress) {
+        match progress {
+            FileProgress::Stored(faults) => {
+                let located = faults.into_iter().map(|fault| self.files.reading.locate(fault));
+                let errors: Vec<String> = located.collect();
+                for why in &errors {
+                    error!(why; "the leader refuses a file, so its former jobs stay");
+                }
+                self.files.is_awaited = false;
+                self.report(ProblemKind::JobFilesPending, Vec::new());
+                self.show_file_errors(errors.clone());
+                self.send_report(|report| report.errors.extend(errors));
+            }
+            FileProgress::Delayed(_) if !self.files.is_awaited => {}
+            FileProgress::Delayed(delay) => {
+                let why = explain(delay);
+                warn!(why; "the jobs of files are not stored yet");
+                let message = format!("{}: {why}", ProblemKind::JobFilesPending.summary());
+                self.report(ProblemKind::JobFilesPending, vec![message.clone()]);
+                self.send_report(|report| match delay {
+                    FileDelay::NotUpgraded => report.errors.push(message),
+                    FileDelay::NoLeader | FileDelay::LeaderBusy => report.warnings.push(message),
+                });
+            }
+        }
+    }
+
+    fn send_report(&mut self, complete: impl FnOnce(&mut ReloadReport)) {
+        if let Some(mut report) = self.files.report.take() {
+            complete(&mut report);
+            report.send(&self.dir, RELOAD_SOCKET);
+        }
+    }
+
+    /// Lets `/ready` show the first error of each file, and those that the leader has found.
+    fn show_file_errors(&mut self, of_leader: Vec<String>) {
+        let mut first: Vec<&FileProblem> = self.files.reading.errors.iter().collect();
+        first.dedup_by_key(|error| &error.path);
+        let mut messages = Vec::new();
+        for error in first {
+            let path = &error.path;
+            messages.push(match error.line {
+                // The message may quote a password, which no caller of the API may see.
+                Some(line) => {
+                    format!("{path}:{line} has an error; see: bellwether job check {path}")
+                }
+                None => error.to_string(),
+            });
+        }
+        messages.extend(of_leader);
+        messages.truncate(SHOWN_MAX);
+        self.report(ProblemKind::JobFileInvalid, messages);
+    }
+
+    /// A warning for each reason why the launcher would not start a job, with the first such job.
+    fn refused_jobs(&self) -> Vec<String> {
+        let host = self.node.host();
+        let mut places = BTreeMap::new();
+        for (path, line, spec) in self.files.reading.jobs() {
+            if let Some(why) = host.refusal_of_job(spec) {
+                places.entry(why).or_insert((path, line));
+            }
+        }
+        let warning = |(why, (path, line))| format!("{path}:{line}: the job would fail: {why}");
+        places.into_iter().map(warning).collect()
+    }
+}
+
+fn explain(delay: FileDelay) -> &'static str {
+    match delay {
+        FileDelay::NoLeader => "this node has no leader, and delivers them when it has one",
+        FileDelay::LeaderBusy => "the leader makes no changes now, and stores them when it can",
+        FileDelay::NotUpgraded => {
+            "all servers must first be upgraded to version 0.3.0 or later; see: bellwether nodes"
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! Decides which records make the jobs of a node equal to its files.
+//!
+//! A file is stored as a whole, or its former jobs stay. The node may lie, so nothing that it has
+//! checked counts here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bellwether_base::ident::JobId;
+use bellwether_base::text::{quoted, shortened};
+use bellwether_core::job::fields::value::Texts;
+use bellwether_core::job::node_files::{
+    FileFault, LockDefinitions, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, NODE_TAG, NodeFile, NodeFiles,
+    Source, check_together,
+};
+use bellwether_core::job::{Context, DefinitionError, Draft, Spec, ValidJob};
+use bellwether_core::schedule::fits;
+use bellwether_core::store::{ACTOR_MAX_BYTES, JOBS_MAX, Job, Record};
+
+use super::definition::context;
+use super::edit::times;
+use crate::ApiView;
+use crate::change::{Times, put_of};
+
+/// What the files of a node mean for its jobs.
+#[derive(Debug, Default)]
+pub struct FilePlan {
+    /// The changes, in an order in which each takes effect.
+    pub changes: Vec<FileChange>,
+    /// Why files are not stored.
+    pub faults: Vec<FileFault>,
+}
+
+/// The change of one job.
+#[derive(Debug)]
+pub struct FileChange {
+    /// The name of the job.
+    pub name: String,
+    /// The job, if it exists.
+    pub stored: Option<JobId>,
+    /// The author of the record: the node and the file.
+    pub author: String,
+    /// Stores or deletes the job.
+    pub record: Record,
+}
+
+/// A stored job of the node.
+struct StoredJob<'a> {
+    job: &'a Job,
+    source: Source,
+    /// `None` if it can't be read.
+    spec: Option<Spec>,
+}
+
+type StoredJobs<'a> = BTreeMap<&'a str, StoredJob<'a>>;
+/// The jobs of the files that are to be stored, by name.
+type WantedJobs = BTreeMap<String, ValidJob>;
+
+/// Compares the `files` of the node with the name `node` with its stored jobs.
+pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan {
+    let refusal = |fault: FileFault| FilePlan { changes: Vec::new(), faults: vec![fault] };
+    if !files.files.is_empty()
+        && let Err(why) = check_placement(view, node)
+    {
+        return refusal(FileFault::of_all(why));
+    }
+    let mut stored = StoredJobs::new();
+    for job in view.state.jobs_of_files(node) {
+        let Some(source) = job.source() else { continue };
+        stored.insert(&job.name, StoredJob { job, source, spec: Spec::from_bytes(&job.spec).ok() });
+    }
+    let mut selection = Selection::new(view, node, files);
+    let wanted = selection.accept(&stored);
+    let mut removed = Vec::new();
+    let mut sizes: Vec<usize> = wanted.values().map(|job| job.canonical().len()).collect();
+    for old in stored.values().filter(|old| !wanted.contains_key(&*old.job.name)) {
+        if selection.keeps(&old.source.path) {
+            sizes.push(old.job.spec.len());
+        } else {
+            removed.push(old);
+        }
+    }
+    if sizes.len() > NODE_JOBS_MAX || sizes.iter().sum::<usize>() > NODE_JOBS_MAX_BYTES {
+        return refusal(FileFault::of_size());
+    }
+    if view.state.jobs().len() - stored.len() + sizes.len() > JOBS_MAX {
+        return refusal(FileFault::of_all(format!("there would be more than {JOBS_MAX} jobs")));
+    }
+    // A job that gets another name must never exist under both.
+    let (mut changes, last) = deletions(view, removed);
+    changes.extend(definitions(view, node, wanted, &stored));
+    changes.extend(last);
+    FilePlan { changes, faults: selection.faults }
+}
+
+/// Checks that the tag which the jobs get selects `node`, and no other one.
+fn check_placement(view: &ApiView<'_>, node: &str) -> Result<(), String> {
+    let tags = Texts::from([(NODE_TAG.to_owned(), node.to_owned())]);
+    let mut selected = view.state.members().filter(|member| fits(member, &tags)).peekable();
+    if selected.peek().is_none() {
+        return Err(format!("{node} runs no jobs, or has a tag {NODE_TAG} of its own"));
+    }
+    match selected.find(|member| member.name != node) {
+        Some(other) => Err(format!("{} has the tag {NODE_TAG}={node}; remove it", other.name)),
+        None => Ok(()),
+    }
+}
+
+/// Decides which files are stored.
+struct Selection<'a> {
+    files: &'a [NodeFile],
+    /// The jobs of the files that are valid by themselves, by the position of the file.
+    valid: BTreeMap<usize, Vec<ValidJob>>,
+    /// The files and directories whose jobs stay.
+    kept: BTreeSet<&'a str>,
+    faults: Vec<FileFault>,
+}
+
+impl<'a> Selection<'a> {
+    fn new(view: &ApiView<'_>, node: &str, files: &'a NodeFiles) -> Self {
+        let kept = files.kept.iter().map(String::as_str).collect();
+        let mut selection =
+            Self { files: &files.files, valid: BTreeMap::new(), kept, faults: Vec::new() };
+        let context = Context { default_zone: &files.zone, ..context(view) };
+        for (at, file) in files.files.iter().enumerate() {
+            let source = Source { node: node.into(), path: file.path.clone() };
+            match define(view, &source, file, &context) {
+                Ok(jobs) => drop(selection.valid.insert(at, jobs)),
+                Err((job, error)) => selection.refuse(at, job, &error),
+            }
+        }
+        selection
+    }
+
+    fn refuse(&mut self, file: usize, job: usize, error: &DefinitionError) {
+        self.kept.insert(&self.files[file].path);
+        self.faults.push(FileFault::new(file, job, error));
+    }
+
+    /// Whether the stored jobs of the file at `path` stay.
+    fn keeps(&self, path: &str) -> bool {
+        let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+        self.kept.contains(path) || self.kept.contains(directory)
+    }
+
+    /// The jobs of the valid files that agree with the others. Of two files with the same job, the
+    /// one that has defined it so far comes first.
+    fn accept(&mut self, stored: &StoredJobs<'_>) -> WantedJobs {
+        let mut paths: BTreeMap<String, String> = BTreeMap::new();
+        let mut locks = LockDefinitions::default();
+        for old in stored.values().filter(|old| self.keeps(&old.source.path)) {
+            paths.insert(old.job.name.to_string(), old.source.path.clone());
+            if let Some(spec) = &old.spec {
+                locks.add(spec);
+            }
+        }
+        for spec in self.valid.values().flatten().map(ValidJob::spec) {
+            if stored.get(&*spec.name).is_some_and(|old| old.source.path == spec.source_file) {
+                paths.insert(spec.name.clone(), spec.source_file.clone());
+            }
+        }
+        let mut wanted = WantedJobs::new();
+        for (file, jobs) in std::mem::take(&mut self.valid) {
+            let check = |spec: &Spec| match paths.get(&spec.name) {
+                Some(other) if *other != spec.source_file => {
+                    Err(DefinitionError::new("name", format!("{other} defines this job")))
+                }
+                Some(_) | None => locks.check(spec),
+            };
+            let mut checked = jobs.iter().map(|job| check(job.spec())).enumerate();
+            if let Some((job, Err(error))) = checked.find(|(_, result)| result.is_err()) {
+                self.refuse(file, job, &error);
+                continue;
+            }
+            for job in jobs {
+                let spec = job.spec();
+                paths.insert(spec.name.clone(), spec.source_file.clone());
+                locks.add(spec);
+                wanted.insert(spec.name.clone(), job);
+            }
+        }
+        wanted
+    }
+}
+
+/// The jobs of `file`.
+///
+/// # Errors
+/// The first error, with the position of its job.
+fn define(
+    view: &ApiView<'_>,
+    source: &Source,
+    file: &NodeFile,
+    context: &Context<'_>,
+) -> Result<Vec<ValidJob>, (usize, DefinitionError)> {
+    let mut jobs = Vec::new();
+    for (at, keys) in file.jobs.iter().enumerate() {
+        let draft = Draft::parse(keys).map_err(|why| (at, DefinitionError::of_whole(why)))?;
+        let job = source.define(draft, context).map_err(|error| (at, error))?;
+        check_others(view, &source.node, job.spec()).map_err(|error| (at, error))?;
+        jobs.push(job);
+    }
+    let specs: Vec<&Spec> = jobs.iter().map(ValidJob::spec).collect();
+    match check_together(&specs, true).into_iter().next() {
+        Some(error) => Err(error),
+        None => Ok(jobs),
+    }
+}
+
+/// Refuses to take the name of a job that no file of `node` defines, or to join its lock.
+fn check_others(view: &ApiView<'_>, node: &str, spec: &Spec) -> Result<(), DefinitionError> {
+    let is_other = |job: &Job| job.source().is_none_or(|source| source.node != node);
+    let stored = view.state.job_named(&spec.name);
+    if stored.is_some_and(is_other) {
+        let name = quoted(&spec.name);
+        let why = format!("{name} exists, and is not from a file of this node; delete it first");
+        return Err(DefinitionError::new("name", why));
+    }
+    let Some(lock) = spec.lock() else { return Ok(()) };
+    let has_it = stored.and_then(|job| Spec::from_bytes(&job.spec).ok()?.lock());
+    // An administrator may have given the lock to another job since.
+    if has_it.as_ref() != Some(&lock) && view.state.jobs_with_lock(&lock.name).any(is_other) {
+        let why = format!("a job that is not from a file of this node has {}", quoted(&lock.name));
+        return Err(DefinitionError::new("lock", why));
+    }
+    Ok(())
+}
+
+/// The changes that store those of `wanted` that differ, each after its parent job.
+fn definitions(
+    view: &ApiView<'_>,
+    node: &str,
+    wanted: WantedJobs,
+    stored: &StoredJobs<'_>,
+) -> Vec<FileChange> {
+    let mut ordered: Vec<&ValidJob> = wanted.values().collect();
+    let parent = |job: &&ValidJob| wanted.get(&job.spec().parent_job);
+    ordered.sort_by_cached_key(|job| std::iter::successors(Some(*job), parent).count());
+    let mut changes = Vec::new();
+    for job in ordered {
+        let old = stored.get(&*job.spec().name);
+        let old_spec = old.and_then(|old| old.spec.as_ref());
+        let job = match old_spec {
+            Some(old) => job.clone().keeping_suspension(old),
+            None => job.clone(),
+        };
+        let put = put_of(view, &job, times(old_spec, job.spec(), view.now.wall.second()));
+        if old.is_none_or(|old| !put.leaves_unchanged(old.job)) {
+            changes.push(FileChange {
+                name: put.name.clone(),
+                stored: old.map(|old| old.job.id),
+                author: author(node, &job.spec().source_file),
+                record: Record::JobPut(put),
+            });
+        }
+    }
+    changes
+}
+
+/// The changes that delete the jobs in `removed`, each after its child jobs. If a child job must
+/// first get another parent, the first list only disables the job, and the second one deletes it.
+fn deletions(
+    view: &ApiView<'_>,
+    mut removed: Vec<&StoredJob<'_>>,
+) -> (Vec<FileChange>, Vec<FileChange>) {
+    let parent = |job: &&Job| view.state.job_named(&job.timing.parent);
+    removed.sort_by_cached_key(|old| {
+        std::cmp::Reverse(std::iter::successors(Some(old.job), parent).count())
+    });
+    let mut deleted = BTreeSet::new();
+    let mut first = Vec::new();
+    let mut last = Vec::new();
+    for StoredJob { job, source, spec } in removed {
+        let change = |record| FileChange {
+            name: job.name.to_string(),
+            stored: Some(job.id),
+            author: author(&source.node, &source.path),
+            record,
+        };
+        let deletion = change(Record::JobDelete { job: job.id, kill: false });
+        if view.state.children(&job.name).all(|child| deleted.contains(&child.id)) {
+            deleted.insert(job.id);
+            first.push(deletion);
+            continue;
+        }
+        if let Some(spec) = spec.as_ref().filter(|spec| !spec.source_disabled) {
+            let times = Times { mark: None, anchor: None };
+            first.push(change(Record::JobPut(put_of(view, &ValidJob::retired(spec), times))));
+        }
+        last.push(deletion);
+    }
+    (first, last)
+}
+
+/// `NODE:PATH`. After a space, a path could pretend to name a user or an address.
+fn author(node: &str, path: &str) -> String {
+    let whole = format!("{node}:{}", path.replace(char::is_whitespace, "_"));
+    shortened(&whole, ACTOR_MAX_BYTES).to_owned()
+}

@@ -1,0 +1,144 @@
+//! `bellwether job check`: finds the errors in files of jobs, without an agent.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use bellwether_base::english::counted;
+use bellwether_base::ident::check_name;
+use bellwether_core::job::format::file::{self, FileJob};
+use bellwether_core::job::node_files::{Source, check_together};
+use bellwether_core::job::{Context, Spec};
+use bellwether_sys::clock;
+
+use crate::agent::FileZones;
+use crate::cli::command::CommandLine;
+use crate::cli::print;
+use crate::config::World;
+use crate::crontab::ImportRules;
+use crate::job_files::directories::{self, FileProblem, list, read_limited};
+use crate::job_files::{FileKind, check, is_crontab, local_context, located, rules_of_host};
+
+/// The name of a file for standard input.
+const STDIN: &str = "-";
+
+/// Prints the errors of the files on the command line.
+pub(in crate::cli) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> ExitCode {
+    let zones = FileZones::system();
+    let cron = rules_of_host();
+    let node = if check_name(&world.hostname).is_ok() { &world.hostname } else { "node" };
+    let mut checker = Checker {
+        node,
+        context: local_context(&zones, clock::now().wall),
+        cron: &cron,
+        chosen: None,
+        files: 0,
+        jobs: Vec::new(),
+        errors: Vec::new(),
+    };
+    if line.has("jobs-dir") {
+        checker.chosen = Some(FileKind::Jobs);
+    } else if line.has("cron-dir") {
+        checker.chosen = Some(FileKind::Cron(&cron));
+    }
+    for path in &line.args {
+        checker.add(Path::new(path));
+    }
+    checker.compare_files();
+    let Checker { files, jobs, errors, .. } = checker;
+    let files = counted(files, "file");
+    if errors.is_empty() {
+        return print(&format!("OK: {} in {files}\n", counted(jobs.len(), "job")), out);
+    }
+    let lines: String = errors.iter().map(|error| format!("{error}\n")).collect();
+    print(&lines, out);
+    ExitCode::FAILURE
+}
+
+struct Checker<'a> {
+    node: &'a str,
+    context: Context<'a>,
+    cron: &'a ImportRules,
+    /// What an option says about all files.
+    chosen: Option<FileKind<'a>>,
+    files: usize,
+    /// The jobs of the files without an error.
+    jobs: Vec<(PathBuf, FileJob, Spec)>,
+    errors: Vec<FileProblem>,
+}
+
+impl<'a> Checker<'a> {
+    /// Checks the file at `path`, or the files in that directory.
+    fn add(&mut self, path: &Path) {
+        if path == Path::new(STDIN) || !path.is_dir() {
+            return self.add_file(path, path.parent().and_then(|dir| self.kind_in(dir)));
+        }
+        let kind = self.kind_in(path);
+        match list(path, kind.unwrap_or(FileKind::Applied)) {
+            Err(error) => self.errors.push(FileProblem::new(path, error.to_string())),
+            Ok(listing) => {
+                for ignored in listing.ignored {
+                    log::warn!("{ignored}");
+                }
+                for file in listing.files {
+                    self.add_file(&file, kind);
+                }
+            }
+        }
+    }
+
+    /// The kind of the files in `dir`, if an option or its name tells.
+    fn kind_in(&self, dir: &Path) -> Option<FileKind<'a>> {
+        let whole = || fs::canonicalize(Path::new(".").join(dir)).unwrap_or_default();
+        if self.chosen.is_some() {
+            self.chosen
+        } else if whole().ends_with("jobs.d") {
+            Some(FileKind::Jobs)
+        } else if whole().ends_with("cron.d") {
+            Some(FileKind::Cron(self.cron))
+        } else {
+            None
+        }
+    }
+
+    fn add_file(&mut self, path: &Path, kind: Option<FileKind<'a>>) {
+        self.files += 1;
+        let max_bytes = match kind {
+            Some(FileKind::Jobs | FileKind::Cron(_)) => directories::FILE_MAX_BYTES,
+            Some(FileKind::Applied) | None => file::FILE_MAX_BYTES as u64,
+        };
+        let bytes = if path == Path::new(STDIN) {
+            read_limited(io::stdin(), max_bytes)
+        } else {
+            File::open(path).and_then(|file| read_limited(file, max_bytes))
+        };
+        let bytes = match bytes {
+            Ok(bytes) => bytes,
+            Err(error) => return self.errors.push(FileProblem::new(path, error.to_string())),
+        };
+        let guess = if is_crontab(&bytes) { FileKind::Cron(self.cron) } else { FileKind::Applied };
+        let source = Source { node: self.node.into(), path: path.to_string_lossy().into_owned() };
+        let checked = check(&bytes, &source, kind.unwrap_or(guess), &self.context);
+        for warning in checked.warnings {
+            log::warn!("{}", at_line(path, warning));
+        }
+        if checked.errors.is_empty() {
+            self.jobs.extend(checked.jobs.into_iter().map(|(job, spec)| (path.into(), job, spec)));
+        }
+        self.errors.extend(checked.errors.into_iter().map(|error| at_line(path, error)));
+    }
+
+    /// Finds the errors that only several files together have.
+    fn compare_files(&mut self) {
+        let specs: Vec<&Spec> = self.jobs.iter().map(|(.., spec)| spec).collect();
+        for (at, error) in check_together(&specs, false) {
+            let (path, job, _) = &self.jobs[at];
+            self.errors.push(at_line(path, located(job, &error)));
+        }
+    }
+}
+
+fn at_line(path: &Path, (line, message): file::FileError) -> FileProblem {
+    FileProblem { line: Some(line), ..FileProblem::new(path, message) }
+}

@@ -1,0 +1,158 @@
+//! Compares a crontab with the jobs of its host, which both may have changed since a migration.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::marker;
+use super::plan::{JobState, MovedJob, fingerprint};
+use crate::crontab::ImportedJob;
+
+/// An enabled job that runs on this host.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct HostJob {
+    pub(super) name: String,
+    pub(super) user: String,
+    pub(super) command: String,
+    pub(super) schedule: String,
+    /// Whether a crontab has been its origin: by a migration, or as a file in `cron-dir`.
+    pub(super) is_from_cron: bool,
+}
+
+/// How a crontab and a job disagree.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Mismatch {
+    /// The number of the line; `None` if it is gone.
+    pub(super) line: Option<usize>,
+    pub(super) job: String,
+    pub(super) kind: MismatchKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum MismatchKind {
+    /// Cron runs the line, and the job runs the same command.
+    Twice,
+    /// The line is moved, and its job is gone or was never enabled.
+    Nowhere,
+    /// The comment of a moved line was edited.
+    Edited,
+    /// That comment was removed.
+    Removed,
+}
+
+impl Mismatch {
+    /// What is wrong, and the remedy.
+    pub(super) fn message(&self) -> String {
+        let job = &self.job;
+        match self.kind {
+            MismatchKind::Twice => format!(
+                "runs twice: the job {job} has the same command; remove the line or the job"
+            ),
+            MismatchKind::Nowhere => format!(
+                "runs nowhere: the job {job} is gone or not finished; use migrate cron --undo, or \
+                 remove the line"
+            ),
+            MismatchKind::Edited => format!(
+                "runs with its old text: the job {job} does not follow this comment; use job edit, \
+                 or migrate cron --undo and migrate again"
+            ),
+            MismatchKind::Removed => format!(
+                "the line of the job {job} is gone, but the job still runs; to stop it, use job \
+                 delete"
+            ),
+        }
+    }
+}
+
+/// The mismatches of `crontab`, in which cron runs the lines `active`. `moved` are the jobs that
+/// were made from it, and `on_host` all jobs that its lines might double.
+pub(super) fn compare(
+    crontab: &[u8],
+    active: &[ImportedJob],
+    moved: &[MovedJob],
+    on_host: &[HostJob],
+) -> Vec<Mismatch> {
+    let mut found = Vec::new();
+    let mut note = |line, job: &str, kind| found.push(Mismatch { line, job: job.into(), kind });
+    let by_name: BTreeMap<&str, &MovedJob> = moved.iter().map(|job| (&*job.name, job)).collect();
+    let mut marked = BTreeSet::new();
+    for (number, line) in marker::lines(crontab) {
+        let Some(marker) = marker::parse(line) else { continue };
+        marked.insert(marker.job);
+        match by_name.get(marker.job) {
+            Some(job) if job.state == JobState::Staged => {
+                note(Some(number), marker.job, MismatchKind::Nowhere);
+            }
+            Some(job) if job.fingerprint != fingerprint(marker.original) => {
+                note(Some(number), marker.job, MismatchKind::Edited);
+            }
+            Some(_) => {}
+            None => note(Some(number), marker.job, MismatchKind::Nowhere),
+        }
+    }
+    let mut by_command: BTreeMap<(&str, &str), Vec<&HostJob>> = BTreeMap::new();
+    for job in on_host {
+        by_command.entry((&job.user, &job.command)).or_default().push(job);
+    }
+    let mut doubled = BTreeSet::new();
+    for line in active {
+        let command = line.get("command").unwrap_or_default();
+        for job in by_command.get(&(&*line.user, command)).into_iter().flatten() {
+            // A second line may run a command at other times on purpose.
+            let has_lost_its_line = job.is_from_cron && !marked.contains(&*job.name);
+            if has_lost_its_line || line.get("schedule") == Some(&job.schedule) {
+                doubled.insert(&*job.name);
+                note(Some(line.line), &job.name, MismatchKind::Twice);
+            }
+        }
+    }
+    for job in moved.iter().filter(|job| job.state == JobState::Enabled) {
+        if !marked.contains(&*job.name) && !doubled.contains(&*job.name) {
+            note(None, &job.name, MismatchKind::Removed);
+        }
+    }
+    found.sort();
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::JobState::{Disabled, Enabled, Staged};
+    use super::*;
+    use crate::crontab::{Dialect, ImportRules, read_crontab};
+
+    #[test]
+    fn each_way_in_which_a_crontab_and_its_job_drift_apart_is_found() {
+        const LINE: &str = "15 2 * * * dump\n";
+        let moved = |line: &str| format!("#bellwether j 1970-01-01T00:00:15Z {line}");
+        for (crontab, state, wanted) in [
+            (moved(LINE), Some(Enabled), ""),
+            (moved(LINE), Some(Disabled), ""),
+            (moved(LINE) + "0 9 * * * dump\n@daily other\n", Some(Enabled), ""),
+            (moved(LINE) + LINE, Some(Enabled), "2 Twice"),
+            (LINE.into(), Some(Enabled), "1 Twice"),
+            ("45 2 * * * dump\n".into(), Some(Enabled), "1 Twice"),
+            (LINE.into(), Some(Disabled), ""),
+            (LINE.into(), None, ""),
+            (moved(LINE), None, "1 Nowhere"),
+            (moved(LINE), Some(Staged), "1 Nowhere"),
+            (moved("15 3 * * * dump\n"), Some(Enabled), "1 Edited"),
+            ("15 2 * * * dump --v2\n".into(), Some(Enabled), "0 Removed"),
+            (String::new(), Some(Enabled), "0 Removed"),
+            (String::new(), Some(Disabled), ""),
+        ] {
+            let rules = ImportRules { user: "ann".into(), ..ImportRules::new(Dialect::Debian) };
+            let active = read_crontab(&marker::blanked(crontab.as_bytes()), &rules).jobs;
+            let fingerprint = fingerprint(LINE.as_bytes());
+            let job = state.map(|state| MovedJob { name: "j".into(), fingerprint, state });
+            let on_host = (state == Some(Enabled)).then(|| HostJob {
+                name: "j".into(),
+                user: "ann".into(),
+                command: "dump".into(),
+                schedule: "15 2 * * *".into(),
+                is_from_cron: true,
+            });
+            let found = compare(crontab.as_bytes(), &active, job.as_slice(), on_host.as_slice());
+            let shown = |it: &Mismatch| format!("{} {:?}", it.line.unwrap_or(0), it.kind);
+            assert_eq!(found.iter().map(shown).collect::<String>(), wanted, "{crontab} {state:?}");
+        }
+    }
+}

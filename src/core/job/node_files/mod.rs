@@ -1,0 +1,215 @@
+//! The jobs that a file on a node defines.
+//!
+//! Such a job runs only on that node. Its name, its parent job and its lock end in the name of the
+//! node, so the same file on two nodes defines jobs that have nothing in common. The node checks
+//! its files by these rules, and the leader, which does not trust a worker, checks them again.
+
+mod delivery;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bellwether_base::text::quoted;
+
+use super::dkron::as_sent::SentValues;
+use super::fields::recipient::{Recipient, recipients};
+use super::spec::NEW_JOB;
+use super::{Context, DefinitionError, Draft, Lock, Mode, RunOn, Spec, SpecReader, ValidJob};
+
+pub use delivery::{
+    FileFault, FileReceipt, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, NodeFile, NodeFiles, check_path,
+};
+
+/// The tag of a job that matches the name of a node, unless the node has a tag with this key.
+pub const NODE_TAG: &str = "node";
+/// The key of `metadata` that names the set of a job.
+pub const SET_KEY: &str = "set";
+/// The key of `metadata` that has the name of the file, to select its jobs on all nodes.
+pub const FILE_KEY: &str = "file";
+
+/// A file on a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Source {
+    /// The name of the node.
+    pub node: String,
+    /// The absolute path of the file.
+    pub path: String,
+}
+
+impl Source {
+    /// The file that defines the job with the canonical form `stored`, if one does.
+    pub fn of(stored: &[u8]) -> Option<Self> {
+        // Most jobs have none, and this search is much faster than reading all keys.
+        if !std::str::from_utf8(stored).ok()?.contains(",\"source_file\":") {
+            return None;
+        }
+        let mut spec = SpecReader::new(stored);
+        let node = spec.tags().get().remove(NODE_TAG)?;
+        let path = spec.source_file().get();
+        (!path.is_empty()).then_some(Self { node, path })
+    }
+
+    /// The last part of the path.
+    pub fn file_name(&self) -> &str {
+        self.path.rsplit('/').next().unwrap_or_default()
+    }
+
+    /// The job for the section `draft` of this file.
+    ///
+    /// # Errors
+    /// The first value that is invalid, or that such a file may not have.
+    pub fn define(&self, draft: Draft, context: &Context<'_>) -> Result<ValidJob, DefinitionError> {
+        let context = Context { nodes: 1, ..*context };
+        let ValidJob { mut spec, warnings, .. } =
+            draft.finish(None, Mode::Replace, None, &context)?;
+        check_keys(&spec)?;
+        for name in [&mut spec.name, &mut spec.parent_job, &mut spec.lock] {
+            if !name.is_empty() {
+                *name = format!("{name}.{}", self.node);
+            }
+        }
+        spec.metadata.insert(FILE_KEY.into(), self.file_name().into());
+        spec.tags.insert(NODE_TAG.into(), self.node.clone());
+        spec.run_on = RunOn::All;
+        spec.source_file.clone_from(&self.path);
+        spec.source_disabled = spec.disabled;
+        spec.sent = SentValues::default();
+        spec.check().map_err(|mut error| {
+            error.detail = format!("with the name of the node, it {}", error.detail);
+            error
+        })?;
+        spec.check_new(None)?;
+        // The stored job must be readable, also with one more key in its metadata.
+        let job = ValidJob::new(spec, None)?;
+        Spec::from_bytes(&job.canonical)
+            .map_err(|why| DefinitionError::of_whole(why.to_string()))?;
+        Ok(ValidJob { warnings, ..job })
+    }
+}
+
+impl ValidJob {
+    /// This job of a file, with the suspension that a user has given to the `stored` one.
+    pub fn keeping_suspension(mut self, stored: &Spec) -> Self {
+        if stored.disabled && !stored.source_disabled && !self.spec.source_disabled {
+            self.spec.disabled = true;
+            self.spec.disabled_until = stored.disabled_until;
+        }
+        if self.spec.disabled {
+            self.spec.disabled_reason.clone_from(&stored.disabled_reason);
+        }
+        self.canonical = self.spec.to_bytes();
+        self
+    }
+
+    /// The `stored` job as if its file disabled it.
+    pub fn retired(stored: &Spec) -> Self {
+        let mut spec = Spec { disabled: true, source_disabled: true, ..stored.clone() };
+        spec.set_disabled_until(None);
+        let canonical = spec.to_bytes();
+        Self { spec, canonical, has_mem_limit: false, ignored: Vec::new(), warnings: Vec::new() }
+    }
+}
+
+/// Refuses what would reach beyond the node, or would fight with the commands of users.
+fn check_keys(spec: &Spec) -> Result<(), DefinitionError> {
+    const OF_NODE: &str = "a file of a node cannot have this key";
+    let is_mail = |to: Recipient| matches!(to, Recipient::Mail(_));
+    let rules = [
+        ("tags", !spec.tags.is_empty(), "its jobs run on that node"),
+        ("metadata.set", spec.metadata.contains_key(SET_KEY), "its jobs belong to the file"),
+        ("metadata.file", spec.metadata.contains_key(FILE_KEY), "it is the name of the file"),
+        ("lock_scope", spec.lock_scope != NEW_JOB.lock_scope, "each node has its own locks"),
+        ("ephemeral", spec.ephemeral, "each reload would create the job again"),
+        ("disabled_until", spec.disabled_until.is_some(), "use starts_at, or job disable --until"),
+        ("disabled_reason", !spec.disabled_reason.is_empty(), "use note"),
+        ("source_file", !spec.source_file.is_empty(), "the node sets it"),
+        ("source_disabled", spec.source_disabled, "use disabled"),
+    ];
+    for (key, is_set, why) in rules {
+        if is_set {
+            return Err(DefinitionError::new(key, format!("{OF_NODE}; {why}")));
+        }
+    }
+    if spec.notify.iter().flat_map(recipients).all(is_mail) {
+        return Ok(());
+    }
+    let why = "a file of a node can name only mail, because the leader would run programs and \
+               call webhooks; put these into the settings of the servers";
+    Err(DefinitionError::new("notify", why))
+}
+
+/// What is wrong with `jobs` together, each with the position of its job: a name that occurs twice,
+/// jobs that run after each other, and a lock with two definitions. If `is_complete`, each parent
+/// job must be among them.
+pub fn check_together(jobs: &[&Spec], is_complete: bool) -> Vec<(usize, DefinitionError)> {
+    let mut errors = Vec::new();
+    let mut named: BTreeMap<&str, &Spec> = BTreeMap::new();
+    let mut locks = LockDefinitions::default();
+    for (at, job) in jobs.iter().enumerate() {
+        if named.insert(&job.name, job).is_some() {
+            errors.push((at, DefinitionError::new("name", "another job has this name")));
+        }
+        errors.extend(locks.check(job).err().map(|error| (at, error)));
+        locks.add(job);
+    }
+    let mut seen = BTreeSet::new();
+    for (at, job) in jobs.iter().enumerate() {
+        let parent = named.get(&*job.parent_job);
+        let why = if parent.is_none() && is_complete && !job.parent_job.is_empty() {
+            "names no job of this file"
+        } else if parent.is_some_and(|parent| parent.ephemeral) {
+            "names an ephemeral job, which is deleted when it has succeeded"
+        } else if begins_cycle(job, &named, &mut seen) {
+            "the jobs run after each other, so none would start"
+        } else {
+            continue;
+        };
+        errors.push((at, DefinitionError::new("parent_job", why)));
+    }
+    errors.sort_by_key(|(at, _)| *at);
+    errors
+}
+
+/// Whether the parents of `job` lead to a cycle that none of the jobs in `seen` leads to.
+fn begins_cycle<'a>(
+    job: &'a Spec,
+    named: &BTreeMap<&str, &'a Spec>,
+    seen: &mut BTreeSet<&'a str>,
+) -> bool {
+    let mut chain = BTreeSet::new();
+    let mut next = Some(job);
+    while let Some(job) = next {
+        if !seen.insert(&job.name) {
+            return chain.contains(&job.name);
+        }
+        chain.insert(&job.name);
+        next = named.get(&*job.parent_job).copied();
+    }
+    false
+}
+
+/// The first definition of each lock, with the name of its job.
+#[derive(Debug, Default)]
+pub struct LockDefinitions(BTreeMap<String, (Lock, String)>);
+
+impl LockDefinitions {
+    /// Notes the lock of `job`, unless it is known.
+    pub fn add(&mut self, job: &Spec) {
+        if let Some(lock) = job.lock() {
+            self.0.entry(job.lock.clone()).or_insert_with(|| (lock, job.name.clone()));
+        }
+    }
+
+    /// # Errors
+    /// If `job` defines a known lock in another way.
+    pub fn check(&self, job: &Spec) -> Result<(), DefinitionError> {
+        let Some((own, (known, other))) = job.lock().zip(self.0.get(&job.lock)) else {
+            return Ok(());
+        };
+        if own == *known {
+            return Ok(());
+        }
+        let key = if own.slots == known.slots { "lock_scope" } else { "lock_slots" };
+        let why = format!("differs from that of {}, which has the same lock", quoted(other));
+        Err(DefinitionError::new(key, why))
+    }
+}

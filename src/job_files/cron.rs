@@ -1,0 +1,65 @@
+//! Turns a file in the format of `/etc/cron.d` into the sections of a job file.
+
+use std::path::Path;
+
+use serde_json::Map;
+
+use bellwether_core::job::format::file::{FileJob, add};
+
+use super::CheckedFile;
+use crate::crontab::names::JobNames;
+use crate::crontab::session::session_env;
+use crate::crontab::{Dialect, ImportRules, Remark, read_crontab};
+
+/// How the cron of this host would read such a file.
+pub(crate) fn rules_of_host() -> ImportRules {
+    let root = Path::new("/");
+    let dialect = Dialect::installed(root);
+    ImportRules { session_env: session_env(root, dialect), ..rules_of(dialect) }
+}
+
+pub(super) fn rules_of(dialect: Dialect) -> ImportRules {
+    ImportRules {
+        is_system: true,
+        takes_all: true,
+        reads_past_errors: true,
+        mails_output: true,
+        ..ImportRules::new(dialect)
+    }
+}
+
+/// Whether `bytes` have a line that begins with a schedule, and none that begins a section.
+pub(crate) fn is_crontab(bytes: &[u8]) -> bool {
+    let starts = || bytes.split(|byte| *byte == b'\n').filter_map(|it| it.trim_ascii().first());
+    let is_schedule = |start: &u8| start.is_ascii_digit() || b"*@~".contains(start);
+    starts().any(is_schedule) && starts().all(|start| *start != b'[')
+}
+
+/// A section for each line of the file `file_name`. A line that gets no job is an error in `found`.
+pub(super) fn sections(
+    bytes: &[u8],
+    file_name: &str,
+    rules: &ImportRules,
+    found: &mut CheckedFile,
+) -> Vec<FileJob> {
+    let crontab = read_crontab(bytes, rules);
+    for Remark { line, text, is_left_out, is_comment } in crontab.remarks {
+        if is_left_out && !is_comment {
+            found.errors.push((line, text));
+        } else if !is_comment {
+            found.warnings.push((line, text));
+        }
+    }
+    let mut names = JobNames::default();
+    let mut sections = Vec::new();
+    for job in crontab.jobs {
+        let name = names.reserve(&job.lasting_name());
+        let name = format!("{name}.{}", JobNames::part_for_file(file_name));
+        let mut keys = Map::from_iter([("name".to_owned(), name.into())]);
+        for (key, value) in job.keys {
+            found.errors.extend(add(&mut keys, &key, value).err().map(|why| (job.line, why)));
+        }
+        sections.push(FileJob { keys, line: job.line, places: Vec::new(), warnings: Vec::new() });
+    }
+    sections
+}

@@ -1,0 +1,243 @@
+//! Reads the directories of the settings `jobs-dir` and `cron-dir`.
+//!
+//! Whatever cannot be read, is not safe or has an error keeps its former jobs. Only a file that is
+//! certainly gone loses them.
+
+use std::fmt;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::OFlags;
+
+use bellwether_base::text::escape_control;
+use bellwether_core::job::format::file::FileJob;
+use bellwether_core::job::node_files::{FileFault, NodeFile, NodeFiles, Source, check_path};
+use bellwether_core::job::{Context, DefinitionError, Spec};
+use bellwether_core::settings::Settings;
+use bellwether_sys::user;
+
+use super::{FileKind, check, located, rules_of_host};
+use crate::crontab::CrontabKind;
+use crate::crontab::files::ignored_name;
+
+/// Largest file, in bytes.
+pub(crate) const FILE_MAX_BYTES: u64 = 1 << 20;
+/// Most entries in a directory.
+pub(super) const ENTRIES_MAX: usize = 4_096;
+
+/// The directories of an agent.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct JobDirs {
+    pub(super) jobs: Option<PathBuf>,
+    pub(super) cron: Option<PathBuf>,
+}
+
+/// What was found in them.
+#[derive(Debug, Default)]
+pub(crate) struct Reading {
+    /// What the leader gets.
+    pub(crate) files: NodeFiles,
+    /// The jobs of each of these files.
+    jobs: Vec<Vec<(FileJob, Spec)>>,
+    pub(crate) errors: Vec<FileProblem>,
+    /// The files that are passed over because of their names.
+    pub(crate) ignored: Vec<FileProblem>,
+}
+
+/// What is wrong with a file or a directory. It is displayed as `PATH:LINE: MESSAGE`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct FileProblem {
+    pub(crate) path: String,
+    pub(crate) line: Option<usize>,
+    pub(crate) message: String,
+}
+
+/// The files in a directory, in the order of their names.
+#[derive(Debug, Default)]
+pub(crate) struct Listing {
+    pub(crate) files: Vec<PathBuf>,
+    pub(crate) ignored: Vec<FileProblem>,
+}
+
+impl JobDirs {
+    pub(crate) fn of(settings: &Settings) -> Self {
+        // A job keeps the path of its file, so each directory must have one spelling.
+        let whole = |dir: &PathBuf| -> PathBuf {
+            std::path::absolute(dir).unwrap_or_else(|_| dir.clone()).components().collect()
+        };
+        Self {
+            jobs: settings.jobs_dir.as_ref().map(whole),
+            cron: settings.cron_dir.as_ref().map(whole),
+        }
+    }
+
+    /// Reads all files, for the node with the name `node`.
+    pub(crate) fn read(&self, node: &str, context: &Context<'_>) -> Reading {
+        let mut reading = Reading::default();
+        if let Some(dir) = &self.jobs {
+            reading.add_directory(dir, FileKind::Jobs, node, context);
+        }
+        if let Some(dir) = &self.cron {
+            reading.add_directory(dir, FileKind::Cron(&rules_of_host()), node, context);
+        }
+        if !reading.files.is_valid() {
+            reading.files = NodeFiles::default();
+            reading.jobs.clear();
+            for dir in [&self.jobs, &self.cron].into_iter().flatten() {
+                reading.keep(dir, None, FileFault::of_size().detail);
+            }
+        }
+        reading
+    }
+}
+
+impl Reading {
+    /// The error for a fault that the leader has found in these files.
+    pub(crate) fn locate(&self, fault: FileFault) -> String {
+        let FileFault { place, field, detail } = fault;
+        let error = DefinitionError { field, detail: escape_control(&detail), column: None };
+        let found = place.and_then(|(file, job)| {
+            let (job, _) = self.jobs.get(file as usize)?.get(job as usize)?;
+            Some((&self.files.files.get(file as usize)?.path, located(job, &error)))
+        });
+        match found {
+            Some((path, (line, message))) => format!("{path}:{line}: {message}"),
+            None => format!("jobs-dir, cron-dir: {error}"),
+        }
+    }
+
+    /// Each job with the path of its file and its line.
+    pub(crate) fn jobs(&self) -> impl Iterator<Item = (&str, usize, &Spec)> {
+        self.jobs.iter().flatten().map(|(job, spec)| (&*spec.source_file, job.line, spec))
+    }
+
+    fn add_directory(&mut self, dir: &Path, kind: FileKind<'_>, node: &str, context: &Context<'_>) {
+        let is_safe = fs::metadata(dir).and_then(|found| check_writers(&found));
+        let listing = match is_safe.and_then(|()| list(dir, kind)) {
+            Ok(listing) => listing,
+            Err(error) => return self.keep(dir, None, error.to_string()),
+        };
+        self.ignored.extend(listing.ignored);
+        for path in listing.files {
+            let (source, bytes) = match path_text(&path).and_then(|it| Ok((it, read(&path)?))) {
+                Ok((path, bytes)) => (Source { node: node.into(), path }, bytes),
+                Err(error) => {
+                    self.keep(&path, None, error.to_string());
+                    continue;
+                }
+            };
+            let checked = check(&bytes, &source, kind, context);
+            if checked.errors.is_empty() && !checked.jobs.is_empty() {
+                let json = |(job, _): &(FileJob, Spec)| serde_json::to_vec(&job.keys).ok();
+                let jobs = checked.jobs.iter().filter_map(json).collect();
+                self.files.files.push(NodeFile { path: source.path, jobs });
+                self.jobs.push(checked.jobs);
+            }
+            for (line, message) in checked.errors {
+                self.keep(&path, Some(line), message);
+            }
+        }
+    }
+
+    /// Notes an error of the file or directory at `path`, whose jobs therefore stay.
+    fn keep(&mut self, path: &Path, line: Option<usize>, message: String) {
+        // No job can have another path.
+        if let Ok(path) = path_text(path)
+            && self.files.kept.last() != Some(&path)
+        {
+            self.files.kept.push(path);
+        }
+        self.errors.push(FileProblem { line, ..FileProblem::new(path, message) });
+    }
+}
+
+impl FileProblem {
+    pub(crate) fn new(path: &Path, message: String) -> Self {
+        Self { path: escape_control(&path.to_string_lossy()), line: None, message }
+    }
+}
+
+impl fmt::Display for FileProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.line {
+            Some(line) => write!(f, "{}:{line}: {}", self.path, self.message),
+            None => write!(f, "{}: {}", self.path, self.message),
+        }
+    }
+}
+
+/// The files in `dir` that are read as `kind`.
+///
+/// # Errors
+/// If the list may not be complete.
+pub(crate) fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        if paths.len() == ENTRIES_MAX {
+            return Err(io::Error::other(format!("it has more than {ENTRIES_MAX} entries")));
+        }
+        paths.push(entry?.path());
+    }
+    paths.sort();
+    let mut listing = Listing::default();
+    for path in paths {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let why_not = match kind {
+            // Editors and configuration management write such files before they rename them.
+            _ if name.starts_with('.') => continue,
+            FileKind::Cron(rules) => ignored_name(&name, CrontabKind::System, rules.dialect),
+            _ if !name.ends_with(".conf") => Some("its name does not end with .conf"),
+            FileKind::Applied | FileKind::Jobs => None,
+        };
+        match why_not {
+            Some(why) => listing.ignored.push(FileProblem::new(&path, format!("not read: {why}"))),
+            None => listing.files.push(path),
+        }
+    }
+    Ok(listing)
+}
+
+fn path_text(path: &Path) -> io::Result<String> {
+    let text = path.to_str().ok_or_else(|| io::Error::other("its path is not UTF-8"))?;
+    check_path(text).map_err(io::Error::other)?;
+    Ok(text.to_owned())
+}
+
+/// The content of the file at `path`, or of the one to which it links.
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    // A FIFO must not block the agent.
+    let flags = OFlags::NONBLOCK.bits().cast_signed();
+    let file = File::options().read(true).custom_flags(flags).open(path)?;
+    let found = file.metadata()?;
+    if !found.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    check_writers(&found)?;
+    read_limited(file, FILE_MAX_BYTES)
+}
+
+/// All bytes of `input`.
+///
+/// # Errors
+/// Also if they are more than `max_bytes`.
+pub(crate) fn read_limited(input: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if input.take(max_bytes + 1).read_to_end(&mut bytes)? as u64 > max_bytes {
+        return Err(io::Error::other(format!("it is larger than {max_bytes} bytes")));
+    }
+    Ok(bytes)
+}
+
+/// Whoever can write the file can run commands as each user in the policy.
+fn check_writers(found: &Metadata) -> io::Result<()> {
+    if found.uid() != 0 && found.uid() != user::uid() {
+        let why = format!("it belongs to the user {}; give it to root with chown", found.uid());
+        return Err(io::Error::other(why));
+    }
+    if found.mode() & 0o022 != 0 {
+        return Err(io::Error::other("others than its owner may write to it; use chmod go-w"));
+    }
+    Ok(())
+}

@@ -1,0 +1,110 @@
+//! Files and directories with jobs.
+
+use std::fs;
+
+use bellwether_core::job::testing::context;
+
+use super::directories::{ENTRIES_MAX, JobDirs};
+use super::*;
+use crate::crontab::Dialect;
+
+fn debian() -> ImportRules {
+    cron::rules_of(Dialect::Debian)
+}
+
+/// Checks `text`, in which `|` ends a line.
+fn checked(text: &str, kind: FileKind<'_>) -> CheckedFile {
+    let source = Source { node: "n".into(), path: "/d/shop".into() };
+    check(text.replace('|', "\n").as_bytes(), &source, kind, &context())
+}
+
+#[test]
+fn every_error_is_found_at_once_and_none_that_only_follows_from_another() {
+    let rules = debian();
+    let applied = FileKind::Applied;
+    let cron = FileKind::Cron(&rules);
+    let good = "schedule = @daily|command = x";
+    for (text, kind, wanted) in [
+        ("[a]|schedule = 61 * * * *|command = 'x|timeout = soon|cwd = tmp", applied, "2 3 4 5"),
+        ("[a b]|retries = 11|[c]|command = x", applied, "1 1 1 2 3"),
+        ("[a]|scedule = @daily|command = x|keep = 99999", applied, "2 4"),
+        ("[a]|parent_job = a|command = x", applied, "2"),
+        ("[a]|parent_job = elsewhere|command = x", applied, ""),
+        ("[a]|parent_job = elsewhere|command = x", FileKind::Jobs, "2"),
+        ("[a]|parent_job = b|command = x|[b]|schedule = x|command = x", FileKind::Jobs, "5"),
+        ("[a]|parent_job = b|command = x|[b]|parent_job = a|command = x", applied, "2"),
+        (&format!("[a]|{good}|ephemeral = true|[b]|parent_job = a|command = x"), applied, "6"),
+        (&format!("[a]|{good}|lock = l|[b]|{good}|lock = l|lock_slots = 2"), applied, "9"),
+        (&format!("[a]|{good}|[a]|{good}"), applied, "4"),
+        (
+            &format!("[a]|{good}|tags.a = b|notify.command = x|ephemeral = true"),
+            FileKind::Jobs,
+            "4 5 6",
+        ),
+        (&format!("[{}]|{good}", "a".repeat(128)), FileKind::Jobs, "1"),
+        (&format!("[a]|{good}|disabled = TRUE"), FileKind::Jobs, ""),
+        ("@daily root a|#@daily root off|#DISABLED#5 3 * * * root off|", cron, ""),
+        ("@daily root a|@reboot root b|", cron, "2"),
+        ("@daily root a|61 * * * * root b|@daily root c|", cron, "2"),
+        ("@daily root a|@daily root b", cron, "2"),
+        ("@daily root a\r|", cron, "1"),
+    ] {
+        let errors = checked(text, kind).errors;
+        let lines: Vec<String> = errors.iter().map(|(line, _)| line.to_string()).collect();
+        assert_eq!(lines.join(" "), wanted, "{text}: {errors:#?}");
+    }
+}
+
+#[test]
+fn a_line_keeps_its_name_unless_it_runs_something_else() {
+    let rules = debian();
+    let last_name = |text: &str| {
+        let checked = checked(text, FileKind::Cron(&rules));
+        assert_eq!(checked.errors, [], "{text}");
+        checked.jobs.last().expect("a job").1.name.clone()
+    };
+    let plain = "15 2 * * * root php artisan a|";
+    let named = "#Ansible: nightly dump|15 2 * * * root dump|";
+    let long = |end: &str| format!("# Name: {} {end}|@daily root dump|", "long ".repeat(8));
+    assert_eq!(last_name(named), "nightly-dump.shop.n");
+    for (before, after, is_same) in [
+        (plain, "45 3 * * 1 root php artisan a|", true),
+        (plain, "A=b|# why|@daily root php artisan b|15 2 * * * root php artisan a|", true),
+        (plain, "#Ansible: None|15 2 * * * root php artisan a|", true),
+        (plain, "15 2 * * * root php artisan b|", false),
+        (plain, "15 2 * * * ann php artisan a|", false),
+        (plain, &plain.repeat(2), false),
+        (named, "#Ansible: nightly dump|@daily ann dump --all|", true),
+        (&long("a"), &long("b"), false),
+    ] {
+        assert_eq!(last_name(before) == last_name(after), is_same, "{after}");
+    }
+}
+
+#[test]
+fn a_crontab_is_told_from_a_job_file() {
+    for (text, wanted) in [
+        ("A=b\n*/5 * * * * root a\n", true),
+        ("@daily root [ -x a ] && a\n", true),
+        ("[a]\ncommand <<END\n1 + 1\nEND\n", false),
+        ("schedule = @daily\n", false),
+        ("", false),
+    ] {
+        assert_eq!(is_crontab(text.as_bytes()), wanted, "{text}");
+    }
+}
+
+#[test]
+fn a_directory_with_too_many_entries_keeps_its_jobs() {
+    let dir = tempfile::tempdir().unwrap();
+    let dirs = JobDirs { jobs: Some(dir.path().into()), cron: None };
+    for number in 0..=ENTRIES_MAX {
+        if number == ENTRIES_MAX {
+            assert!(dirs.read("n", &context()).files.is_empty());
+        }
+        fs::write(dir.path().join(format!(".{number}")), "").unwrap();
+    }
+    let reading = dirs.read("n", &context());
+    assert_eq!(reading.files.kept, [dir.path().to_str().unwrap()]);
+    assert!(reading.errors[0].message.contains("more than 4096"), "{:?}", reading.errors);
+}

@@ -1,0 +1,201 @@
+//! Stores the jobs of the files that nodes deliver, and deletes those of nodes that are gone.
+//!
+//! The leader compares the files with the state, appends the differences, and compares again when
+//! these are applied. The node gets its receipt when no difference is left.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bellwether_api::{self as api, ChangeKey, FileChange};
+use bellwether_base::ident::{Index, JobId, NodeId};
+use bellwether_base::time::Mono;
+use bellwether_core::job::node_files::{FileFault, FileReceipt, NodeFiles};
+use bellwether_core::run::session::SessionBody;
+use bellwether_core::store::{Feature, MemberState};
+
+use super::changes::keep_decided_due_times;
+use super::{Context, Leader};
+use crate::effect::{DiskSpace, Level};
+use crate::view::View;
+
+/// The shortest time between two deliveries of a node that the leader begins with.
+const DELIVERY_EVERY: Duration = Duration::from_millis(250);
+/// How long a delivery waits at least if another change of one of its jobs is under way.
+const TRY_AGAIN_AFTER: Duration = Duration::from_millis(10);
+/// How often the differences of a delivery are appended. Once is enough without a rival change.
+const ROUNDS_MAX: u8 = 3;
+/// Most invalid files of a node that the leader remembers.
+const INVALID_MAX: usize = 8;
+
+/// The files that wait to be stored.
+#[derive(Debug, Default)]
+pub(super) struct FileDeliveries {
+    /// At most one for each node, in the order of their turns.
+    queue: VecDeque<Delivery>,
+    /// When the next delivery of each node may begin.
+    next_at: BTreeMap<NodeId, Mono>,
+    /// The paths of each node whose jobs were not stored.
+    pub(super) invalid: BTreeMap<NodeId, Vec<String>>,
+}
+
+#[derive(Debug)]
+struct Delivery {
+    /// `None` for a name that no node has any more.
+    from: Option<NodeId>,
+    node: String,
+    files: Box<NodeFiles>,
+    /// It waits until this time, and until this record is applied.
+    not_before: Mono,
+    after: Index,
+    rounds: u8,
+}
+
+impl Leader {
+    /// Takes the files of the node `from`. They replace any that still wait.
+    pub(crate) fn receive_files(&mut self, view: View<'_>, from: NodeId, files: Box<NodeFiles>) {
+        let member = view.state().member(from).filter(|it| it.state == MemberState::Registered);
+        let Some(member) = member else { return };
+        if !view.state().supports(Feature::NodeFiles) {
+            return;
+        }
+        let FileDeliveries { queue, next_at, .. } = &mut self.files;
+        if let Some(waiting) = queue.iter_mut().find(|it| it.node == member.name) {
+            waiting.from = Some(from);
+            waiting.files = files;
+            waiting.rounds = 0;
+            return;
+        }
+        let not_before = next_at.get(&from).map_or(view.now.mono, |at| view.now.mono.max(*at));
+        let node = member.name.clone();
+        let after = Index(0);
+        queue.push_back(Delivery { from: Some(from), node, files, not_before, after, rounds: 0 });
+    }
+
+    /// Gives each name that has jobs of files, but no node any more, an empty delivery.
+    pub(super) fn forget_files_of_former_nodes(&mut self, view: View<'_>) {
+        let state = view.state();
+        let FileDeliveries { queue, next_at, invalid } = &mut self.files;
+        next_at.retain(|node, _| state.member(*node).is_some());
+        let is_registered = |node: &NodeId| {
+            state.member(*node).is_some_and(|it| it.state == MemberState::Registered)
+        };
+        invalid.retain(|node, _| is_registered(node));
+        if queue.is_empty() && state.nodes_with_files().next().is_none() {
+            return;
+        }
+        let names: BTreeSet<&str> = state.members().map(|member| &*member.name).collect();
+        let mut former: BTreeSet<String> = state.nodes_with_files().map(String::from).collect();
+        former.extend(queue.iter().map(|delivery| delivery.node.clone()));
+        former.retain(|name| !names.contains(&**name));
+        queue.retain(|it| {
+            it.from.is_some_and(|from| is_registered(&from)) && names.contains(&*it.node)
+        });
+        let after = last_index(view);
+        for node in former {
+            let files = Box::default();
+            let not_before = view.now.mono;
+            queue.push_back(Delivery { from: None, node, files, not_before, after, rounds: 0 });
+        }
+    }
+
+    /// When [`Leader::store_files`] must be called at the latest.
+    pub(super) fn files_timeout(&self, view: View<'_>) -> Option<Mono> {
+        if self.files.queue.is_empty() || !self.may_store_files(view) {
+            return None;
+        }
+        let ready = self.files.queue.iter().filter(|it| it.after <= view.state().applied());
+        ready.map(|delivery| delivery.not_before).min()
+    }
+
+    /// Continues with one delivery. Returns its receipt if it is that of this node.
+    pub(crate) fn store_files(&mut self, cx: &mut Context<'_>) -> Option<FileReceipt> {
+        let now = cx.now.mono;
+        if self.files_timeout(cx.view())? > now {
+            return None;
+        }
+        let applied = cx.replica.state().applied();
+        let is_ready = |it: &Delivery| it.after <= applied && it.not_before <= now;
+        let at = self.files.queue.iter().position(is_ready)?;
+        let mut delivery = self.files.queue.remove(at)?;
+        let mut plan = api::plan_files(&self.api_view(cx), &delivery.node, &delivery.files);
+        if let Some(change) = plan.changes.first() {
+            if delivery.rounds < ROUNDS_MAX {
+                if self.append_changes(cx, &delivery.node, plan.changes) {
+                    delivery.rounds += 1;
+                } else {
+                    delivery.not_before = now + TRY_AGAIN_AFTER;
+                }
+                delivery.after = last_index(cx.view());
+                self.files.queue.push_back(delivery);
+                return None;
+            }
+            let why = format!("another job is in the way of the change of {}", change.name);
+            plan.faults.push(FileFault::of_all(why));
+        }
+        self.finish_delivery(cx, &delivery, plan.faults)
+    }
+
+    fn may_store_files(&self, view: View<'_>) -> bool {
+        view.may_claim()
+            && view.health.space() == DiskSpace::Enough
+            && !view.state().is_applying()
+            && !self.is_restoring()
+    }
+
+    /// Appends all `changes`, or none if one of them must wait. Returns whether it has.
+    fn append_changes(
+        &mut self,
+        cx: &mut Context<'_>,
+        node: &str,
+        changes: Vec<FileChange>,
+    ) -> bool {
+        let waits = |change: &FileChange| {
+            self.is_locked(&ChangeKey::Job(change.name.clone()))
+                || cx.replica.unapplied().delays(&change.record, cx.replica.state())
+        };
+        if changes.iter().any(waits) {
+            return false;
+        }
+        let stored: BTreeSet<JobId> = changes.iter().filter_map(|change| change.stored).collect();
+        for job in stored {
+            if !self.decide_due_times(cx, job, false) {
+                return false;
+            }
+        }
+        let fields = vec![("node", node.to_owned()), ("jobs", changes.len().to_string())];
+        cx.effects.log(Level::Info, "the files of a node change jobs", fields);
+        for FileChange { name, author, mut record, .. } in changes {
+            keep_decided_due_times(cx.view(), &mut record);
+            let index = cx.append(record, &author);
+            self.changes.lock_until(ChangeKey::Job(name), index);
+        }
+        true
+    }
+
+    fn finish_delivery(
+        &mut self,
+        cx: &mut Context<'_>,
+        Delivery { from, files, .. }: &Delivery,
+        faults: Vec<FileFault>,
+    ) -> Option<FileReceipt> {
+        let from = (*from)?;
+        self.files.next_at.insert(from, cx.now.mono + DELIVERY_EVERY);
+        let is_refused = |at: usize| {
+            faults.iter().any(|fault| fault.place.is_none_or(|(file, _)| file as usize == at))
+        };
+        let refused = files.files.iter().enumerate().filter(|(at, _)| is_refused(*at));
+        let invalid = files.kept.iter().chain(refused.map(|(_, file)| &file.path));
+        self.files.invalid.insert(from, invalid.take(INVALID_MAX).cloned().collect());
+        let receipt = FileReceipt { number: files.number, faults };
+        if from == cx.local.me() {
+            return Some(receipt);
+        }
+        let message = self.sessions.message(from, SessionBody::FilesStored(receipt));
+        cx.effects.send_session(from, message);
+        None
+    }
+}
+
+fn last_index(view: View<'_>) -> Index {
+    view.replica.consensus().log().last().index
+}

@@ -1,0 +1,286 @@
+//! Jobs that files define, with real agents and the commands of their manual. `make vm-test` tries
+//! the package with Ansible.
+
+use crate::common::{Agent, Builder, DEADLINE, Net, leader_of, make_key, program, wait_until};
+use serde_json::{Value, json};
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+const MANUAL: &str = include_str!("../../docs/files.md");
+
+/// A directory like `/etc/bellwether`.
+struct Etc(TempDir);
+
+impl Etc {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().expect("a directory");
+        let etc = Self(dir);
+        etc.run(None, "mkdir -m 755 jobs.d cron.d", 0, &[]);
+        etc
+    }
+
+    fn path(&self) -> &Path {
+        self.0.path()
+    }
+
+    fn agent(&self, agent: Builder) -> Builder {
+        let dir = |name| self.path().join(name).display().to_string();
+        agent.flag("--jobs-dir", &dir("jobs.d")).flag("--cron-dir", &dir("cron.d"))
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path().join(name), text).expect("room");
+        self.run(None, &format!("chmod 644 {name}"), 0, &[]);
+    }
+
+    /// Runs `script` there, checks its exit code and parts of what it says, and returns its output.
+    /// `reload` stands for the reload of `agent`.
+    #[track_caller]
+    fn run(&self, agent: Option<&Agent>, script: &str, code: i32, parts: &[&str]) -> String {
+        let program = program();
+        let bin = program.parent().expect("a directory").display().to_string();
+        let data = agent.map_or(self.path(), Agent::data_dir);
+        let script = script.replace("/etc/bellwether", &self.path().display().to_string());
+        let whole = format!("reload() {{ bellwether reload --data-dir $DIR; }}\n{script}");
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-ec", &whole]).current_dir(self.path()).stdin(Stdio::null()).env_clear();
+        shell.env("PATH", bin + ":/usr/bin:/bin").env("DIR", data);
+        let got = shell.env("BELLWETHER_ADDR", data.join("api.sock")).output().expect("a shell");
+        let out = String::from_utf8_lossy(&got.stdout).into_owned();
+        let all = format!("{out}{}", String::from_utf8_lossy(&got.stderr));
+        assert_eq!(got.status.code(), Some(code), "{script}: {all}");
+        for part in parts {
+            assert!(all.contains(part), "{script}: no {part:?} in {all}");
+        }
+        out
+    }
+}
+
+/// The block of code with this number, from 0, in the section of the manual with this heading.
+fn recipe(heading: &str, number: usize) -> &'static str {
+    let section = MANUAL.split_once(&format!("## {heading}\n")).expect("the heading").1;
+    let block = section.split("```").nth(1 + 2 * number).expect("the block");
+    block.split_once('\n').expect("its language").1
+}
+
+/// Starts the server `n1` alone. Its key is the new file `key` in `etc`.
+fn first_server(net: &Net, agent: Builder, etc: &Etc) -> Agent {
+    let key = etc.path().join("key");
+    make_key(&program(), &key);
+    let agent = agent.flag("--node-name", "n1").flag("--bind-addr", &net.address(1));
+    agent.flag("--encrypt-file", &key.display().to_string()).start()
+}
+
+fn names(agent: &Agent) -> String {
+    let jobs = agent.unix().get("/v1/jobs?consistent").expect(200).json();
+    let names = jobs.as_array().expect("a list").iter().filter_map(|job| job["name"].as_str());
+    names.collect::<Vec<_>>().join(" ")
+}
+
+fn wait_for_names(agent: &Agent, wanted: &str) {
+    wait_until(DEADLINE, wanted, || (names(agent) == wanted).then_some(()));
+}
+
+#[test]
+fn the_same_file_on_a_server_and_a_worker_defines_jobs_for_each() {
+    let etc = Etc::new();
+    let others = Etc::new();
+    let net = Net::draw();
+    etc.write("jobs.d/backup.conf", recipe("Define a job", 0));
+    let server = first_server(&net, etc.agent(Agent::builder()), &others);
+    others.write("jobs.d/backup.conf", recipe("Define a job", 0));
+    let worker = others.agent(Agent::builder().args(["--server=false"]));
+    let mut worker = net.node(worker, 2, &others.path().join("key")).launch();
+    worker.wait_until_ready_on_socket();
+    wait_for_names(&server, "dump.n1 dump.n2 upload.n1 upload.n2");
+    etc.run(Some(&server), recipe("Define a job", 1), 0, &["upload.n2"]);
+
+    let witness = others.path().join("witness").display().to_string();
+    others.write(
+        "jobs.d/backup.conf",
+        &format!("[dump]\nschedule=@daily\ncommand=touch {witness}\n"),
+    );
+    others.run(Some(&worker), "reload", 0, &["The agent was reloaded."]);
+    assert_eq!(names(&server), "dump.n1 dump.n2 upload.n1");
+    let job = server.get("/v1/jobs/dump.n2").json();
+    assert_eq!((&job["disabled"], &job["tags"]), (&json!(true), &json!({"node": "n2"})));
+    etc.run(Some(&server), "bellwether run dump.n2 -f", 0, &["on n2"]);
+    assert!(Path::new(&witness).exists());
+    let file = format!("{}/jobs.d/backup.conf", others.path().display());
+    let refusal = format!("{file} on n2 defines the job");
+    etc.run(Some(&server), "bellwether job delete dump.n2", 1, &[&refusal]);
+    etc.run(Some(&server), "bellwether job history dump.n2", 0, &[&format!("n2:{file}")]);
+
+    others.write("jobs.d/backup.conf", "[dump]\nschedule = 61 * * * *\ncommand = x\nhunter2\n");
+    let errors = ["backup.conf:2: schedule", "backup.conf:4: \"hunter2\" has no"];
+    others.run(Some(&worker), "reload", 1, &errors);
+    let status = others.run(Some(&worker), "bellwether status", 1, &["backup.conf:2 has an error"]);
+    assert!(!status.contains("hunter2"), "{status}");
+    etc.run(Some(&server), "bellwether status", 0, &[&format!("{file} has an error on n2")]);
+    assert_eq!(server.get("/v1/jobs/dump.n2").json()["version"], job["version"]);
+    others.run(Some(&worker), "rm jobs.d/backup.conf; reload; bellwether status -q", 0, &[]);
+    assert_eq!(names(&server), "dump.n1 upload.n1");
+}
+
+#[test]
+fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
+    let etc = Etc::new();
+    let job = |name: &str| format!("[{name}]\nschedule = @daily\ncommand = true\n");
+    etc.write("jobs.d/a.conf", &job("a"));
+    etc.write("cron.d/b", "# Name: b\n@daily root true\n");
+    etc.write("taken.conf", &job("taken"));
+    let agent = etc.agent(Agent::builder()).flag("--node-name", "n").start();
+    let taken = json!({"name": "taken.n", "schedule": "@daily", "command": "true"});
+    agent.post("/v1/jobs", taken).expect(201);
+    wait_for_names(&agent, "a.n b.b.n taken.n");
+    for (harm, undo, wanted) in [
+        ("chmod 664 jobs.d/a.conf", "chmod 644 jobs.d/a.conf", "a.conf: others than its owner"),
+        ("chmod 757 cron.d", "chmod 755 cron.d", "cron.d: others than its owner may write"),
+        ("mv jobs.d away", "mv away jobs.d", "jobs.d: No such file"),
+        ("mv cron.d/b b; ln -s gone cron.d/b", "ln -sf ../b cron.d/b", "b: No such file"),
+        ("mkfifo -m 644 jobs.d/f.conf", "rm jobs.d/f.conf", "f.conf: it is not a regular file"),
+        ("truncate -s +2M b", "truncate -s -2M b", "b: it is larger than"),
+        ("echo '@reboot root x' >>b", "sed -i /reboot/d b", "b:3: a command at boot"),
+        ("cp -p jobs.d/a.conf jobs.d/0.conf", "rm jobs.d/0.conf", "0.conf:1: name: /"),
+        ("cp -p taken.conf jobs.d", "rm jobs.d/taken.conf", "taken.conf:1: name: \"taken.n\" ex"),
+    ] {
+        etc.run(Some(&agent), &format!("{harm}; reload"), 1, &[wanted]);
+        etc.run(Some(&agent), "bellwether status -q", 1, &["Warning: /"]);
+        assert_eq!(names(&agent), "a.n b.b.n taken.n", "{harm}");
+        etc.run(Some(&agent), &format!("{undo}; reload; bellwether status -q"), 0, &[]);
+    }
+    etc.run(Some(&agent), "mv jobs.d/a.conf jobs.d/a.old; reload", 0, &["a.old: not read"]);
+    assert_eq!(names(&agent), "b.b.n taken.n");
+}
+
+#[test]
+fn the_largest_files_of_a_worker_arrive_and_one_job_more_changes_nothing() {
+    let etc = Etc::new();
+    let net = Net::draw();
+    let server = first_server(&net, Agent::builder(), &etc);
+    let note = "x".repeat(550);
+    let job = |number| format!("[j{number}]\nschedule = @yearly\ncommand = true\nnote = {note}\n");
+    etc.write("jobs.d/many.conf", &(0..1_000).map(job).collect::<String>());
+    let worker = etc.agent(Agent::builder().args(["--server=false"]));
+    let mut worker = net.node(worker, 2, &etc.path().join("key")).launch();
+    worker.wait_until_ready_on_socket();
+    let count = || server.get("/v1/jobs?_end=1").header("x-total-count").map(str::to_owned);
+    wait_until(DEADLINE, "all jobs", || count().filter(|count| count == "1000"));
+    etc.write("jobs.d/more.conf", &job(1_000));
+    etc.run(Some(&worker), "reload", 1, &["at most 1000 jobs"]);
+    assert_eq!(count().as_deref(), Some("1000"));
+}
+
+#[test]
+fn a_node_without_a_leader_delivers_its_files_later() {
+    let etc = Etc::new();
+    let mut servers = Net::draw().found(2, etc.path(), |agent| etc.agent(agent));
+    let leader = leader_of(&servers);
+    servers[leader].kill9();
+    etc.write("jobs.d/a.conf", "[a]\nschedule = @daily\ncommand = true\n");
+    etc.run(Some(&servers[1 - leader]), "reload", 0, &["not stored yet: this node has no leader"]);
+    let warnings = |agent: &Agent| agent.get("/ready").json()["warnings"].to_string();
+    assert!(warnings(&servers[1 - leader]).contains("job_files_pending"));
+    servers[leader].relaunch();
+    for server in &mut servers {
+        server.wait_until_ready_again();
+    }
+    wait_for_names(&servers[0], "a.n1 a.n2");
+    let is_stored = || (!warnings(&servers[1 - leader]).contains("job_files")).then_some(());
+    wait_until(DEADLINE, "the warning is gone", is_stored);
+}
+
+#[test]
+fn a_restore_neither_brings_back_nor_removes_the_job_of_a_file() {
+    let etc = Etc::new();
+    etc.write("jobs.d/a.conf", "[old]\nschedule = @daily\ncommand = true\n");
+    let agent = etc.agent(Agent::builder()).flag("--node-name", "n").start();
+    wait_for_names(&agent, "old.n");
+    let script = "bellwether add other @daily true; bellwether backup 1.backup
+        bellwether job export >all.conf; bellwether api /v1/jobs >all.json
+        sed -i s/old/new/ jobs.d/a.conf; reload";
+    etc.run(Some(&agent), script, 0, &[]);
+    for restore in [
+        "restore 1.backup",
+        "restore 1.backup --replace --dry-run",
+        "restore 1.backup --replace",
+        "restore all.json",
+        "job apply -f all.conf",
+    ] {
+        etc.run(Some(&agent), &format!("bellwether {restore}"), 0, &["0 removed", "1 skipped"]);
+        assert_eq!(names(&agent), "new.n other", "{restore}");
+    }
+}
+
+#[test]
+fn a_failure_without_output_of_a_cron_line_reaches_the_recipients_of_the_settings() {
+    let etc = Etc::new();
+    let user = etc.run(None, "id -un", 0, &[]);
+    etc.write("cron.d/c", &format!("# Name: quiet\n@daily {} exit 3\n", user.trim()));
+    let told = etc.path().join("told");
+    let command = format!("touch {}", told.display());
+    let agent = etc.agent(Agent::builder()).flag("--node-name", "n");
+    let agent = agent.flag("--notify-command", &command).start();
+    wait_for_names(&agent, "quiet.c.n");
+    etc.run(Some(&agent), "bellwether run quiet.c.n -f", 3, &[]);
+    wait_until(DEADLINE, "the alert", || told.exists().then_some(()));
+    let script =
+        "printf '[a]\\nschedule=@daily\\ncommand=x\\nnotify.mail=a\\nnotify.on=output\\n' |
+        bellwether job apply -f -";
+    etc.run(Some(&agent), script, 0, &["a failure without output reaches nobody"]);
+}
+
+#[test]
+fn files_are_checked_without_an_agent() {
+    let etc = Etc::new();
+    let good = "[a]\nschedule = @daily\ncommand = true\n";
+    etc.write("jobs.d/a.conf", good);
+    etc.write("cron.d/b", "@daily root true\n");
+    etc.run(None, recipe("Check files", 0), 0, &["OK: 2 jobs in 2 files"]);
+    etc.write("tagged", &format!("{good}tags.role = db\n"));
+    etc.write("crontab", "# m h\n61 * * * * root true\n");
+    for (arguments, code, wanted) in [
+        ("tagged", 0, "OK: 1 job in 1 file"),
+        ("- <tagged", 0, "OK: 1 job in 1 file"),
+        ("--jobs-dir tagged", 1, "tagged:4: tags: a file of a node cannot have this key"),
+        ("--cron-dir tagged", 1, "tagged:1: "),
+        ("crontab", 1, "crontab:2: "),
+        ("tagged tagged", 1, "tagged:1: name: another job has this name"),
+        ("missing tagged", 1, "missing: No such file"),
+        ("/dev/zero", 1, "/dev/zero: it is larger than"),
+        ("", 2, "PATH"),
+    ] {
+        etc.run(None, &format!("bellwether job check {arguments}"), code, &[wanted]);
+    }
+}
+
+#[test]
+fn the_recipe_for_git_reports_changes_keeps_suspensions_and_can_empty_the_set() {
+    let etc = Etc::new();
+    let agent = Agent::start();
+    etc.run(None, "mkdir jobs", 0, &[]);
+    etc.write("jobs/a.conf", "[a]\nschedule = @daily\ncommand = true\n");
+    etc.run(None, recipe("Apply jobs from git", 0), 0, &["OK: 1 job"]);
+    let apply = |more: &str| {
+        let script = format!("{} {more}", recipe("Apply jobs from git", 1).trim_end());
+        let rows: Value =
+            serde_json::from_str(&etc.run(Some(&agent), &script, 0, &[])).expect("JSON");
+        let row = |row: &Value| format!("{} {}", row["name"], row["result"]).replace('"', "");
+        rows.as_array().expect("a list").iter().map(row).collect::<Vec<_>>().join(", ")
+    };
+    assert_eq!(apply(""), "a created");
+    agent.post("/v1/jobs/a/disable", json!({"reason": "why"})).expect(200);
+    assert_eq!(apply(""), "a unchanged");
+    etc.write(
+        "jobs/a.conf",
+        "[a]\nschedule = @hourly\ncommand = true\n[b]\nparent_job=a\ncommand=x\n",
+    );
+    assert_eq!(apply(""), "a replaced, b created");
+    assert_eq!(agent.get("/v1/jobs/a").json()["disabled_reason"], "why");
+    let without = "rm jobs/a.conf; bellwether job apply -f jobs --set shop --prune";
+    etc.run(Some(&agent), without, 2, &["--delete-up-to"]);
+    assert_eq!(apply("--delete-up-to 2"), "b removed, a removed");
+    assert_eq!(apply("--delete-up-to 2"), "");
+}
