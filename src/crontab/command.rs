@@ -3,6 +3,7 @@
 use bellwether_base::text::{character, quoted};
 use bellwether_core::job::shell_words::command_words;
 
+use super::names::simple_commands;
 use super::types::Dialect;
 
 /// The directories whose scripts the system's own crontab runs.
@@ -92,7 +93,28 @@ impl CronCommand {
             let word = quoted(word);
             warnings.push(format!("the command has {c} in {word}; it is kept as it is"));
         }
+        if let Some(when) = self.harmless_failure() {
+            warnings.push(format!(
+                "the exit code is 1 if {when}; cron ignores that, but a job fails unless it has \
+                 success_codes = 0, 1 or its command ends in || true"
+            ));
+        }
         warnings
+    }
+
+    /// When the command exits with 1 although all is well.
+    fn harmless_failure(&self) -> Option<&'static str> {
+        if self.script.contains("||") {
+            return None;
+        }
+        let commands = simple_commands(&self.script);
+        let mut programs = commands.iter().filter_map(|words| words.first()?.rsplit('/').next());
+        let first = programs.next()?;
+        if ["grep", "egrep", "fgrep"].contains(&programs.next_back().unwrap_or(first)) {
+            return Some("grep prints no line");
+        }
+        let is_guard = ["test", "[", "[["].contains(&first) && self.script.contains("&&");
+        is_guard.then_some("the test before && is false")
     }
 }
 
@@ -109,6 +131,24 @@ fn input_of(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_that_exits_with_1_when_all_is_well_gets_a_remark() {
+        for (text, wanted) in [
+            ("php cron:run 2>&1 | grep -v 'Ran jobs' >> /tmp/cron.log", "grep"),
+            (r"test -x /bin/true -a \! -d /proc && /bin/true renew", "test"),
+            ("[ -x /a ] && /a", "test"),
+            ("[ ! -x /a ] || /a", ""),
+            ("a | grep -v b || true", ""),
+            ("grep a /b | mail c", ""),
+            ("cd /a && b", ""),
+            ("if [ -x /a ]; then /a && /b; fi", ""),
+        ] {
+            let remarks = CronCommand::split(text, Dialect::Debian).warnings().concat();
+            let is_right = remarks.contains(wanted) && remarks.contains("success_codes");
+            assert_eq!(is_right, !wanted.is_empty(), "{text}: {remarks}");
+        }
+    }
 
     #[test]
     fn percent_signs_and_backslashes_are_read_as_each_cron_does() {

@@ -5,6 +5,7 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::value::{FieldType, Invalid};
+use crate::json::shown;
 
 /// A set of exit codes that is never empty.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -57,7 +58,11 @@ impl FieldType for SuccessCodes {
         let code = |value: &Value| u8::try_from(value.as_u64()?).ok();
         let codes = match json {
             Value::Array(values) => {
-                values.iter().map(code).collect::<Option<Vec<u8>>>().and_then(Self::new)
+                if let Some(at) = values.iter().position(|value| code(value).is_none()) {
+                    let why = format!("must be an integer 0-255, not {}", shown(&values[at]));
+                    return Err(Invalid::Because { part: format!("[{at}]"), why });
+                }
+                Self::new(values.iter().filter_map(code))
             }
             Value::String(text) => Self::parse(text),
             other => Self::new(code(other)),
