@@ -14,7 +14,8 @@ cp "$built" "$work/test/new.deb"
 dpkg-deb -R "$built" "$work/old"
 sed -i 's/^Version: .*/Version: 0.0.1-1/' "$work/old/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$work/old" "$work/test/old.deb" >/dev/null
-cp packaging/vm-*.sh tests/testdata/witness.sh docs/clusters.md docs/cron.md "$work/test"
+cp packaging/vm-*.sh tests/testdata/witness.sh docs/clusters.md docs/cron.md docs/data.md \
+    docs/files.md "$work/test"
 
 # build_released COMMIT: its package. RELEASED_PROGRAM may name its program, for a single script.
 build_released() {
@@ -40,7 +41,7 @@ run_cluster() {
 
 [ $# -gt 0 ] ||
     set -- vm-inside.sh vm-boot.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh \
-        vm-login.sh
+        vm-login.sh vm-ansible.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
         build_released 035225a
@@ -50,6 +51,8 @@ for script; do
         bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-cron.sh ]; then
         MACHINE_PACKAGES=cron bash packaging/vm-machine.sh "$work/test" "$script"
+    elif [ "$script" = vm-ansible.sh ]; then
+        MACHINE_PACKAGES=ansible-core,cron bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-mail.sh ]; then
         MACHINE_PACKAGES=postfix,jq bash packaging/vm-machine.sh "$work/test" "$script"
     else

@@ -5,7 +5,7 @@
 //! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
 //! [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
-//! [tls] [handshakes] [audit] [locks] [versions]]`
+//! [files] [tls] [handshakes] [audit] [locks] [versions]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
@@ -14,6 +14,7 @@ mod cluster;
 #[path = "../system/common/mod.rs"]
 #[allow(dead_code, unused_imports, reason = "the tests use the rest")]
 mod common;
+mod files;
 mod idle;
 mod large;
 mod lateness;
@@ -65,6 +66,7 @@ fn main() {
         ("audit", &|| audit::measure(runs)),
         ("failover", &cluster::failover),
         ("workers", &|| cluster::workers(&tools, runs)),
+        ("files", &|| files::measure(runs)),
         ("tls", &|| tls::beside_nginx(runs)),
         ("handshakes", &|| tls::stalled(&tools, runs)),
         ("locks", &|| locks::measure(&tools, runs)),

@@ -1,0 +1,110 @@
+#!/bin/bash
+# Debian's Ansible deploys jobs to the package with the playbook of the manual. Runs in the machine
+# of vm-machine.sh. The directory has new.deb, files.md and data.md.
+set -euo pipefail
+
+# shellcheck source=packaging/vm-common.sh
+. ./vm-common.sh
+
+# block FILE HEADING: the first block of code after that heading of the manual.
+block() { sed -n "/^#* $2\$/,\$p" "$1" | awk '/^```/ { if (n++) exit; next } n'; }
+play() { ansible-playbook -i localhost, -c local "${1:-play.yml}"; }
+# changes COUNT [PLAYBOOK]: a handler counts as a change.
+changes() {
+    play "${2:-}" >/tmp/play 2>&1 || { cat /tmp/play; fail "the playbook"; }
+    check "Ansible reports $1 changes" prints "changed=$1 " cat /tmp/play
+}
+names() { bellwether jobs -o name | xargs; }
+versions() { bellwether api '/v1/jobs?fields=name,version'; }
+
+check "install" dpkg -i new.deb
+echo 'users = www-data, backup' >>/etc/bellwether/launcher.conf
+check "the policy" systemctl reload bellwether-launcher
+until_true 30 "the agent is ready" bellwether status --quiet
+node=$(bellwether nodes -o name)
+clean=clean-cache.shop.$node
+for program in dump upload clean-cache; do
+    printf '#!/bin/sh\nid -un >/tmp/%s\n' $program >/usr/local/bin/$program
+    chmod 755 /usr/local/bin/$program
+done
+block files.md 'Deploy with Ansible' >play.yml
+block files.md 'Define a job' >backup.conf
+
+step "the playbook creates the jobs, and changes nothing the second time"
+changes 3
+check "the jobs" test "$(names)" = "$clean dump.$node upload.$node"
+check "a line runs" bellwether run "$clean" --wait
+check "as its user" test "$(cat /tmp/clean-cache)" = www-data
+check "a parent runs" bellwether run "dump.$node" --wait
+until_true 10 "its child runs" test -s /tmp/upload
+before=$(versions)
+changes 0
+check "a restart" systemctl restart bellwether
+until_true 30 "the agent is ready" bellwether status --quiet
+check "a reload" systemctl reload bellwether
+check "no job has a new version" test "$(versions)" = "$before"
+
+step "a change keeps the history and a suspension"
+check "disable" bellwether job disable "dump.$node"
+sed -i 's/"15"/"45"/' play.yml
+sed -i 's/^schedule = 0 3/schedule = 0 4/' backup.conf
+changes 3
+check "the time of the line" prints '45 2 * * *' bellwether job export "$clean"
+check "its history" has "$clean" succeeded
+check "the time of the section" prints '0 4 * * *' bellwether job export "dump.$node"
+check "its suspension" prints 'disabled = true' bellwether job export "dump.$node"
+until_true 10 "the audit log" prints "$node:/etc/bellwether/cron.d/shop  change" bellwether audit
+
+step "validate keeps a bad file away, and a bad line fails the handler"
+before=$(versions)
+sed -i 's/^schedule = 0 4/schedule = 61 4/' backup.conf
+check "the task fails" prints ':2: schedule' play
+sed -i 's/^schedule = 61 4/schedule = 0 4/' backup.conf
+sed 's/"45"/"61"/' play.yml >bad.yml
+check "the handler fails" fails play bad.yml
+check "status" prints '/etc/bellwether/cron.d/shop:2 has an error' bellwether status
+check "all jobs stay" test "$(versions)" = "$before"
+changes 2
+check "status is good again" bellwether status --quiet
+
+step "a file that was left in /etc/cron.d is found"
+check "nothing yet" bellwether migrate cron --all --check
+cp /etc/bellwether/cron.d/shop /etc/cron.d
+check "it runs twice" prints "/etc/cron.d/shop, line 2: runs twice" bellwether migrate cron --all --check
+rm /etc/cron.d/shop
+
+step "a job takes the backup, as the manual says"
+check "the recipe" sh -ec "$(block data.md 'Take a backup each night')"
+until_true 30 "the agent is ready" bellwether status --quiet
+until_true 10 "the job runs" bellwether run "bellwether-backup.$node" --wait
+before=$(versions)
+check "its restore skips the jobs of files" \
+    prints '4 skipped' bellwether restore --replace --yes /var/backups/jobs/jobs.backup
+check "and changes none" test "$(versions)" = "$before"
+
+step "the playbook removes the jobs"
+cat >remove.yml <<'YAML'
+- hosts: all
+  tasks:
+    - ansible.builtin.file: { path: /etc/bellwether/jobs.d/backup.conf, state: absent }
+      notify: Reload
+    - ansible.builtin.cron:
+        { cron_file: /etc/bellwether/cron.d/shop, name: clean cache, user: www-data, state: absent }
+      notify: Reload
+  handlers:
+    - name: Reload
+      ansible.builtin.systemd: { name: bellwether, state: reloaded }
+YAML
+changes 3 remove.yml
+check "they are gone" test "$(names)" = "bellwether-backup.$node"
+changes 0 remove.yml
+
+step "removing the package names what no longer runs, and a purge keeps the files"
+echo '#bellwether a 2026-01-01T00:00:15Z @daily root true' >/etc/cron.d/moved
+dpkg -r bellwether >/tmp/removed 2>&1
+check "the crontab" grep -Fx /etc/cron.d/moved /tmp/removed
+check "the file" grep -Fx /etc/bellwether/jobs.d/bellwether-backup.conf /tmp/removed
+check "purge" dpkg --purge bellwether
+check "only the file is left" \
+    test "$(find /etc/bellwether -type f)" = /etc/bellwether/jobs.d/bellwether-backup.conf
+step "passed"
