@@ -33,9 +33,9 @@ block files.md 'Define a job' >backup.conf
 step "the playbook creates the jobs, and changes nothing the second time"
 changes 3
 check "the jobs" test "$(names)" = "$clean dump.$node upload.$node"
-check "a line runs" bellwether run "$clean" --wait
+check "a line runs" bellwether run "$clean" -f
 check "as its user" test "$(cat /tmp/clean-cache)" = www-data
-check "a parent runs" bellwether run "dump.$node" --wait
+check "a parent runs" bellwether run "dump.$node" -f
 until_true 10 "its child runs" test -s /tmp/upload
 before=$(versions)
 changes 0
@@ -76,7 +76,7 @@ rm /etc/cron.d/shop
 step "a job takes the backup, as the manual says"
 check "the recipe" sh -ec "$(block data.md 'Take a backup each night')"
 until_true 30 "the agent is ready" bellwether status --quiet
-until_true 10 "the job runs" bellwether run "bellwether-backup.$node" --wait
+until_true 10 "the job runs" bellwether run "bellwether-backup.$node" -f
 before=$(versions)
 check "its restore skips the jobs of files" \
     prints '4 skipped' bellwether restore --replace --yes /var/backups/jobs/jobs.backup

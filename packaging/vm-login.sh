@@ -36,8 +36,8 @@ echo 'audit-journald = true' >>/etc/bellwether/bellwether.conf
 check "restart" systemctl restart bellwether
 until_true 10 "the agent is ready" bellwether status --quiet
 check "add" logged_in "$as_root add backup @manually true"
-check "run" bellwether run backup --wait
-check "another run" bellwether run other --wait
+check "run" bellwether run backup -f
+check "another run" bellwether run other -f
 entries() { journalctl -o cat BELLWETHER_AUDIT=changes "$@"; }
 until_true 10 "the entry" prints '"name":"backup"' entries BELLWETHER_LOGIN=admin BELLWETHER_USER=root
 check "it is the line of the log" \

@@ -42,6 +42,7 @@ pub(super) fn sections(
     rules: &ImportRules,
     found: &mut CheckedFile,
 ) -> Vec<FileJob> {
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     let crontab = read_crontab(bytes, rules);
     for Remark { line, text, is_left_out, is_comment } in crontab.remarks {
         if is_left_out && !is_comment {

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::OFlags;
 
 use bellwether_base::text::escape_control;
-use bellwether_core::job::format::file::FileJob;
+use bellwether_core::job::format::file::{FileError, FileJob};
 use bellwether_core::job::node_files::{FileFault, NodeFile, NodeFiles, Source, check_path};
 use bellwether_core::job::{Context, DefinitionError, Spec};
 use bellwether_core::settings::Settings;
@@ -44,6 +44,8 @@ pub(crate) struct Reading {
     pub(crate) errors: Vec<FileProblem>,
     /// The files that are passed over because of their names.
     pub(crate) ignored: Vec<FileProblem>,
+    /// What is valid, but probably not meant.
+    pub(crate) warnings: Vec<FileProblem>,
 }
 
 /// What is wrong with a file or a directory. It is displayed as `PATH:LINE: MESSAGE`.
@@ -135,6 +137,7 @@ impl Reading {
                 self.files.files.push(NodeFile { path: source.path, jobs });
                 self.jobs.push(checked.jobs);
             }
+            self.warnings.extend(checked.warnings.into_iter().map(|it| FileProblem::at(&path, it)));
             for (line, message) in checked.errors {
                 self.keep(&path, Some(line), message);
             }
@@ -156,6 +159,10 @@ impl Reading {
 impl FileProblem {
     pub(crate) fn new(path: &Path, message: String) -> Self {
         Self { path: escape_control(&path.to_string_lossy()), line: None, message }
+    }
+
+    pub(crate) fn at(path: &Path, (line, message): FileError) -> Self {
+        Self { line: Some(line), ..Self::new(path, message) }
     }
 }
 

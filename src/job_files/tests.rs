@@ -44,6 +44,7 @@ fn every_error_is_found_at_once_and_none_that_only_follows_from_another() {
         (&format!("[{}]|{good}", "a".repeat(128)), FileKind::Jobs, "1"),
         (&format!("[a]|{good}|disabled = TRUE"), FileKind::Jobs, ""),
         ("@daily root a|#@daily root off|#DISABLED#5 3 * * * root off|", cron, ""),
+        ("\u{feff}@daily root a|", cron, ""),
         ("@daily root a|@reboot root b|", cron, "2"),
         ("@daily root a|61 * * * * root b|@daily root c|", cron, "2"),
         ("@daily root a|@daily root b", cron, "2"),

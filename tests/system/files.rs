@@ -151,6 +151,8 @@ fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
         assert_eq!(names(&agent), "a.n b.b.n taken.n", "{harm}");
         etc.run(Some(&agent), &format!("{undo}; reload; bellwether status -q"), 0, &[]);
     }
+    let quoted = r#"echo 'note = "a"' >>jobs.d/a.conf; reload"#;
+    etc.run(Some(&agent), quoted, 0, &["a.conf:4: note: the quotes are part of the value"]);
     etc.run(Some(&agent), "mv jobs.d/a.conf jobs.d/a.old; reload", 0, &["a.old: not read"]);
     assert_eq!(names(&agent), "b.b.n taken.n");
 }

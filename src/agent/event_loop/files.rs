@@ -57,8 +57,9 @@ impl Agent<'_> {
         }
         if let Some(report) = &mut report {
             report.errors.extend(reading.errors.iter().map(ToString::to_string));
-            report.warnings.extend(reading.ignored.iter().map(ToString::to_string));
             report.warnings.extend(self.refused_jobs());
+            let Reading { ignored, warnings, .. } = &self.files.reading;
+            report.warnings.extend(ignored.iter().chain(warnings).map(ToString::to_string));
         }
         self.files.report = report;
         self.show_file_errors(Vec::new());

@@ -121,12 +121,12 @@ impl<'a> Checker<'a> {
         let source = Source { node: self.node.into(), path: path.to_string_lossy().into_owned() };
         let checked = check(&bytes, &source, kind.unwrap_or(guess), &self.context);
         for warning in checked.warnings {
-            log::warn!("{}", at_line(path, warning));
+            log::warn!("{}", FileProblem::at(path, warning));
         }
         if checked.errors.is_empty() {
             self.jobs.extend(checked.jobs.into_iter().map(|(job, spec)| (path.into(), job, spec)));
         }
-        self.errors.extend(checked.errors.into_iter().map(|error| at_line(path, error)));
+        self.errors.extend(checked.errors.into_iter().map(|error| FileProblem::at(path, error)));
     }
 
     /// Finds the errors that only several files together have.
@@ -134,11 +134,7 @@ impl<'a> Checker<'a> {
         let specs: Vec<&Spec> = self.jobs.iter().map(|(.., spec)| spec).collect();
         for (at, error) in check_together(&specs, false) {
             let (path, job, _) = &self.jobs[at];
-            self.errors.push(at_line(path, located(job, &error)));
+            self.errors.push(FileProblem::at(path, located(job, &error)));
         }
     }
-}
-
-fn at_line(path: &Path, (line, message): file::FileError) -> FileProblem {
-    FileProblem { line: Some(line), ..FileProblem::new(path, message) }
 }
