@@ -71,6 +71,11 @@ step "a file that was left in /etc/cron.d is found"
 check "nothing yet" bellwether migrate cron --all --check
 cp /etc/bellwether/cron.d/shop /etc/cron.d
 check "it runs twice" prints "/etc/cron.d/shop, line 2: runs twice" bellwether migrate cron --all --check
+echo '@daily true' | crontab -u admin -
+echo root >/etc/cron.allow
+bellwether migrate cron --all --check >/tmp/found 2>&1 || :
+check "a crontab that cannot be read is named" grep 'crontab of admin: .*cron.allow' /tmp/found
+check "and hides no other" grep 'runs twice' /tmp/found
 rm /etc/cron.d/shop
 
 step "a job takes the backup, as the manual says"

@@ -56,6 +56,15 @@ fn check(rules: &ImportRules, text: impl AsRef<[u8]>, jobs: &str, remarks: &[&st
 }
 
 #[test]
+fn the_comments_of_tools_give_neither_names_nor_notes() {
+    let text = "#Ansible: None\n@daily a\n#~ MAGENTO END 0123\n@daily b\n#DISABLED#5 3 * * * c\n";
+    check(&debian(), text, "[a] @daily | a\n[b] @daily | b", &["f:5: left out: it is a comment"]);
+    let rules = ImportRules { takes_disabled: true, ..debian() };
+    let wanted = "[c] 5 3 * * * | c | disabled=true";
+    check(&rules, "#DISABLED#5 3 * * * c\n", wanted, &["the job is disabled"]);
+}
+
+#[test]
 fn a_line_becomes_a_job_with_what_cron_adds() {
     let text = "SHELL=/bin/bash\nCRON_TZ=Europe/Paris\nHOME=/srv\n# Name: report\n# For Ann\n\
                 @daily mail -s \\%d ann%Hello%there\n";

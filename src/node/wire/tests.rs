@@ -16,6 +16,10 @@ use bellwether_base::time::{Mono, Wall};
 use bellwether_consensus::cluster::Message;
 use bellwether_consensus::journal::LogPosition;
 use bellwether_core::audit::{Excerpt, Gap, LogName};
+use bellwether_core::job::DefinitionError;
+use bellwether_core::job::node_files::{
+    FileFault, FileReceipt, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, NodeFile, NodeFiles,
+};
 use bellwether_core::run::session::{Order, RunReport, SessionBody};
 use bellwether_core::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
 use bellwether_core::store::{
@@ -205,6 +209,23 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             5,
             "0600000000000000 0700000000000000 1100000000000000 02000000 01000000",
         ),
+        (
+            files("/a", vec![b"{}".into()]),
+            29,
+            5,
+            "0600000000000000 0700000000000000 0100000000000000 03000000 555443 01000000 \
+             02000000 2f61 01000000 02000000 7b7d 01000000 02000000 2f6b",
+        ),
+        (
+            said(SessionBody::FilesStored(FileReceipt {
+                number: 1,
+                faults: vec![FileFault::new(2, 3, &DefinitionError::new("a", "b"))],
+            })),
+            30,
+            5,
+            "0600000000000000 0700000000000000 0100000000000000 01000000 01 02000000 03000000 \
+             01 01000000 61 01000000 62",
+        ),
         (said(SessionBody::ConditionWanted), 27, 5, "0600000000000000 0700000000000000"),
         (
             said(SessionBody::Condition(Some(Impairment::DiskFull))),
@@ -338,6 +359,30 @@ const LEFTOVER_BYTES: [&str; 2] = [
      01000000 07000000 01",
 ];
 
+fn files(path: &str, jobs: Vec<Vec<u8>>) -> PeerMessage {
+    let files = vec![NodeFile { path: path.into(), jobs }];
+    let kept = vec!["/k".into()];
+    said(SessionBody::Files(Box::new(NodeFiles { number: 1, zone: "UTC".into(), files, kept })))
+}
+
+#[test]
+fn both_sides_check_the_limits_of_files() {
+    let job = |bytes: usize| vec![b' '; bytes];
+    for (path, jobs, fits) in [
+        ("/a", vec![job(2); NODE_JOBS_MAX], true),
+        ("/a", vec![job(2); NODE_JOBS_MAX + 1], false),
+        ("/a", vec![job(NODE_JOBS_MAX_BYTES - 28)], true),
+        ("/a", vec![job(NODE_JOBS_MAX_BYTES - 27)], false),
+        ("/a", Vec::new(), false),
+        ("/k", vec![job(2)], false),
+        ("a", vec![job(2)], false),
+        ("/\x1b[2K", vec![job(2)], false),
+        (&"/".repeat(513), vec![job(2)], false),
+    ] {
+        check(&files(path, jobs), fits, "list of files");
+    }
+}
+
 fn kill_leftovers() -> PeerMessage {
     let job = Some("a".into());
     PeerMessage::LeftoversWanted(LeftoverQuestion { asker: (node(1), 3), job, kill: Some(run()) })
@@ -405,6 +450,8 @@ fn a_worker_may_send_only_messages_of_workers() {
         (said(SessionBody::Settle(run())), false),
         (said(SessionBody::Withdraw(run())), false),
         (said(SessionBody::Condition(None)), true),
+        (files("/a", Vec::new()), true),
+        (said(SessionBody::FilesStored(FileReceipt { number: 1, faults: Vec::new() })), false),
         (said(SessionBody::Publish(run(), Box::new(logged("a")))), false),
         (PeerMessage::WhoLeads, true),
         (PeerMessage::Leads(node(2), Epoch(3)), false),
@@ -671,7 +718,7 @@ fn only_listed_header_names_are_forwarded() {
     }
     for (at, byte, refused) in [
         (0, 15, WireError::Kind(15)),
-        (0, 29, WireError::Kind(29)),
+        (0, 31, WireError::Kind(31)),
         (0, 31, WireError::Kind(31)),
         (0, 48, WireError::Kind(48)),
         (1, 2, WireError::Version(2)),

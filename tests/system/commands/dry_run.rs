@@ -242,7 +242,7 @@ fn a_dry_run_or_a_foreign_option_changes_nothing_but_the_line_itself_does() {
         let dry = stage.command(line).arg("--dry-run").output().expect("it starts");
         let said = String::from_utf8([dry.stdout, dry.stderr].concat()).expect("UTF-8");
         assert!(dry.status.success() && said.contains("would "), "{line}: {said}");
-        for wrong in ["--output=json", "--dryrun"] {
+        for wrong in ["--no-header", "--dryrun"] {
             check_command(stage.command(line).arg(wrong), 2, &[], &["is not an option of"]);
         }
         let after = stage.contents();

@@ -26,7 +26,6 @@ use crate::cli::client::{Request, job_path};
 use crate::cli::context::{Context, confirm, named_jobs};
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
-use crate::crontab::read::why_ignored;
 use crate::crontab::session::session_env;
 use crate::crontab::{Dialect, ImportRules, ImportedJob, read_crontab};
 use bellwether_api::ErrorCode;
@@ -355,7 +354,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         } else {
             self.import(site, crontab, &moved)
         };
-        if let Some(why) = self.why_refused(&plan) {
+        if let Some(why) = plan.why_refused(&self.rules) {
             self.skip(site, &why);
             return Ok(None);
         }
@@ -440,19 +439,6 @@ impl<'a, 'b> Planner<'a, 'b> {
             ));
         }
         Ok(deadline)
-    }
-
-    /// Why crontab(1) would refuse the crontab with the comments of `plan`.
-    fn why_refused(&self, plan: &Plan) -> Option<String> {
-        if plan.direction == Direction::ToCron || plan.lines.is_empty() {
-            return None;
-        }
-        let marked = marker::comment_out(&plan.crontab, &plan.lines, self.cx.now);
-        let (line, why) = why_ignored(&marked, &self.rules)?;
-        Some(format!(
-            "cron would refuse it with the moved lines: at line {line}, {why}; put a line such as \
-             MOVED=1 between each 100 of them"
-        ))
     }
 
     fn import(&mut self, site: &RealSite<'_, '_>, crontab: Vec<u8>, moved: &[MovedJob]) -> Plan {

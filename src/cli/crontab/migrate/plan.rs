@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::rng::stable_hash;
-use bellwether_base::time::Second;
+use bellwether_base::time::{Second, Wall};
 
 use super::marker;
-use crate::crontab::ImportedJob;
+use crate::crontab::read::why_ignored;
+use crate::crontab::{ImportRules, ImportedJob};
 
 /// A stored job that was made from a line of the crontab.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -144,6 +145,19 @@ impl Plan {
         Self { crontab, ..plan }
     }
 
+    /// Why crontab(1) would refuse the crontab once the lines are comments.
+    pub(super) fn why_refused(&self, rules: &ImportRules) -> Option<String> {
+        if self.direction == Direction::ToCron || self.lines.is_empty() {
+            return None;
+        }
+        let marked = marker::comment_out(&self.crontab, &self.lines, Wall(0));
+        let (line, why) = why_ignored(&marked, rules)?;
+        Some(format!(
+            "cron would refuse it with the moved lines: at line {line}, {why}; put a line such as \
+             MOVED=1 after each 50 of them"
+        ))
+    }
+
     /// Whether the plan changes nothing.
     pub(super) fn is_empty(&self) -> bool {
         self.lines.is_empty() && self.old_jobs.is_empty()
@@ -155,6 +169,7 @@ mod tests {
     use super::JobState::{Disabled, Enabled, Staged};
     use super::*;
     use crate::cli::crontab::migrate::testing::imported;
+    use crate::crontab::{Dialect, read_crontab};
 
     const MARKER: &str = "#bellwether j 1970-01-01T00:00:15Z @daily a\n";
 
@@ -193,6 +208,22 @@ mod tests {
             let name = &mut |job: &ImportedJob| format!("n{}", job.line);
             let plan = Plan::from_cron(crontab.into(), found, &stored(job), name);
             assert_eq!(shown(&plan), wanted, "{crontab} {job:?}");
+        }
+    }
+
+    #[test]
+    fn a_crontab_is_not_moved_if_cronie_would_refuse_so_many_comments() {
+        let lines = format!("0 3 * * * {}\n", "x".repeat(72)).repeat(50);
+        for (block, dialect, is_refused) in [
+            (lines.clone(), Dialect::Cronie, true),
+            (lines.clone(), Dialect::Debian, false),
+            (lines + "MOVED=1\n", Dialect::Cronie, false),
+        ] {
+            let rules = ImportRules::new(dialect);
+            let crontab = block.repeat(6).into_bytes();
+            let found = read_crontab(&crontab, &rules).jobs;
+            let plan = Plan::from_cron(crontab, found, &[], &mut |job| format!("n{}", job.line));
+            assert_eq!(plan.why_refused(&rules).is_some(), is_refused, "{dialect:?}");
         }
     }
 

@@ -191,6 +191,7 @@ fn invalid_objects_zones_and_times_get_an_error_message() {
             "env.xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx…: must be a \
              string, not an object",
         ),
+        (r#""success_codes":[0,"24"]"#, "success_codes[1]: must be an integer 0-255, not \"24\""),
         (r#""env":{"A,B":"1"}"#, "env.A,B: the name of a variable must not hold \"=\" or \",\""),
         (r#""env":{"A":"********"}"#, "env.A: has a masked value, but no stored value to keep"),
         (
