@@ -14,7 +14,8 @@ use bellwether_core::job::{
 };
 use bellwether_core::schedule::{NODE_TAG, timing};
 use bellwether_core::store::{
-    Claim, EndRules, Facts, Finished, Job, JobPut, Operation, Overlap, Record, Rollback, Servers,
+    Claim, EndRules, Facts, Feature, Finished, Job, JobPut, Member, MemberState, Operation,
+    Overlap, Record, Rollback, Servers,
 };
 
 use super::ApiView;
@@ -135,17 +136,24 @@ impl Editor {
     /// Authorizes deleting `job`.
     ///
     /// # Errors
-    /// Those of [`Editor::change`], and 409 if a file defines the job.
+    /// Those of [`Editor::change`], and 409 if a file defines the job, unless its node has left
+    /// or has been downgraded, so that it can't remove the job itself.
     pub(super) fn delete(
         &self,
         view: &ApiView<'_>,
         job: &Job,
     ) -> Result<Authorized<JobId>, ApiError> {
         let authorized = self.change(view, job)?;
-        match job.source() {
-            Some(source) => Err(defined_by(&source, "remove it there").of_job(&*job.name)),
-            None => Ok(authorized),
+        let Some(source) = job.source() else { return Ok(authorized) };
+        let delivers = |member: &Member| {
+            member.name == source.node
+                && member.state == MemberState::Registered
+                && member.supports(Feature::NodeFiles)
+        };
+        if !view.state.members().any(delivers) {
+            return Ok(authorized);
         }
+        Err(defined_by(&source, "remove it there").of_job(&*job.name))
     }
 
     /// Authorizes storing `job`, against both its definition and the one that it replaces.
@@ -191,7 +199,7 @@ impl Editor {
     /// The record of `job`. It is tied to the account of the scope, whatever the request has.
     fn put_of(&self, view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut {
         match self.scope.uid() {
-            Some(uid) if job.spec().run_as_uid.is_none() => {
+            Some(uid) if job.spec().run_as_uid.is_none() && job.spec().source_file.is_empty() => {
                 put_of(view, &job.of_account(uid), times)
             }
             Some(_) | None => put_of(view, job, times),
@@ -329,8 +337,8 @@ fn check_source(view: &ApiView<'_>, stored: Option<&Job>, job: &ValidJob) -> Res
             return Ok(());
         }
     } else if !spec.source_file.is_empty() || spec.source_disabled {
-        let detail = "only the file of a node can define such a job; put it there, or remove \
-                      source_file and source_disabled";
+        let detail = "only the file of a node can define such a job; put it there, or add a job \
+                      without source_file and source_disabled";
         ApiError::new(ErrorCode::Conflict, detail).in_field("source_file")
     } else if let Some(source) = view.state.job_named(&spec.parent_job).and_then(Job::source) {
         let Source { node, path } = source;

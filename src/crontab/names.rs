@@ -88,7 +88,8 @@ impl ImportedJob {
     }
 }
 
-fn short_hash(text: &str) -> String {
+/// Six digits that stand for `text` in a name.
+pub(crate) fn short_hash(text: &str) -> String {
     format!("{:06x}", stable_hash(text.as_bytes()) & 0xff_ffff)
 }
 

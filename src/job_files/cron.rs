@@ -1,5 +1,6 @@
 //! Turns a file in the format of `/etc/cron.d` into the sections of a job file.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::Map;
@@ -7,7 +8,7 @@ use serde_json::Map;
 use bellwether_core::job::format::file::{FileJob, add};
 
 use super::CheckedFile;
-use crate::crontab::names::JobNames;
+use crate::crontab::names::{JobNames, short_hash};
 use crate::crontab::session::session_env;
 use crate::crontab::{Dialect, ImportRules, Remark, read_crontab};
 
@@ -51,10 +52,19 @@ pub(super) fn sections(
             found.warnings.push((line, text));
         }
     }
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for job in &crontab.jobs {
+        *counts.entry(job.lasting_name()).or_default() += 1;
+    }
     let mut names = JobNames::default();
     let mut sections = Vec::new();
     for job in crontab.jobs {
-        let name = names.reserve(&job.lasting_name());
+        let mut name = job.lasting_name();
+        // With numbers, a line would get the job of the one before it when that is removed.
+        if counts[&name] > 1 {
+            name += &format!("-{}", short_hash(job.get("schedule").unwrap_or_default()));
+        }
+        let name = names.reserve(&name);
         let name = format!("{name}.{}", JobNames::part_for_file(file_name));
         let mut keys = Map::from_iter([("name".to_owned(), name.into())]);
         for (key, value) in job.keys {

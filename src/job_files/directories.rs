@@ -11,19 +11,22 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
+use bellwether_base::ident::check_job_name;
 use bellwether_base::text::escape_control;
-use bellwether_core::job::format::file::{FileError, FileJob};
+use bellwether_core::job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_core::job::node_files::{FileFault, NodeFile, NodeFiles, Source, check_path};
 use bellwether_core::job::{Context, DefinitionError, Spec};
 use bellwether_core::settings::Settings;
 use bellwether_sys::user;
 
-use super::{FileKind, check, located, rules_of_host};
+use super::{CheckedFile, FileKind, check, located, rules_of_host};
 use crate::crontab::CrontabKind;
 use crate::crontab::files::ignored_name;
 
 /// Largest file, in bytes.
 pub(crate) const FILE_MAX_BYTES: u64 = 1 << 20;
+/// Why a FIFO or a device in a directory is not read.
+pub(crate) const NOT_REGULAR: &str = "it is not a regular file";
 /// Most entries in a directory.
 pub(super) const ENTRIES_MAX: usize = 4_096;
 
@@ -119,27 +122,50 @@ impl Reading {
         let is_safe = fs::metadata(dir).and_then(|found| check_writers(&found));
         let listing = match is_safe.and_then(|()| list(dir, kind)) {
             Ok(listing) => listing,
-            Err(error) => return self.keep(dir, None, error.to_string()),
+            Err(error) => return self.keep(dir, None, unreadable(&error)),
         };
         self.ignored.extend(listing.ignored);
         for path in listing.files {
-            let (source, bytes) = match path_text(&path).and_then(|it| Ok((it, read(&path)?))) {
-                Ok((path, bytes)) => (Source { node: node.into(), path }, bytes),
+            let read = path_text(&path).and_then(|text| Ok((text, read_regular(&path)?)));
+            let (text, (bytes, found)) = match read {
+                Ok(read) => read,
                 Err(error) => {
-                    self.keep(&path, None, error.to_string());
+                    self.keep(&path, None, unreadable(&error));
                     continue;
                 }
             };
-            let checked = check(&bytes, &source, kind, context);
-            if checked.errors.is_empty() && !checked.jobs.is_empty() {
-                let json = |(job, _): &(FileJob, Spec)| serde_json::to_vec(&job.keys).ok();
-                let jobs = checked.jobs.iter().filter_map(json).collect();
-                self.files.files.push(NodeFile { path: source.path, jobs });
-                self.jobs.push(checked.jobs);
+            let known_errors = self.errors.len();
+            if let Err(error) = check_writers(&found) {
+                self.keep(&path, None, error.to_string());
+            } else {
+                let source = Source { node: node.into(), path: text };
+                self.add_file(&path, check(&bytes, &source, kind, context), source);
             }
-            self.warnings.extend(checked.warnings.into_iter().map(|it| FileProblem::at(&path, it)));
-            for (line, message) in checked.errors {
-                self.keep(&path, Some(line), message);
+            if self.errors.len() > known_errors && kind == FileKind::Jobs {
+                self.keep_sections(&bytes);
+            }
+        }
+    }
+
+    fn add_file(&mut self, path: &Path, checked: CheckedFile, source: Source) {
+        if checked.errors.is_empty() && !checked.jobs.is_empty() {
+            let json = |(job, _): &(FileJob, Spec)| serde_json::to_vec(&job.keys).ok();
+            let jobs = checked.jobs.iter().filter_map(json).collect();
+            self.files.files.push(NodeFile { path: source.path, jobs });
+            self.jobs.push(checked.jobs);
+        }
+        self.warnings.extend(checked.warnings.into_iter().map(|it| FileProblem::at(path, it)));
+        for (line, message) in checked.errors {
+            self.keep(path, Some(line), message);
+        }
+    }
+
+    /// Notes the sections of a file with an error. Their jobs may have moved there from another.
+    fn keep_sections(&mut self, bytes: &[u8]) {
+        for job in parse_partly(bytes).0 {
+            let name = job.keys.get("name").and_then(|name| name.as_str()).unwrap_or_default();
+            if check_job_name(name).is_ok() {
+                self.files.kept_sections.push(name.into());
             }
         }
     }
@@ -194,6 +220,7 @@ pub(crate) fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
         let why_not = match kind {
             // Editors and configuration management write such files before they rename them.
             _ if name.starts_with('.') => continue,
+            _ if path.is_dir() => Some("it is a directory"),
             FileKind::Cron(rules) => ignored_name(&name, CrontabKind::System, rules.dialect),
             _ if !name.ends_with(".conf") => Some("its name does not end with .conf"),
             FileKind::Applied | FileKind::Jobs => None,
@@ -212,17 +239,27 @@ fn path_text(path: &Path) -> io::Result<String> {
     Ok(text.to_owned())
 }
 
-/// The content of the file at `path`, or of the one to which it links.
-fn read(path: &Path) -> io::Result<Vec<u8>> {
+/// The content and the owner of the file at `path`, or of the one to which it links.
+///
+/// # Errors
+/// Also if it is too large, or not a regular file.
+fn read_regular(path: &Path) -> io::Result<(Vec<u8>, Metadata)> {
     // A FIFO must not block the agent.
     let flags = OFlags::NONBLOCK.bits().cast_signed();
     let file = File::options().read(true).custom_flags(flags).open(path)?;
     let found = file.metadata()?;
     if !found.is_file() {
-        return Err(io::Error::other("it is not a regular file"));
+        return Err(io::Error::other(NOT_REGULAR));
     }
-    check_writers(&found)?;
-    read_limited(file, FILE_MAX_BYTES)
+    Ok((read_limited(file, FILE_MAX_BYTES)?, found))
+}
+
+/// `error` with its remedy.
+fn unreadable(error: &io::Error) -> String {
+    if error.kind() != io::ErrorKind::PermissionDenied {
+        return error.to_string();
+    }
+    format!("{error}; let the group of the agent read it, and keep it out of home directories")
 }
 
 /// All bytes of `input`.

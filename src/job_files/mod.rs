@@ -64,6 +64,9 @@ pub fn check(
         }
     };
     let define = |keys: Map<String, Value>| match kind {
+        FileKind::Applied if keys.contains_key("source_file") => {
+            Err(DefinitionError::new("source_file", "only a node sets this key; remove it"))
+        }
         FileKind::Applied => Draft::of(keys).finish(None, Mode::Replace, None, context),
         FileKind::Jobs | FileKind::Cron(_) => source.define(Draft::of(keys), context),
     };

@@ -75,6 +75,12 @@ fn a_line_keeps_its_name_unless_it_runs_something_else() {
         (plain, "15 2 * * * root php artisan b|", false),
         (plain, "15 2 * * * ann php artisan a|", false),
         (plain, &plain.repeat(2), false),
+        (
+            "1 1 * * * root a|2 2 * * * root a|",
+            "@daily root a|1 1 * * * root a|2 2 * * * root a|",
+            true,
+        ),
+        ("2 2 * * * root a|1 1 * * * root a|", "1 1 * * * root a|2 2 * * * root a|", false),
         (named, "#Ansible: nightly dump|@daily ann dump --all|", true),
         (&long("a"), &long("b"), false),
     ] {

@@ -92,6 +92,9 @@ fn the_same_file_on_a_server_and_a_worker_defines_jobs_for_each() {
     let server = first_server(&net, etc.agent(Agent::builder()), &others);
     others.write("jobs.d/backup.conf", recipe("Define a job", 0));
     let worker = others.agent(Agent::builder().args(["--server=false"]));
+    let claimant = Agent::builder().args(["--server=false", "--tag", "node=n2"]);
+    let mut claimant = net.node(claimant, 3, &others.path().join("key")).launch();
+    claimant.wait_until_ready_on_socket();
     let mut worker = net.node(worker, 2, &others.path().join("key")).launch();
     worker.wait_until_ready_on_socket();
     wait_for_names(&server, "dump.n1 dump.n2 upload.n1 upload.n2");
@@ -108,9 +111,13 @@ fn the_same_file_on_a_server_and_a_worker_defines_jobs_for_each() {
     assert_eq!((&job["disabled"], &job["tags"]), (&json!(true), &json!({"node": "n2"})));
     etc.run(Some(&server), "bellwether run dump.n2 -f", 0, &["on n2"]);
     assert!(Path::new(&witness).exists());
+    let runs = server.get("/v1/jobs/dump.n2/executions").json();
+    assert_eq!(runs.as_array().map(Vec::len), Some(1), "n3 has only the tag: {runs}");
     let file = format!("{}/jobs.d/backup.conf", others.path().display());
     let refusal = format!("{file} on n2 defines the job");
     etc.run(Some(&server), "bellwether job delete dump.n2", 1, &[&refusal]);
+    etc.run(Some(&server), "bellwether job delete dump.n1", 1, &["on n1 defines the job"]);
+    etc.run(Some(&server), "EDITOR=false bellwether job edit dump.n2", 1, &["edit that file"]);
     etc.run(Some(&server), "bellwether job history dump.n2", 0, &[&format!("n2:{file}")]);
 
     others.write("jobs.d/backup.conf", "[dump]\nschedule = 61 * * * *\ncommand = x\nhunter2\n");
@@ -143,6 +150,8 @@ fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
         ("mkfifo -m 644 jobs.d/f.conf", "rm jobs.d/f.conf", "f.conf: it is not a regular file"),
         ("truncate -s +2M b", "truncate -s -2M b", "b: it is larger than"),
         ("echo '@reboot root x' >>b", "sed -i /reboot/d b", "b:3: a command at boot"),
+        ("mv jobs.d/a.conf jobs.d/c.conf; chmod g+w jobs.d/*", "chmod g-w jobs.d/*", "c.conf: o"),
+        ("echo x >>jobs.d/c.conf; mv jobs.d/* jobs.d/a.conf", "sed -i /^x/d jobs.d/*", "a.conf:4"),
         ("cp -p jobs.d/a.conf jobs.d/0.conf", "rm jobs.d/0.conf", "0.conf:1: name: /"),
         ("cp -p taken.conf jobs.d", "rm jobs.d/taken.conf", "taken.conf:1: name: \"taken.n\" ex"),
     ] {
@@ -172,6 +181,7 @@ fn the_largest_files_of_a_worker_arrive_and_one_job_more_changes_nothing() {
     wait_until(DEADLINE, "all jobs", || count().filter(|count| count == "1000"));
     etc.write("jobs.d/more.conf", &job(1_000));
     etc.run(Some(&worker), "reload", 1, &["at most 1000 jobs"]);
+    etc.run(None, "bellwether job check jobs.d", 1, &["more.conf:1: the files of a node may"]);
     assert_eq!(count().as_deref(), Some("1000"));
 }
 
@@ -209,11 +219,12 @@ fn a_restore_neither_brings_back_nor_removes_the_job_of_a_file() {
         "restore 1.backup --replace --dry-run",
         "restore 1.backup --replace",
         "restore all.json",
-        "job apply -f all.conf",
     ] {
         etc.run(Some(&agent), &format!("bellwether {restore}"), 0, &["0 removed", "1 skipped"]);
         assert_eq!(names(&agent), "new.n other", "{restore}");
     }
+    etc.run(Some(&agent), "bellwether job apply -f all.conf", 1, &["without source_file"]);
+    etc.run(Some(&agent), "bellwether job export | bellwether job apply -f -", 0, &["1 skipped"]);
 }
 
 #[test]
@@ -242,6 +253,7 @@ fn files_are_checked_without_an_agent() {
     etc.write("cron.d/b", "@daily root true\n");
     etc.run(None, recipe("Check files", 0), 0, &["OK: 2 jobs in 2 files"]);
     etc.write("tagged", &format!("{good}tags.role = db\n"));
+    etc.run(None, "mkdir fifos; mkfifo fifos/a.conf", 0, &[]);
     etc.write("crontab", "# m h\n61 * * * * root true\n");
     for (arguments, code, wanted) in [
         ("tagged", 0, "OK: 1 job in 1 file"),
@@ -251,6 +263,7 @@ fn files_are_checked_without_an_agent() {
         ("crontab", 1, "crontab:2: "),
         ("tagged tagged", 1, "tagged:1: name: another job has this name"),
         ("missing tagged", 1, "missing: No such file"),
+        ("--jobs-dir fifos", 1, "a.conf: it is not a regular file"),
         ("/dev/zero", 1, "/dev/zero: it is larger than"),
         ("", 2, "PATH"),
     ] {

@@ -293,7 +293,7 @@ impl Restore {
                 continue;
             }
             let name = object.get("name").and_then(Value::as_str).map(str::to_owned);
-            if object.get("source_file").and_then(Value::as_str).is_some_and(|it| !it.is_empty()) {
+            if self.plan.skips(view, &object) {
                 self.skip(name.as_deref().unwrap_or_default(), position)?;
                 continue;
             }

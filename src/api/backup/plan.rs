@@ -188,6 +188,14 @@ impl RestorePlan {
         true
     }
 
+    /// Whether `object` is the job of a file, which is passed over. Among the definitions that a
+    /// person has written, that is so only if the job exists: a copy of it is a mistake.
+    pub(super) fn skips(&self, view: &ApiView<'_>, object: &Map<String, Value>) -> bool {
+        let text = |key| object.get(key).and_then(Value::as_str).unwrap_or_default();
+        let exists = || view.state.job_named(text("name")).is_some_and(|it| it.source().is_some());
+        !text("source_file").is_empty() && (!self.is_apply || exists())
+    }
+
     /// Makes the job `name` one of the set, if there is one.
     ///
     /// # Errors

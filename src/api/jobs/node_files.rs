@@ -70,10 +70,11 @@ pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan
     }
     let mut selection = Selection::new(view, node, files);
     let wanted = selection.accept(&stored);
+    let staying = selection.staying(&stored, &wanted);
     let mut removed = Vec::new();
     let mut sizes: Vec<usize> = wanted.values().map(|job| job.canonical().len()).collect();
     for old in stored.values().filter(|old| !wanted.contains_key(&*old.job.name)) {
-        if selection.keeps(&old.source.path) {
+        if staying.contains(&*old.job.name) {
             sizes.push(old.job.spec.len());
         } else {
             removed.push(old);
@@ -92,16 +93,16 @@ pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan
     FilePlan { changes, faults: selection.faults }
 }
 
-/// Checks that the tag which the jobs get selects `node`, and no other one.
+/// Checks that `node` would run the jobs of its files.
 fn check_placement(view: &ApiView<'_>, node: &str) -> Result<(), String> {
     let tags = Texts::from([(NODE_TAG.to_owned(), node.to_owned())]);
-    let mut selected = view.state.members().filter(|member| fits(member, &tags)).peekable();
-    if selected.peek().is_none() {
-        return Err(format!("{node} runs no jobs, or has a tag {NODE_TAG} of its own"));
-    }
-    match selected.find(|member| member.name != node) {
-        Some(other) => Err(format!("{} has the tag {NODE_TAG}={node}; remove it", other.name)),
-        None => Ok(()),
+    let namesakes = || view.state.members().filter(|member| member.name == node);
+    if namesakes().any(|member| fits(member, &tags)) {
+        Ok(())
+    } else if namesakes().any(|member| !member.work) {
+        Err(format!("{node} runs no jobs; see the setting work"))
+    } else {
+        Err(format!("{node} has a tag {NODE_TAG} of its own; remove it, and restart the agent"))
     }
 }
 
@@ -112,14 +113,20 @@ struct Selection<'a> {
     valid: BTreeMap<usize, Vec<ValidJob>>,
     /// The files and directories whose jobs stay.
     kept: BTreeSet<&'a str>,
+    /// The names of the sections in these files. Their jobs may have moved there.
+    kept_sections: BTreeSet<String>,
     faults: Vec<FileFault>,
 }
 
 impl<'a> Selection<'a> {
     fn new(view: &ApiView<'_>, node: &str, files: &'a NodeFiles) -> Self {
-        let kept = files.kept.iter().map(String::as_str).collect();
-        let mut selection =
-            Self { files: &files.files, valid: BTreeMap::new(), kept, faults: Vec::new() };
+        let mut selection = Self {
+            files: &files.files,
+            valid: BTreeMap::new(),
+            kept: files.kept.iter().map(String::as_str).collect(),
+            kept_sections: files.kept_sections.iter().cloned().collect(),
+            faults: Vec::new(),
+        };
         let context = Context { default_zone: &files.zone, ..context(view) };
         for (at, file) in files.files.iter().enumerate() {
             let source = Source { node: node.into(), path: file.path.clone() };
@@ -133,7 +140,29 @@ impl<'a> Selection<'a> {
 
     fn refuse(&mut self, file: usize, job: usize, error: &DefinitionError) {
         self.kept.insert(&self.files[file].path);
+        for draft in self.files[file].jobs.iter().filter_map(|keys| Draft::parse(keys).ok()) {
+            self.kept_sections.extend(draft.name(None).ok().map(String::from));
+        }
         self.faults.push(FileFault::new(file, job, error));
+    }
+
+    /// The names of the stored jobs that stay because of an error, and of their parents.
+    fn staying<'s>(&self, stored: &StoredJobs<'s>, wanted: &WantedJobs) -> BTreeSet<&'s str> {
+        let mut staying = BTreeSet::new();
+        for old in stored.values() {
+            let section = old.source.section_of(&old.job.name);
+            if !self.keeps(&old.source.path) && !self.kept_sections.contains(section) {
+                continue;
+            }
+            let mut next = Some(old.job);
+            while let Some(job) = next
+                && !wanted.contains_key(&*job.name)
+                && staying.insert(&*job.name)
+            {
+                next = stored.get(&*job.timing.parent).map(|parent| parent.job);
+            }
+        }
+        staying
     }
 
     /// Whether the stored jobs of the file at `path` stay.
@@ -142,8 +171,8 @@ impl<'a> Selection<'a> {
         self.kept.contains(path) || self.kept.contains(directory)
     }
 
-    /// The jobs of the valid files that agree with the others. Of two files with the same job, the
-    /// one that has defined it so far comes first.
+    /// The jobs of the valid files that agree with the others. Of two files that disagree about a
+    /// job or a lock, the one that has not changed it comes first.
     fn accept(&mut self, stored: &StoredJobs<'_>) -> WantedJobs {
         let mut paths: BTreeMap<String, String> = BTreeMap::new();
         let mut locks = LockDefinitions::default();
@@ -154,8 +183,12 @@ impl<'a> Selection<'a> {
             }
         }
         for spec in self.valid.values().flatten().map(ValidJob::spec) {
-            if stored.get(&*spec.name).is_some_and(|old| old.source.path == spec.source_file) {
+            let Some(old) = stored.get(&*spec.name) else { continue };
+            if old.source.path == spec.source_file {
                 paths.insert(spec.name.clone(), spec.source_file.clone());
+            }
+            if old.spec.as_ref().is_some_and(|old| old.lock() == spec.lock()) {
+                locks.add(spec);
             }
         }
         let mut wanted = WantedJobs::new();
@@ -212,14 +245,16 @@ fn check_others(view: &ApiView<'_>, node: &str, spec: &Spec) -> Result<(), Defin
     let stored = view.state.job_named(&spec.name);
     if stored.is_some_and(is_other) {
         let name = quoted(&spec.name);
-        let why = format!("{name} exists, and is not from a file of this node; delete it first");
+        let why =
+            format!("{name} exists, and is not from a file of this node; delete it, and reload");
         return Err(DefinitionError::new("name", why));
     }
     let Some(lock) = spec.lock() else { return Ok(()) };
     let has_it = stored.and_then(|job| Spec::from_bytes(&job.spec).ok()?.lock());
     // An administrator may have given the lock to another job since.
     if has_it.as_ref() != Some(&lock) && view.state.jobs_with_lock(&lock.name).any(is_other) {
-        let why = format!("a job that is not from a file of this node has {}", quoted(&lock.name));
+        let name = quoted(&lock.name);
+        let why = format!("a job that is not from a file of this node has {name}; choose another");
         return Err(DefinitionError::new("lock", why));
     }
     Ok(())

@@ -17,7 +17,9 @@ use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::format_local;
 use bellwether_core::cron::{JobTraits, Schedule, Zone};
+use bellwether_core::job::SpecReader;
 use bellwether_core::job::format::canonical::disabled_reason;
+use bellwether_core::job::node_files::Source;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::blocked::Blockage;
 use bellwether_core::schedule::replaced_in_a_row;
@@ -334,6 +336,10 @@ impl WhyQuestion<'_> {
                 explained.text += &format!(" It was enabled again at {}.", self.show(at));
             } else if let Some(until) = self.job.disabled_until() {
                 explained.text += &format!(" It is enabled again at {}.", self.show(until));
+            } else if !SpecReader::new(&self.job.spec).source_disabled().is_default()
+                && let Some(Source { node, path }) = self.job.source()
+            {
+                explained.advice = format!("Remove disabled = true from {path} on {node}.");
             } else {
                 explained.advice = "Enable the job.".into();
             }

@@ -8,7 +8,9 @@ use std::process::ExitCode;
 use bellwether_base::english::counted;
 use bellwether_base::ident::check_name;
 use bellwether_core::job::format::file::{self, FileJob};
-use bellwether_core::job::node_files::{Source, check_together};
+use bellwether_core::job::node_files::{
+    FileFault, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, Source, check_together,
+};
 use bellwether_core::job::{Context, Spec};
 use bellwether_sys::clock;
 
@@ -17,7 +19,7 @@ use crate::cli::command::CommandLine;
 use crate::cli::print;
 use crate::config::World;
 use crate::crontab::ImportRules;
-use crate::job_files::directories::{self, FileProblem, list, read_limited};
+use crate::job_files::directories::{self, FileProblem, NOT_REGULAR, list, read_limited};
 use crate::job_files::{FileKind, check, is_crontab, local_context, located, rules_of_host};
 
 /// The name of a file for standard input.
@@ -82,7 +84,11 @@ impl<'a> Checker<'a> {
                     log::warn!("{ignored}");
                 }
                 for file in listing.files {
-                    self.add_file(&file, kind);
+                    if fs::metadata(&file).is_ok_and(|found| !found.is_file()) {
+                        self.errors.push(FileProblem::new(&file, NOT_REGULAR.into()));
+                    } else {
+                        self.add_file(&file, kind);
+                    }
                 }
             }
         }
@@ -135,6 +141,17 @@ impl<'a> Checker<'a> {
         for (at, error) in check_together(&specs, false) {
             let (path, job, _) = &self.jobs[at];
             self.errors.push(FileProblem::at(path, located(job, &error)));
+        }
+        let mut count = 0;
+        let mut bytes = 0;
+        for (path, job, spec) in self.jobs.iter().filter(|(.., it)| !it.source_file.is_empty()) {
+            count += 1;
+            bytes += spec.to_bytes().len();
+            if count > NODE_JOBS_MAX || bytes > NODE_JOBS_MAX_BYTES {
+                return self
+                    .errors
+                    .push(FileProblem::at(path, (job.line, FileFault::of_size().detail)));
+            }
         }
     }
 }

@@ -40,6 +40,11 @@ pub(in crate::cli) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// Opens the job `name` in an editor, and stores what the user has made of it.
 fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
     let (job, definition) = cx.client.job_with_definition(name)?;
+    if let Some(path) = definition["source_file"].as_str().filter(|path| !path.is_empty()) {
+        let node = definition["tags"]["node"].as_str().unwrap_or_default();
+        let why = format!("{path} on {node} defines {name}; edit that file, and reload that node");
+        return Err(Failure::refused(escape_control(&why)));
+    }
     let before = as_file(cx, &definition);
     let refuse = |error| Failure::refused(format!("there is no file for the editor: {error}"));
     let file = tempfile::Builder::new().prefix(&format!("{name}-")).suffix(".conf").tempfile();

@@ -224,8 +224,15 @@ fn switch(
 }
 
 pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let names = deletion_order(&selection::to_change(cx)?).map_err(Failure::refused)?;
+    let jobs = selection::to_change(cx)?;
     let request = |name: &str| Request::change("DELETE", &cx.with_options(&job_path(name)));
+    let names = deletion_order(&jobs).map_err(|(parent, why)| {
+        // Deleting its child jobs would not help if a file defines the job.
+        match cx.client.preview(request(parent)) {
+            Err(failure) if failure.is(ErrorCode::Conflict) => failure.about(parent),
+            Err(_) | Ok(_) => Failure::refused(why),
+        }
+    })?;
     selection::check_all(cx, &names, request)?;
     if (names.len() > 1 || cx.line.args.is_empty()) && cx.must_confirm() {
         cx.confirm_deletion(&named_jobs(&names))?;
@@ -245,15 +252,16 @@ pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// The names of `jobs`, each after those of its child jobs.
 ///
 /// # Errors
-/// When a child job is not among them.
-fn deletion_order(jobs: &[Selected]) -> Result<Vec<String>, String> {
+/// A job with a child job that is not among them, and the message.
+fn deletion_order(jobs: &[Selected]) -> Result<Vec<String>, (&str, String)> {
     let mut unvisited: BTreeMap<_, _> = jobs.iter().map(|job| (&job.name, job)).collect();
     for Selected { name, children } in jobs {
         let kept = children.iter().filter(|child| !unvisited.contains_key(child));
         let kept: Vec<String> = kept.cloned().collect();
         if !kept.is_empty() {
             let kept = named_jobs(&kept);
-            return Err(format!("{name} is the parent_job of {kept}; delete or change those, too"));
+            let why = format!("{name} is the parent_job of {kept}; delete or change those, too");
+            return Err((name, why));
         }
     }
     // Depth first without recursion, because a chain may be long.
@@ -361,7 +369,8 @@ mod tests {
                 let mut names = text.split('>').map(str::to_owned);
                 Selected { name: names.next().unwrap(), children: names.collect() }
             };
-            let order = deletion_order(&jobs.split(' ').map(job).collect::<Vec<_>>());
+            let selected: Vec<Selected> = jobs.split(' ').map(job).collect();
+            let order = deletion_order(&selected);
             assert_eq!(order.ok().map(|names| names.join(" ")).as_deref(), wanted, "{jobs}");
         }
     }

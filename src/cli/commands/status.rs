@@ -56,7 +56,8 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     cx.client.timeout.set(TIMEOUT);
     let ready: Readiness<'_> = read_json(cx.client.exchange(Request::get("/ready"))?)?;
     let is_ready = ready.ready;
-    let is_fault = |code: &str| code.ends_with("_invalid") || code == ProblemKind::AuditLog.code();
+    let faults = [ProblemKind::AuditLog, ProblemKind::JobFilesPending].map(ProblemKind::code);
+    let is_fault = |code: &str| code.ends_with("_invalid") || faults.contains(&code);
     let is_healthy = is_ready && !ready.warnings.iter().any(|code| is_fault(code.raw()));
     let code = if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(REFUSED) };
     if is_healthy && cx.line.has("quiet") {
@@ -428,7 +429,7 @@ fn invalid_files(members: &[Member<'_>]) -> Vec<String> {
     for (path, mut names) in nodes.into_iter().take(FILES_SHOWN) {
         names.sort_unstable();
         let names = escape_control(&listed(&names));
-        notes.push(format!("{path} has an error on {names}; bellwether status there says which"));
+        notes.push(format!("{path} has an error on {names}; the log there names it"));
     }
     if more > 0 {
         notes.push(format!("and {} with an error", counted(more, "more file")));

@@ -66,8 +66,8 @@ It warns of recipients that get no notifications. A worker shows its own state a
 servers.
 
 The exit code is 1 if this node is not ready, if it has found an error in its configuration,
-policy, token, key or certificate file, or if its audit log is not complete. It says nothing about
-the jobs, and needs no role.",
+policy, token, key, certificate or job files, if these jobs are not stored, or if its audit log is
+not complete. It says nothing about runs, and needs no role.",
         )
         .remote(status::status),
     reads("jobs", "list the jobs with their next run and state")

@@ -130,7 +130,9 @@ pub(super) fn without_node_since(state: &State, spec: &Spec) -> Option<Second> {
 }
 
 fn may_run(state: &State, member: &Member, spec: &Spec) -> bool {
-    !state.is_drained(member.id) && fits(member, &spec.tags)
+    // Any node can give itself the tag, but the job of a file is only for the node of that name.
+    let is_meant = spec.source_file.is_empty() || spec.tags.get(NODE_TAG) == Some(&member.name);
+    is_meant && !state.is_drained(member.id) && fits(member, &spec.tags)
 }
 
 /// Whether `member` is a registered node that runs jobs and has all `tags` of a job. It may be

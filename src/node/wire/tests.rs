@@ -214,7 +214,7 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             29,
             5,
             "0600000000000000 0700000000000000 0100000000000000 03000000 555443 01000000 \
-             02000000 2f61 01000000 02000000 7b7d 01000000 02000000 2f6b",
+             02000000 2f61 01000000 02000000 7b7d 01000000 02000000 2f6b 00000000",
         ),
         (
             said(SessionBody::FilesStored(FileReceipt {
@@ -362,7 +362,8 @@ const LEFTOVER_BYTES: [&str; 2] = [
 fn files(path: &str, jobs: Vec<Vec<u8>>) -> PeerMessage {
     let files = vec![NodeFile { path: path.into(), jobs }];
     let kept = vec!["/k".into()];
-    said(SessionBody::Files(Box::new(NodeFiles { number: 1, zone: "UTC".into(), files, kept })))
+    let all = NodeFiles { number: 1, zone: "UTC".into(), files, kept, kept_sections: Vec::new() };
+    said(SessionBody::Files(Box::new(all)))
 }
 
 #[test]

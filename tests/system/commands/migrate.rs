@@ -108,6 +108,17 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
 }
 
 #[test]
+fn a_line_that_a_job_of_the_host_runs_too_is_not_moved() {
+    let host = Host::new();
+    fs::write(host.file("table"), CRONTAB).expect("room");
+    let job = json!({"name": "other", "schedule": "0 3 1 1 *", "command": "backup --all || true",
+        "shell": true, "run_as_user": own_name(), "tags": {"node": "n1"}});
+    host.agent.unix().post("/v1/jobs", job).expect(201);
+    check_command(&mut host.migrate(&[]), 0, &["no line to move"], &["other runs it too"]);
+    check_command(&mut host.migrate(&["--check"]), 1, &["line 2: runs twice"], &[]);
+}
+
+#[test]
 fn no_line_is_moved_unless_its_job_could_run() {
     let host = Host::new();
     fs::write(host.file("table"), CRONTAB).expect("room");

@@ -90,11 +90,11 @@ pub(super) fn compare(
     }
     let mut by_command: BTreeMap<(&str, &str), Vec<&HostJob>> = BTreeMap::new();
     for job in on_host {
-        by_command.entry((&job.user, &job.command)).or_default().push(job);
+        by_command.entry((&job.user, essence(&job.command))).or_default().push(job);
     }
     let mut doubled = BTreeSet::new();
     for line in active {
-        let command = line.get("command").unwrap_or_default();
+        let command = essence(line.get("command").unwrap_or_default());
         for job in by_command.get(&(&*line.user, command)).into_iter().flatten() {
             // A second line may run a command at other times on purpose.
             let has_lost_its_line = job.is_from_cron && !marked.contains(&*job.name);
@@ -111,6 +111,12 @@ pub(super) fn compare(
     }
     found.sort();
     found
+}
+
+/// `command` without the end that a job may have got to ignore its exit code.
+fn essence(command: &str) -> &str {
+    let command = command.trim_end();
+    command.strip_suffix("|| true").unwrap_or(command).trim_end()
 }
 
 #[cfg(test)]
@@ -130,6 +136,7 @@ mod tests {
             (moved(LINE) + LINE, Some(Enabled), "2 Twice"),
             (LINE.into(), Some(Enabled), "1 Twice"),
             ("45 2 * * * dump\n".into(), Some(Enabled), "1 Twice"),
+            ("@daily dump || true\n".into(), Some(Enabled), "1 Twice"),
             (LINE.into(), Some(Disabled), ""),
             (LINE.into(), None, ""),
             (moved(LINE), None, "1 Nowhere"),

@@ -454,6 +454,15 @@ impl<'a, 'b> Planner<'a, 'b> {
             remarks.extend(name.as_ref().map(|name| (job.line, text(name))));
             name.is_none()
         });
+        // A second job would hide that the line runs twice.
+        for Mismatch { line, job, kind } in &mismatches {
+            if *kind == MismatchKind::Twice
+                && moved.iter().all(|own| own.name != *job)
+                && let Some(at) = found.jobs.iter().position(|found| Some(found.line) == *line)
+            {
+                remarks.push((found.jobs.remove(at).line, format!("{STAYS}{job} runs it too")));
+            }
+        }
         for remark in found.remarks.into_iter().filter(|remark| !remark.is_comment) {
             let verdict = if remark.is_left_out { STAYS } else { "" };
             remarks.push((remark.line, format!("{verdict}{}", remark.text)));

@@ -28,6 +28,8 @@ pub struct NodeFiles {
     pub files: Vec<NodeFile>,
     /// The files and directories with an error. Their jobs stay as they are.
     pub kept: Vec<String>,
+    /// The names of the sections in those files. Their jobs stay too, wherever they are from.
+    pub kept_sections: Vec<String>,
 }
 
 /// One file of a node.
@@ -59,7 +61,7 @@ pub struct FileFault {
     pub detail: String,
 }
 
-fields!(NodeFiles { number, zone, files, kept });
+fields!(NodeFiles { number, zone, files, kept, kept_sections });
 fields!(NodeFile { path, jobs });
 fields!(FileReceipt { number, faults });
 fields!(FileFault { place, field, detail });
@@ -82,6 +84,7 @@ impl NodeFiles {
         }
         let jobs = || self.files.iter().flat_map(|file| &file.jobs);
         bytes += jobs().map(|job| ITEM_BYTES + job.len()).sum::<usize>();
+        bytes += self.kept_sections.iter().map(|name| ITEM_BYTES + name.len()).sum::<usize>();
         jobs().count() <= NODE_JOBS_MAX
             && bytes <= NODE_JOBS_MAX_BYTES
             && self.zone.len() <= SOURCE_MAX_BYTES
@@ -109,7 +112,8 @@ impl FileFault {
     pub fn of_size() -> Self {
         let size = NODE_JOBS_MAX_BYTES >> 10;
         Self::of_all(format!(
-            "the files of a node may define at most {NODE_JOBS_MAX} jobs, of {size} KiB together"
+            "the files of a node may define at most {NODE_JOBS_MAX} jobs, of {size} KiB together, \
+             so no file is stored"
         ))
     }
 }

@@ -8,7 +8,7 @@ mod delivery;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bellwether_base::text::quoted;
+use bellwether_base::text::{escape_control, quoted};
 
 use super::dkron::as_sent::SentValues;
 use super::fields::recipient::{Recipient, recipients};
@@ -51,6 +51,11 @@ impl Source {
     /// The last part of the path.
     pub fn file_name(&self) -> &str {
         self.path.rsplit('/').next().unwrap_or_default()
+    }
+
+    /// The name of the section that defines the job `name` of this file.
+    pub fn section_of<'n>(&self, name: &'n str) -> &'n str {
+        name.strip_suffix(&*self.node).and_then(|it| it.strip_suffix('.')).unwrap_or(name)
     }
 
     /// The job for the section `draft` of this file.
@@ -145,8 +150,12 @@ pub fn check_together(jobs: &[&Spec], is_complete: bool) -> Vec<(usize, Definiti
     let mut named: BTreeMap<&str, &Spec> = BTreeMap::new();
     let mut locks = LockDefinitions::default();
     for (at, job) in jobs.iter().enumerate() {
-        if named.insert(&job.name, job).is_some() {
-            errors.push((at, DefinitionError::new("name", "another job has this name")));
+        if let Some(other) = named.insert(&job.name, job) {
+            let mut why = "another job has this name".to_owned();
+            if other.source_file != job.source_file {
+                why += &format!(", in {}", escape_control(&other.source_file));
+            }
+            errors.push((at, DefinitionError::new("name", why)));
         }
         errors.extend(locks.check(job).err().map(|error| (at, error)));
         locks.add(job);

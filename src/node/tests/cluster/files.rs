@@ -114,12 +114,16 @@ fn the_jobs_of_a_node_follow_its_files_and_each_file_is_stored_whole_or_not_at_a
         (&[("f", BAD), ("g", "[b]")], "a@f b@f d@g", "/d/f defines this job"),
         (&[("f", "[a]|[d]"), ("g", "[d]")], "a@f b@f d@g", "/d/g defines this job"),
         (&[("f", "[a]|[d]"), ("g", "[b]")], "a@f b@g d@f", ""),
+        (&[("f", "[d]"), ("g", "[b]|[a]|retries = 99")], "a@f b@g d@f", "retries"),
         (&[("h", "[a]|parent_job = b|[b]")], "a@h<b b@h", ""),
+        (&[("i", "[a]|retries = 99")], "a@h<b b@h", "retries"),
         (&[("h", "[a]|[b]|parent_job = a")], "a@h b@h<a", ""),
         (&[("h", "[c]|[b]|parent_job = c")], "b@h<c c@h", ""),
-        (&[("h", "[c]"), ("i", "[b]|parent_job = c")], "c@h", "names no job of this file"),
-        (&[("h", "[a]|parent_job = b|[b]|parent_job = a")], "c@h", "after each other"),
+        (&[("h", "[c]"), ("i", "[b]|parent_job = c")], "b@h<c c@h", "names no job of this file"),
+        (&[("h", "[a]|parent_job = b|[b]|parent_job = a")], "b@h<c c@h", "after each other"),
         (&[("h", "[a]|lock = l|[b]|lock = l")], "a@h#l*1 b@h#l*1", ""),
+        (&[("h", "[a]|lock = l"), ("i", "[b]|lock = l")], "a@h#l*1 b@i#l*1", ""),
+        (&[("h", "[a]|lock = l|lock_slots = 2"), ("i", "[b]|lock = l")], "a@h#l*1 b@i#l*1", "lock"),
         (&[("h", two_slots)], "a@h#l*2 b@h#l*2", ""),
         (&[("h", two_slots), ("i", "[c]|lock = l")], "a@h#l*2 b@h#l*2", "has the same lock"),
         (&[("h", "[a]|[b]|parent_job = a|[c]|parent_job = b")], "a@h b@h<a c@h<b", ""),
@@ -219,6 +223,18 @@ fn the_jobs_of_a_node_that_is_removed_or_renamed_are_deleted() {
     assert_eq!(jobs(&world), "a@f a.new@f b@f<a");
     assert_eq!(request(&mut world, Method::Delete, "/v1/members/n4", ""), 200);
     assert_eq!(jobs(&world), "a.new@f");
+}
+
+#[test]
+fn a_job_can_be_deleted_when_its_node_no_longer_reads_files() {
+    let mut world = with_two_workers(7);
+    store(&mut world, WORKER, &[("f", "[a]")]);
+    world.machines[WORKER].schema = 8;
+    world.machines[WORKER].files = None;
+    world.fault(Fault::Agent(WORKER, SECOND));
+    world.pass(10 * SECOND);
+    assert_eq!(jobs(&world), "a@f");
+    assert_eq!(request(&mut world, Method::Delete, "/v1/jobs/a.n4", ""), 200);
 }
 
 #[test]
