@@ -46,7 +46,9 @@ pub(super) struct Oracle {
     owed: BTreeMap<RunId, (JobId, Wall)>,
     /// The targets of each fire, with its job, while it may still succeed.
     fires: BTreeMap<Index, (JobId, Vec<NodeId>)>,
-    /// The fires for each due time, and for each rerun those before it.
+    /// The targets of all claims for each due time.
+    due_targets: BTreeMap<(JobId, Second), BTreeSet<NodeId>>,
+    /// The fires for each due time, and those before each rerun that leaves out a target.
     due_fires: BTreeMap<(JobId, Second), Vec<Index>>,
     fires_before: BTreeMap<Index, Vec<Index>>,
     /// Fires that must follow because another job has succeeded, and since when.
@@ -72,6 +74,7 @@ impl Oracle {
             moved: BTreeSet::new(),
             owed: BTreeMap::new(),
             fires: BTreeMap::new(),
+            due_targets: BTreeMap::new(),
             due_fires: BTreeMap::new(),
             fires_before: BTreeMap::new(),
             chained: BTreeMap::new(),

@@ -67,8 +67,11 @@ impl Oracle {
     /// Notes which fires belong to the due time of `claim`.
     pub(super) fn note_due_time(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
         let due = claim.due.unwrap_or(wall.second());
+        let targets = self.due_targets.entry((claim.job, due)).or_default();
+        let is_partial = targets.iter().any(|node| !claim.targets.contains(node));
+        targets.extend(&claim.targets);
         let earlier = self.due_fires.entry((claim.job, due)).or_default();
-        if claim.trigger == FireTrigger::Rerun {
+        if claim.trigger == FireTrigger::Rerun && is_partial {
             self.fires_before.insert(index, earlier.clone());
         }
         earlier.push(index);
