@@ -17,6 +17,7 @@ use bellwether_core::job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_core::job::node_files::{FileFault, NodeFile, NodeFiles, Source, check_path};
 use bellwether_core::job::{Context, DefinitionError, Spec};
 use bellwether_core::settings::Settings;
+use bellwether_core::store::JOBS_MAX;
 use bellwether_sys::user;
 
 use super::{CheckedFile, FileKind, check, located, rules_of_host};
@@ -29,6 +30,8 @@ pub(crate) const FILE_MAX_BYTES: u64 = 1 << 20;
 pub(crate) const NOT_REGULAR: &str = "it is not a regular file";
 /// Most entries in a directory.
 pub(super) const ENTRIES_MAX: usize = 4_096;
+/// The same for `job apply`, where each job of a cluster may have a file of its own.
+const APPLIED_ENTRIES_MAX: usize = JOBS_MAX;
 
 /// The directories of an agent.
 #[derive(Clone, Debug, Default)]
@@ -206,10 +209,11 @@ impl fmt::Display for FileProblem {
 /// # Errors
 /// If the list may not be complete.
 pub(crate) fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
+    let entries_max = if kind == FileKind::Applied { APPLIED_ENTRIES_MAX } else { ENTRIES_MAX };
     let mut paths = Vec::new();
     for entry in fs::read_dir(dir)? {
-        if paths.len() == ENTRIES_MAX {
-            return Err(io::Error::other(format!("it has more than {ENTRIES_MAX} entries")));
+        if paths.len() == entries_max {
+            return Err(io::Error::other(format!("it has more than {entries_max} entries")));
         }
         paths.push(entry?.path());
     }
@@ -218,12 +222,14 @@ pub(crate) fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
     for path in paths {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let why_not = match kind {
+            // With `--prune`, to pass over one of these would delete its jobs.
+            FileKind::Applied if is_job_file(&path) => None,
             // Editors and configuration management write such files before they rename them.
             _ if name.starts_with('.') => continue,
             _ if path.is_dir() => Some("it is a directory"),
             FileKind::Cron(rules) => ignored_name(&name, CrontabKind::System, rules.dialect),
-            _ if !name.ends_with(".conf") => Some("its name does not end with .conf"),
-            FileKind::Applied | FileKind::Jobs => None,
+            FileKind::Jobs if is_job_file(&path) => None,
+            FileKind::Applied | FileKind::Jobs => Some("its name does not end with .conf"),
         };
         match why_not {
             Some(why) => listing.ignored.push(FileProblem::new(&path, format!("not read: {why}"))),
@@ -231,6 +237,10 @@ pub(crate) fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
         }
     }
     Ok(listing)
+}
+
+fn is_job_file(path: &Path) -> bool {
+    path.extension().is_some_and(|end| end == "conf")
 }
 
 fn path_text(path: &Path) -> io::Result<String> {

@@ -272,6 +272,29 @@ fn files_are_checked_without_an_agent() {
 }
 
 #[test]
+fn check_and_apply_read_the_same_files_of_a_directory() {
+    let etc = Etc::new();
+    let agent = Agent::start();
+    etc.write("a.conf", "[a]\nschedule = @daily\ncommand = true\n");
+    for (more, is_valid, wanted) in [
+        ("echo x >.x.conf", false, ".x.conf:1: "),
+        ("ln -s gone .#a.conf", false, ".#a.conf: No such file"),
+        ("mkdir d.conf", false, "d.conf: "),
+        ("echo '@daily root true' >c.conf", false, "c.conf:1: "),
+        ("echo x | tee .conf .x x; mkdir d", true, "1 job"),
+        ("seq -f .%g 5000 | xargs touch", true, "1 job"),
+        ("sed 's/.a.$/[b]/' a.conf >.b.conf", true, "2 jobs"),
+    ] {
+        etc.run(None, &format!("rm -rf jobs; mkdir jobs; cp a.conf jobs; cd jobs; {more}"), 0, &[]);
+        let (checked, applied) = if is_valid { (0, 0) } else { (1, 2) };
+        etc.run(None, "bellwether job check jobs", checked, &[wanted]);
+        let said = if is_valid { "" } else { wanted };
+        etc.run(Some(&agent), "bellwether job apply -f jobs", applied, &[said]);
+    }
+    assert_eq!(names(&agent), "a b");
+}
+
+#[test]
 fn the_recipe_for_git_reports_changes_keeps_suspensions_and_can_empty_the_set() {
     let etc = Etc::new();
     let agent = Agent::start();

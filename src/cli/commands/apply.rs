@@ -19,6 +19,8 @@ use crate::cli::client::failure::Failure;
 use crate::cli::context::Context;
 use crate::cli::format::report::{Report, confirm_removals};
 use crate::cli::format::table::each;
+use crate::job_files::FileKind;
+use crate::job_files::directories::list;
 
 /// The name of a file for standard input.
 const STDIN: &str = "-";
@@ -137,13 +139,10 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
     if path == Path::new(STDIN) || !path.is_dir() {
         return Ok(vec![path.into()]);
     }
-    let shown = quoted(&path.to_string_lossy());
-    let entries = fs::read_dir(path).map_err(|error| format!("{shown}: {error}"))?;
-    let files: Result<Vec<PathBuf>, _> = entries.map(|entry| Ok(entry?.path())).collect();
-    let mut files = files.map_err(|error: std::io::Error| format!("{shown}: {error}"))?;
-    files.retain(|file| file.extension().is_some_and(|end| end == "conf"));
-    files.sort();
-    Ok(files)
+    match list(path, FileKind::Applied) {
+        Ok(listing) => Ok(listing.files),
+        Err(error) => Err(format!("{}: {error}", quoted(&path.to_string_lossy()))),
+    }
 }
 
 fn read(path: &Path) -> std::io::Result<Vec<u8>> {

@@ -76,8 +76,8 @@ impl<'a> Checker<'a> {
         if path == Path::new(STDIN) || !path.is_dir() {
             return self.add_file(path, path.parent().and_then(|dir| self.kind_in(dir)));
         }
-        let kind = self.kind_in(path);
-        match list(path, kind.unwrap_or(FileKind::Applied)) {
+        let kind = self.kind_in(path).unwrap_or(FileKind::Applied);
+        match list(path, kind) {
             Err(error) => self.errors.push(FileProblem::new(path, error.to_string())),
             Ok(listing) => {
                 for ignored in listing.ignored {
@@ -87,7 +87,7 @@ impl<'a> Checker<'a> {
                     if fs::metadata(&file).is_ok_and(|found| !found.is_file()) {
                         self.errors.push(FileProblem::new(&file, NOT_REGULAR.into()));
                     } else {
-                        self.add_file(&file, kind);
+                        self.add_file(&file, Some(kind));
                     }
                 }
             }
