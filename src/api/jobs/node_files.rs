@@ -9,8 +9,8 @@ use bellwether_base::ident::JobId;
 use bellwether_base::text::{quoted, shortened};
 use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::node_files::{
-    FileFault, LockDefinitions, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, NODE_TAG, NodeFile, NodeFiles,
-    Source, check_together,
+    FileFault, LockDefinitions, NODE_TAG, NodeFile, NodeFiles, Source, check_together,
+    first_beyond_limits,
 };
 use bellwether_core::job::{Context, DefinitionError, Draft, Spec, ValidJob};
 use bellwether_core::schedule::fits;
@@ -80,7 +80,7 @@ pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan
             removed.push(old);
         }
     }
-    if sizes.len() > NODE_JOBS_MAX || sizes.iter().sum::<usize>() > NODE_JOBS_MAX_BYTES {
+    if first_beyond_limits(&sizes).is_some() {
         return refusal(FileFault::of_size());
     }
     if view.state.jobs().len() - stored.len() + sizes.len() > JOBS_MAX {

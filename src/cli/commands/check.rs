@@ -8,9 +8,7 @@ use std::process::ExitCode;
 use bellwether_base::english::counted;
 use bellwether_base::ident::check_name;
 use bellwether_core::job::format::file::{self, FileJob};
-use bellwether_core::job::node_files::{
-    FileFault, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, Source, check_together,
-};
+use bellwether_core::job::node_files::{FileFault, Source, check_together, first_beyond_limits};
 use bellwether_core::job::{Context, Spec};
 use bellwether_sys::clock;
 
@@ -142,16 +140,12 @@ impl<'a> Checker<'a> {
             let (path, job, _) = &self.jobs[at];
             self.errors.push(FileProblem::at(path, located(job, &error)));
         }
-        let mut count = 0;
-        let mut bytes = 0;
-        for (path, job, spec) in self.jobs.iter().filter(|(.., it)| !it.source_file.is_empty()) {
-            count += 1;
-            bytes += spec.to_bytes().len();
-            if count > NODE_JOBS_MAX || bytes > NODE_JOBS_MAX_BYTES {
-                return self
-                    .errors
-                    .push(FileProblem::at(path, (job.line, FileFault::of_size().detail)));
-            }
+        let of_node: Vec<_> =
+            self.jobs.iter().filter(|(.., spec)| !spec.source_file.is_empty()).collect();
+        let sizes: Vec<usize> = of_node.iter().map(|(.., spec)| spec.to_bytes().len()).collect();
+        if let Some(at) = first_beyond_limits(&sizes) {
+            let (path, job, _) = of_node[at];
+            self.errors.push(FileProblem::at(path, (job.line, FileFault::of_size().detail)));
         }
     }
 }

@@ -118,6 +118,19 @@ impl FileFault {
     }
 }
 
+/// The position of the first job with which a node exceeds its limits. `sizes` are those of the
+/// stored definitions, in bytes.
+pub fn first_beyond_limits(sizes: &[usize]) -> Option<usize> {
+    let mut bytes = 0;
+    for (at, size) in sizes.iter().enumerate() {
+        bytes += size;
+        if at == NODE_JOBS_MAX || bytes > NODE_JOBS_MAX_BYTES {
+            return Some(at);
+        }
+    }
+    None
+}
+
 /// Checks that `path` can be the `source_file` of a job.
 ///
 /// # Errors
@@ -129,5 +142,23 @@ pub fn check_path(path: &str) -> Result<(), String> {
         Err("its path is not absolute, or has a control character".into())
     } else {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_job_beyond_either_limit_is_found() {
+        for (sizes, wanted) in [
+            (&[][..], None),
+            (&[1; NODE_JOBS_MAX], None),
+            (&[1; NODE_JOBS_MAX + 2], Some(NODE_JOBS_MAX)),
+            (&[NODE_JOBS_MAX_BYTES - 1, 1], None),
+            (&[NODE_JOBS_MAX_BYTES - 1, 2, 1], Some(1)),
+        ] {
+            assert_eq!(first_beyond_limits(sizes), wanted, "{} jobs", sizes.len());
+        }
     }
 }

@@ -17,6 +17,7 @@ use super::{Context, DefinitionError, Draft, Lock, Mode, RunOn, Spec, SpecReader
 
 pub use delivery::{
     FileFault, FileReceipt, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, NodeFile, NodeFiles, check_path,
+    first_beyond_limits,
 };
 
 /// The tag of a job that matches the name of a node, unless the node has a tag with this key.
