@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,6 +11,7 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_core::cron::civil::format_utc;
 
 use super::secrets::{self, Reader};
+use crate::job_files::directories::read_limited;
 use crate::tls::{self, Identity, Lifetime, Pem, Server, Validity};
 
 /// Maximum size of a file with certificates, in bytes. The trust store of a system fits.
@@ -135,13 +135,8 @@ pub(crate) fn read_public(path: &Path) -> Result<Pem, String> {
     if !fs::metadata(path).map_err(failed)?.is_file() {
         return Err(format!("{name}: is not a file"));
     }
-    let mut bytes = Vec::new();
     let file = File::open(path).map_err(failed)?;
-    if file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)? as u64
-        > FILE_MAX_BYTES
-    {
-        return Err(format!("{name}: is larger than {FILE_MAX_BYTES} bytes"));
-    }
+    let bytes = read_limited(file, FILE_MAX_BYTES).map_err(failed)?;
     Ok(Pem { name, bytes })
 }
 

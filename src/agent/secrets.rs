@@ -7,7 +7,6 @@
 use std::ffi::CString;
 use std::fmt;
 use std::fs::{self, File};
-use std::io::Read;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -18,6 +17,8 @@ use bellwether_api::ApiToken;
 use bellwether_base::text::{escape_control, other_format};
 use bellwether_consensus::mesh::seal::{KeyPurpose, Keyring, Keys};
 use bellwether_sys::{self as sys, user};
+
+use crate::job_files::directories::read_limited;
 
 /// Maximum size of a file, in bytes. The largest one has tokens.
 const FILE_MAX_BYTES: u64 = 256 << 10;
@@ -198,11 +199,7 @@ fn read_bytes(path: &Path, reader: Reader) -> Result<(Vec<u8>, Option<String>), 
     let remedy = || error(&found, me, Reader::Myself.groups());
     let file = File::open(path).map_err(|error| remedy().unwrap_or_else(|| failed(error)))?;
     let found = file.metadata().map_err(failed)?;
-    let mut bytes = Vec::new();
-    (&file).take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes.len() as u64 > FILE_MAX_BYTES {
-        return Err(format!("{name}: is larger than {FILE_MAX_BYTES} bytes"));
-    }
+    let bytes = read_limited(&file, FILE_MAX_BYTES).map_err(failed)?;
     if found.uid() == 0 && is_only_for(&sys::file::access_acl(&file), reader) {
         return Ok((bytes, None));
     }
@@ -429,7 +426,7 @@ mod tests {
         for (text, why) in [
             ("c2VjcmV0\n", ": line 1, column 1: a key has 16, 24 or 32 bytes, but"),
             (&long, ": line 1, column 1: there is no key"),
-            (&format!("{long}#"), ": is larger than 262144 bytes"),
+            (&format!("{long}#"), ": it is larger than 262144 bytes"),
         ] {
             let file = file(text, 0o600);
             let said = read_file(file.path(), KeyPurpose::Gossip, Reader::Myself).unwrap_err();

@@ -121,6 +121,6 @@ fn an_input_without_an_end_fails_the_import() {
     import.args(["import", "crontab", "--user", "root", "-"]);
     let ended = import.stdin(fs::File::open("/dev/zero").unwrap()).output().unwrap();
     let said = String::from_utf8_lossy(&ended.stderr);
-    assert!(said.contains("crontab: the file is larger than 16777216 bytes"), "{said}");
+    assert!(said.contains("crontab: it is larger than 16777216 bytes"), "{said}");
     assert_eq!((ended.status.code(), &*ended.stdout), (Some(1), &b""[..]));
 }

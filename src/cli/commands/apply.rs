@@ -1,8 +1,8 @@
 //! `bellwether job apply`: stores the jobs of files, all of them or none.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io::Read;
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -20,10 +20,10 @@ use crate::cli::context::Context;
 use crate::cli::format::report::{Report, confirm_removals};
 use crate::cli::format::table::each;
 use crate::job_files::FileKind;
-use crate::job_files::directories::list;
+use crate::job_files::directories::{list, read_limited};
 
 /// The name of a file for standard input.
-const STDIN: &str = "-";
+pub(super) const STDIN: &str = "-";
 
 /// Jobs by name, each with the name of its file.
 type Jobs = BTreeMap<String, (String, FileJob)>;
@@ -93,7 +93,8 @@ fn load(path: &str, may_be_empty: bool) -> Result<Jobs, String> {
     let mut errors = Vec::new();
     for file in files(Path::new(path))? {
         let shown = escape_control(&file.to_string_lossy());
-        let bytes = read(&file).map_err(|error| format!("{shown}: {error}"))?;
+        let bytes =
+            read(&file, FILE_MAX_BYTES as u64).map_err(|error| format!("{shown}: {error}"))?;
         let found = parse_file(&shown, &bytes).map_err(|lines| errors.push(lines));
         for job in found.unwrap_or_default() {
             let name = job.keys.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -145,13 +146,14 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
     }
 }
 
-fn read(path: &Path) -> std::io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let limit = FILE_MAX_BYTES as u64 + 1;
+/// The content of the file at `path`, or of standard input.
+///
+/// # Errors
+/// Also if it has more than `max_bytes`.
+pub(super) fn read(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     if path == Path::new(STDIN) {
-        std::io::stdin().take(limit).read_to_end(&mut bytes)?
+        read_limited(io::stdin(), max_bytes)
     } else {
-        fs::File::open(path)?.take(limit).read_to_end(&mut bytes)?
-    };
-    Ok(bytes)
+        read_limited(File::open(path)?, max_bytes)
+    }
 }

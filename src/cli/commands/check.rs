@@ -1,7 +1,7 @@
 //! `bellwether job check`: finds the errors in files of jobs, without an agent.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -12,16 +12,14 @@ use bellwether_core::job::node_files::{FileFault, Source, check_together, first_
 use bellwether_core::job::{Context, Spec};
 use bellwether_sys::clock;
 
+use super::apply::{STDIN, read};
 use crate::agent::FileZones;
 use crate::cli::command::CommandLine;
 use crate::cli::print;
 use crate::config::World;
 use crate::crontab::ImportRules;
-use crate::job_files::directories::{self, FileProblem, NOT_REGULAR, list, read_limited};
+use crate::job_files::directories::{self, FileProblem, NOT_REGULAR, list};
 use crate::job_files::{FileKind, check, is_crontab, local_context, located, rules_of_host};
-
-/// The name of a file for standard input.
-const STDIN: &str = "-";
 
 /// Prints the errors of the files on the command line.
 pub(in crate::cli) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> ExitCode {
@@ -112,12 +110,7 @@ impl<'a> Checker<'a> {
             Some(FileKind::Jobs | FileKind::Cron(_)) => directories::FILE_MAX_BYTES,
             Some(FileKind::Applied) | None => file::FILE_MAX_BYTES as u64,
         };
-        let bytes = if path == Path::new(STDIN) {
-            read_limited(io::stdin(), max_bytes)
-        } else {
-            File::open(path).and_then(|file| read_limited(file, max_bytes))
-        };
-        let bytes = match bytes {
+        let bytes = match read(path, max_bytes) {
             Ok(bytes) => bytes,
             Err(error) => return self.errors.push(FileProblem::new(path, error.to_string())),
         };

@@ -11,7 +11,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -27,6 +27,7 @@ use crate::crontab::names::JobNames;
 use crate::crontab::read::{FILE_MAX_BYTES, beyond_limits};
 use crate::crontab::session::session_env;
 use crate::crontab::{Crontab, CrontabKind, Dialect, ImportRules, Remark, read_crontab};
+use crate::job_files::directories::read_limited;
 use host::check_on_host;
 use sources::{STDIN, Source, sources};
 
@@ -111,8 +112,12 @@ fn import(
         }
         return Ok(());
     }
-    let bytes =
-        content(&source.path, world).map_err(|error| format!("{}: {error}", quoted(&path)))?;
+    let bytes = if path == STDIN {
+        read_limited(io::stdin(), FILE_MAX_BYTES).map_err(|error| format!("{name}: {error}"))?
+    } else {
+        let read = (world.read_file)(&source.path, FILE_MAX_BYTES + 1);
+        read.map_err(|error| format!("{}: {error}", quoted(&path)))?
+    };
     if let Some(why) = beyond_limits(&bytes) {
         return Err(format!("{name}: {why}"));
     }
@@ -154,14 +159,6 @@ fn import(
         to.migrations.insert(arguments);
     }
     Ok(())
-}
-
-fn content(path: &Path, world: &World) -> io::Result<Vec<u8>> {
-    if path != Path::new(STDIN) {
-        return (world.read_file)(path, FILE_MAX_BYTES + 1);
-    }
-    let mut bytes = Vec::new();
-    io::stdin().take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map(|_| bytes)
 }
 
 /// The user whose crontab `source` is: the name of a file in the spool, the owner of another file,

@@ -24,6 +24,7 @@ use crate::cli::datadir::shown;
 use crate::cli::replace::replace;
 use crate::config::credentials::AGENT_UNIT;
 use crate::config::load;
+use crate::job_files::directories::read_limited;
 
 /// The name of the file with the key, beside the configuration file.
 const KEY_FILE: &str = "cluster.key";
@@ -216,13 +217,12 @@ pub(super) fn new_key() -> Result<String, Failure> {
 }
 
 fn read_text(file: impl Read) -> io::Result<String> {
-    let mut text = String::new();
-    file.take(FILE_MAX_BYTES as u64 + 1).read_to_string(&mut text)?;
-    if text.len() > FILE_MAX_BYTES { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(text) }
+    let bytes = read_limited(file, FILE_MAX_BYTES as u64)?;
+    String::from_utf8(bytes).map_err(|_| io::Error::other("it is not UTF-8"))
 }
 
 fn read_key(file: impl Read) -> io::Result<String> {
-    secrets::text_of(read_text(file)?.as_bytes()).map_err(io::Error::other)
+    secrets::text_of(&read_limited(file, FILE_MAX_BYTES as u64)?).map_err(io::Error::other)
 }
 
 fn write(path: &Path, text: &str, owner: (u32, u32), mode: u32) -> Result<(), Failure> {
