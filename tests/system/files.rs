@@ -126,6 +126,10 @@ fn the_same_file_on_a_server_and_a_worker_defines_jobs_for_each() {
     let status = others.run(Some(&worker), "bellwether status", 1, &["backup.conf:2 has an error"]);
     assert!(!status.contains("hunter2"), "{status}");
     etc.run(Some(&server), "bellwether status", 0, &[&format!("{file} has an error on n2")]);
+    etc.write("jobs.d/own.conf", "x\n");
+    let parts = ["own.conf:1 has an error", "backup.conf has an error on n2"];
+    let status = etc.run(Some(&server), "reload || bellwether status", 1, &parts);
+    assert!(!status.contains("on n1;"), "{status}");
     assert_eq!(server.get("/v1/jobs/dump.n2").json()["version"], job["version"]);
     others.run(Some(&worker), "rm jobs.d/backup.conf; reload; bellwether status -q", 0, &[]);
     assert_eq!(names(&server), "dump.n1 upload.n1");

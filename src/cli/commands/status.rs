@@ -50,6 +50,9 @@ const REASONS: [(&str, &str); 11] = [
     ("anonymous", "callers without a token have a role; see the setting anonymous"),
 ];
 
+/// Gives some lines of the output.
+type Part<'a> = &'a dyn Fn(&Context<'_>) -> Result<String, Failure>;
+
 /// Shows the state of the jobs and the cluster. The exit code is 1 if the node is not ready, or
 /// could not load one of its files.
 pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -81,7 +84,8 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if cx.line.has("quiet") {
         return Ok(code);
     }
-    for (at, part) in [needs, suspended, running, next, cluster].into_iter().enumerate() {
+    let parts: [Part<'_>; 5] = [&needs, &suspended, &running, &next, &|cx| cluster(cx, &ready)];
+    for (at, part) in parts.into_iter().enumerate() {
         match part(cx) {
             Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,
             Err(failure) if at == 0 && is_denied(&failure) => {
@@ -341,7 +345,7 @@ fn when(cx: &Context<'_>, at: Wall) -> String {
 }
 
 /// The servers and workers, which of them do not respond, and how many voters may fail.
-fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
+fn cluster(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
     let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
     let voters: VoterList<'_> = cx.client.get("/v1/voters")?;
     let quorum = voters::quorum(&voters, &members);
@@ -372,7 +376,7 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     let (workers, worker_text) = count(true);
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
     let mut notes = impaired(cx, &members);
-    notes.extend(invalid_files(&members));
+    notes.extend(invalid_files(cx, ready, &members)?);
     notes.extend(out_of_service(&members));
     if quorum.working() < quorum.voters {
         notes.push(quorum.describe());
@@ -416,10 +420,18 @@ fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     notes
 }
 
-/// The files with an error, each with its nodes.
-fn invalid_files(members: &[Member<'_>]) -> Vec<String> {
+/// The files with an error, each with its nodes. Those of this node are among its warnings.
+fn invalid_files(
+    cx: &Context<'_>,
+    ready: &Readiness<'_>,
+    members: &[Member<'_>],
+) -> Result<Vec<String>, Failure> {
+    let mut has_warned = None;
+    if ready.warnings.iter().any(|code| *code == ProblemKind::JobFileInvalid.code()) {
+        has_warned = Some(cx.client.get::<NodeStatus<'_>>("/v1")?.agent.name);
+    }
     let mut nodes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for node in members {
+    for node in members.iter().filter(|node| Some(&node.name) != has_warned.as_ref()) {
         for path in &node.invalid_files {
             nodes.entry(path.to_string()).or_default().push(node.name.raw());
         }
@@ -434,7 +446,7 @@ fn invalid_files(members: &[Member<'_>]) -> Vec<String> {
     if more > 0 {
         notes.push(format!("and {} with an error", counted(more, "more file")));
     }
-    notes
+    Ok(notes)
 }
 
 /// The nodes that get no runs because somebody wants that.
