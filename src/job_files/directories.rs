@@ -14,7 +14,9 @@ use rustix::fs::OFlags;
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::escape_control;
 use bellwether_core::job::format::file::{FileError, FileJob, parse_partly};
-use bellwether_core::job::node_files::{FileFault, NodeFile, NodeFiles, Source, check_path};
+use bellwether_core::job::node_files::{
+    FileFault, NodeFile, NodeFiles, Source, check_path, is_job_file,
+};
 use bellwether_core::job::{Context, DefinitionError, Spec};
 use bellwether_core::settings::Settings;
 use bellwether_core::store::JOBS_MAX;
@@ -237,10 +239,6 @@ pub(crate) fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
         }
     }
     Ok(listing)
-}
-
-fn is_job_file(path: &Path) -> bool {
-    path.extension().is_some_and(|end| end == "conf")
 }
 
 fn path_text(path: &Path) -> io::Result<String> {

@@ -56,6 +56,11 @@ pub fn check(
 ) -> CheckedFile {
     let mut checked = CheckedFile::default();
     let jobs = match kind {
+        FileKind::Cron(_) if !source.is_crontab() => {
+            let why = "the name of a crontab in cron-dir must not end with .conf; rename it";
+            checked.errors.push((1, why.into()));
+            Vec::new()
+        }
         FileKind::Cron(rules) => cron::sections(bytes, source.file_name(), rules, &mut checked),
         FileKind::Applied | FileKind::Jobs => {
             let (jobs, errors) = parse_partly(bytes);

@@ -89,6 +89,24 @@ fn a_line_keeps_its_name_unless_it_runs_something_else() {
 }
 
 #[test]
+fn the_source_of_a_job_says_whether_its_file_is_a_crontab() {
+    let rules = cron::rules_of(Dialect::Cronie);
+    let cron = FileKind::Cron(&rules);
+    for (path, kind, text, wanted) in [
+        ("/d/a", cron, "@daily root a\n", Some(true)),
+        ("/d.conf/a.cron", cron, "@daily root a\n", Some(true)),
+        ("/d/a.conf", cron, "@daily root a\n", None),
+        ("/d/a.conf", FileKind::Jobs, "[a]\nschedule = @daily\ncommand = a\n", Some(false)),
+    ] {
+        let source = Source { node: "n".into(), path: path.into() };
+        let CheckedFile { jobs, errors, .. } = check(text.as_bytes(), &source, kind, &context());
+        let stored = jobs.first().and_then(|(_, spec)| Source::of(&spec.to_bytes()));
+        assert_eq!(stored.map(|it| it.is_crontab()), wanted, "{path}");
+        assert_eq!(errors.is_empty(), wanted.is_some(), "{path}: {errors:?}");
+    }
+}
+
+#[test]
 fn a_crontab_is_told_from_a_job_file() {
     for (text, wanted) in [
         ("A=b\n*/5 * * * * root a\n", true),

@@ -216,14 +216,7 @@ impl<'a> ApiClient<'a> {
 
     /// The same for something that came with another `feature`.
     pub(super) fn require_feature(&self, feature: Feature, what: &str) -> Result<(), Failure> {
-        let schema = match self.schema.get() {
-            Some(known) => *known,
-            None => {
-                let members: Vec<Member<'_>> = self.get("/v1/members?_end=1")?;
-                *self.schema.get_or_init(|| members.first().map_or(0, |it| it.protocol_current))
-            }
-        };
-        if feature.is_in(schema) {
+        if self.has_feature(feature)? {
             return Ok(());
         }
         Err(Failure::refused(format!(
@@ -240,6 +233,18 @@ impl<'a> ApiClient<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Whether all servers know `feature`.
+    pub(super) fn has_feature(&self, feature: Feature) -> Result<bool, Failure> {
+        let schema = match self.schema.get() {
+            Some(known) => *known,
+            None => {
+                let members: Vec<Member<'_>> = self.get("/v1/members?_end=1")?;
+                *self.schema.get_or_init(|| members.first().map_or(0, |it| it.protocol_current))
+            }
+        };
+        Ok(feature.is_in(schema))
     }
 
     /// Whether the agent's description of its API has the parameter `dry-run`.
@@ -355,7 +360,7 @@ pub(super) fn with_definition(json: Value) -> Result<(Job, Value), Failure> {
     Ok((Job::deserialize(&json).map_err(incomplete)?, json))
 }
 
-fn incomplete(error: serde_json::Error) -> Failure {
+pub(super) fn incomplete(error: serde_json::Error) -> Failure {
     Failure::new(NO_RESPONSE, format!("the response is incomplete: {error}"))
 }
 

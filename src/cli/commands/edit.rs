@@ -5,6 +5,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
+use serde::Deserialize;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
@@ -13,13 +14,14 @@ use bellwether_api::{ApiError, ErrorCode};
 use bellwether_base::text::escape_control;
 use bellwether_core::job;
 use bellwether_core::job::format::file;
+use bellwether_core::job::node_files::{Source, SourceKeys};
 use bellwether_core::job::{FIELDS, RunOn};
 
 use super::apply::{parse_file, place};
 use super::selection;
 use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, job_path, with_definition};
+use crate::cli::client::{Request, incomplete, job_path, with_definition};
 use crate::cli::context::Context;
 use crate::cli::format::report::Report;
 use crate::config::World;
@@ -40,8 +42,8 @@ pub(in crate::cli) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// Opens the job `name` in an editor, and stores what the user has made of it.
 fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
     let (job, definition) = cx.client.job_with_definition(name)?;
-    if let Some(path) = definition["source_file"].as_str().filter(|path| !path.is_empty()) {
-        let node = definition["tags"]["node"].as_str().unwrap_or_default();
+    let keys = SourceKeys::deserialize(&definition).map_err(incomplete)?;
+    if let Some(Source { node, path }) = keys.source() {
         let why = format!("{path} on {node} defines {name}; edit that file, and reload that node");
         return Err(Failure::refused(escape_control(&why)));
     }

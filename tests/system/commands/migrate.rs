@@ -2,13 +2,14 @@
 //! the real cron.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::{Value, json};
 
 use super::{check_command, command};
-use crate::common::{Agent, write_program};
+use crate::common::{Agent, DEADLINE, wait_until, write_program};
 
 /// Keeps the crontab in a file. If `kill` exists, it kills its caller after it has stored one.
 const CRONTAB_PROGRAM: &str = r#"#!/bin/sh
@@ -116,6 +117,28 @@ fn a_line_that_a_job_of_the_host_runs_too_is_not_moved() {
     host.agent.unix().post("/v1/jobs", job).expect(201);
     check_command(&mut host.migrate(&[]), 0, &["no line to move"], &["other runs it too"]);
     check_command(&mut host.migrate(&["--check"]), 1, &["line 2: runs twice"], &[]);
+}
+
+#[test]
+fn a_line_with_another_time_runs_twice_only_beside_a_job_from_a_crontab() {
+    let user = own_name();
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("shop");
+    fs::write(&file, format!("@daily {user} dump\n")).expect("room");
+    for path in [dir.path(), &file] {
+        fs::set_permissions(path, fs::Permissions::from_mode(0o700)).expect("it is ours");
+    }
+    let agent = Agent::builder().flag("--cron-dir", &dir.path().display().to_string());
+    let host = Host { agent: agent.flag("--node-name", "n1").start() };
+    write_program(&host.file("crontab"), CRONTAB_PROGRAM);
+    let job = json!({"name": "other", "schedule": "@daily", "command": "report", "shell": true,
+        "run_as_user": user, "tags": {"node": "n1"}, "metadata": {"file": "sales.csv"}});
+    host.agent.unix().post("/v1/jobs", job).expect(201);
+    wait_until(DEADLINE, "the job of the file", || (host.jobs().len() == 2).then_some(()));
+    for (command, code, wanted) in [("dump", 1, "line 1: runs twice"), ("report", 0, "agree")] {
+        fs::write(host.file("table"), format!("0 3 1 1 * {command}\n")).expect("room");
+        check_command(&mut host.migrate(&["--check"]), code, &[wanted], &[]);
+    }
 }
 
 #[test]

@@ -182,7 +182,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         let mut moved = BTreeMap::<_, Vec<_>>::new();
         let mut on_host = Vec::new();
         let prefix = host.origin_prefix();
-        each(cx.client.open(ListedJob::ALL)?, &mut |job: ListedJob| {
+        each(cx.client.open(&ListedJob::all(cx)?)?, &mut |job: ListedJob| {
             stored.insert(job.name.clone());
             on_host.extend(job.on_host(&host.node));
             if let Some((origin, job)) = job.moved().filter(|it| it.0.starts_with(&prefix)) {

@@ -12,7 +12,8 @@ use bellwether_api::ErrorCode;
 use bellwether_api::types::RestoredJob;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil::format_utc;
-use bellwether_core::job::node_files::{FILE_KEY, NODE_TAG};
+use bellwether_core::job::Feature;
+use bellwether_core::job::node_files::{NODE_TAG, SourceKeys};
 use bellwether_sys::signal::{self, Blocked};
 use bellwether_sys::user::User;
 use bellwether_sys::{clock, user};
@@ -61,8 +62,8 @@ pub(super) struct ListedJob {
     #[serde(default)]
     disabled_reason: String,
     metadata: BTreeMap<String, String>,
-    #[serde(default)]
-    tags: Option<BTreeMap<String, String>>,
+    #[serde(flatten)]
+    keys: SourceKeys,
     #[serde(default)]
     run_as_user: String,
     #[serde(default)]
@@ -73,15 +74,21 @@ pub(super) struct ListedJob {
 
 impl ListedJob {
     /// The request for all jobs.
-    pub(super) const ALL: &str = "/v1/jobs?consistent&fields=name,disabled,disabled_reason,\
-                                  metadata,tags,run_as_user,command,schedule";
+    pub(super) fn all(cx: &Context<'_>) -> Result<String, Failure> {
+        // An older server refuses a key that it does not know.
+        let newer = if cx.client.has_feature(Feature::NodeFiles)? { ",source_file" } else { "" };
+        Ok(format!(
+            "/v1/jobs?consistent&fields=name,disabled,disabled_reason,metadata,tags,run_as_user,\
+             command,schedule{newer}"
+        ))
+    }
 
     /// The job, if it is enabled and runs on `node` and nowhere else.
     pub(super) fn on_host(&self, node: &str) -> Option<HostJob> {
-        if self.disabled || self.tags.as_ref()?.get(NODE_TAG)? != node {
+        if self.disabled || self.keys.node()? != node {
             return None;
         }
-        let is_of_cron_dir = self.metadata.get(FILE_KEY).is_some_and(|it| !it.ends_with(".conf"));
+        let is_of_cron_dir = self.keys.source().is_some_and(|source| source.is_crontab());
         Some(HostJob {
             name: self.name.clone(),
             user: self.run_as_user.clone(),
@@ -206,7 +213,7 @@ impl Site for RealSite<'_, '_> {
 
     fn jobs(&mut self) -> Result<Vec<MovedJob>, Failure> {
         let origin = in_path(&self.origin());
-        let target = format!("{}&metadata%5B{CRONTAB_KEY}%5D={origin}", ListedJob::ALL);
+        let target = format!("{}&metadata%5B{CRONTAB_KEY}%5D={origin}", ListedJob::all(self.cx)?);
         let listed: Vec<ListedJob> = Self::persist(|| self.cx.client.get(&target))?;
         Ok(listed.into_iter().filter_map(ListedJob::moved).map(|(_, job)| job).collect())
     }

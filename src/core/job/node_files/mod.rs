@@ -7,11 +7,15 @@
 mod delivery;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde::Deserialize;
 
 use bellwether_base::text::{escape_control, quoted};
 
 use super::dkron::as_sent::SentValues;
 use super::fields::recipient::{Recipient, recipients};
+use super::fields::value::Texts;
 use super::spec::NEW_JOB;
 use super::{Context, DefinitionError, Draft, Lock, Mode, RunOn, Spec, SpecReader, ValidJob};
 
@@ -36,6 +40,29 @@ pub struct Source {
     pub path: String,
 }
 
+/// The keys of a job that say which file defines it. A client reads them from the job object.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SourceKeys {
+    tags: Option<Texts>,
+    source_file: String,
+}
+
+impl SourceKeys {
+    /// The node to which the job is bound, also if no file defines it.
+    pub fn node(&self) -> Option<&str> {
+        self.tags.as_ref()?.get(NODE_TAG).map(String::as_str)
+    }
+
+    /// The file that defines the job, if one does.
+    pub fn source(&self) -> Option<Source> {
+        if self.source_file.is_empty() {
+            return None;
+        }
+        Some(Source { node: self.node()?.into(), path: self.source_file.clone() })
+    }
+}
+
 impl Source {
     /// The file that defines the job with the canonical form `stored`, if one does.
     pub fn of(stored: &[u8]) -> Option<Self> {
@@ -44,9 +71,12 @@ impl Source {
             return None;
         }
         let mut spec = SpecReader::new(stored);
-        let node = spec.tags().get().remove(NODE_TAG)?;
-        let path = spec.source_file().get();
-        (!path.is_empty()).then_some(Self { node, path })
+        SourceKeys { tags: Some(spec.tags().get()), source_file: spec.source_file().get() }.source()
+    }
+
+    /// Whether the file is one of `cron-dir`. A node takes no crontab with the name of a job file.
+    pub fn is_crontab(&self) -> bool {
+        !is_job_file(Path::new(&self.path))
     }
 
     /// The last part of the path.
@@ -113,6 +143,11 @@ impl ValidJob {
         let canonical = spec.to_bytes();
         Self { spec, canonical, has_mem_limit: false, ignored: Vec::new(), warnings: Vec::new() }
     }
+}
+
+/// Whether `path` has the name of a job file.
+pub fn is_job_file(path: &Path) -> bool {
+    path.extension().is_some_and(|end| end == "conf")
 }
 
 /// Refuses what would reach beyond the node, or would fight with the commands of users.
