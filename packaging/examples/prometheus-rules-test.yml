@@ -104,3 +104,14 @@ tests:
     alertname: BellwetherCertificateExpiring
     exp_alerts: [{exp_labels: {severity: warning, instance: a}, exp_annotations: {summary: "The TLS certificate of a expires within 14 days; renew it and reload"}}]
   - {eval_time: 12m, alertname: BellwetherCertificateExpiring}
+# A job file on a is invalid from minute 1 to minute 10. On b, one is corrected after two minutes.
+- interval: 15s
+  input_series:
+  - {series: 'bellwether_invalid_job_files{instance="a"}', values: '0x3 1x35 0x20'}
+  - {series: 'bellwether_invalid_job_files{instance="b"}', values: '0x19 1x7 0x32'}
+  alert_rule_test:
+  - {eval_time: 4m, alertname: BellwetherJobFileInvalid}
+  - eval_time: 7m
+    alertname: BellwetherJobFileInvalid
+    exp_alerts: [{exp_labels: {severity: warning, instance: a}, exp_annotations: {summary: "A job file on a has an error; see there: bellwether status"}}]
+  - {eval_time: 12m, alertname: BellwetherJobFileInvalid}

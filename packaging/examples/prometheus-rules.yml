@@ -48,6 +48,11 @@ groups:
       or sum(increase(bellwether_notices_total{result="failed"}[1h])) > 0
     labels: {severity: warning}
     annotations: {summary: "A notification could not be delivered; see the log of the leader"}
+  - alert: BellwetherJobFileInvalid
+    expr: max by (instance) (bellwether_invalid_job_files) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: "A job file on {{ $labels.instance }} has an error; see there: bellwether status"}
   # Lower the 14 days for certificates that are renewed later than that.
   - alert: BellwetherCertificateExpiring
     expr: min by (instance) (bellwether_certificate_expiry_timestamp_seconds) - time() < 14 * 86400

@@ -445,7 +445,9 @@ impl Agent<'_> {
         for (request, measures) in self.meter.take(self.now.mono) {
             let certificate_expiry = self.conns.tls().map(|tls| tls.lifetime().validity.until);
             let responses = self.conns.responses;
-            let measures = SystemMeasures { responses, certificate_expiry, ..measures };
+            let invalid_job_files = self.files.invalid();
+            let measures =
+                SystemMeasures { responses, certificate_expiry, invalid_job_files, ..measures };
             self.input(Input::Measured(request, Box::new(measures)));
         }
     }

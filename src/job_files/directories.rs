@@ -83,6 +83,10 @@ impl JobDirs {
         }
     }
 
+    pub(crate) fn has_any(&self) -> bool {
+        self.jobs.is_some() || self.cron.is_some()
+    }
+
     /// Reads all files, for the node with the name `node`.
     pub(crate) fn read(&self, node: &str, context: &Context<'_>) -> Reading {
         let mut reading = Reading::default();

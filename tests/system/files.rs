@@ -146,6 +146,10 @@ fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
     let taken = json!({"name": "taken.n", "schedule": "@daily", "command": "true"});
     agent.post("/v1/jobs", taken).expect(201);
     wait_for_names(&agent, "a.n b.b.n taken.n");
+    let check_metric = |count: usize| {
+        let text = agent.unix().get("/metrics").text();
+        assert!(text.contains(&format!("\nbellwether_invalid_job_files {count}\n")), "{text}");
+    };
     for (harm, undo, wanted) in [
         ("chmod 664 jobs.d/a.conf", "chmod 644 jobs.d/a.conf", "a.conf: others than its owner"),
         ("chmod 757 cron.d", "chmod 755 cron.d", "cron.d: others than its owner may write"),
@@ -162,8 +166,13 @@ fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
         etc.run(Some(&agent), &format!("{harm}; reload"), 1, &[wanted]);
         etc.run(Some(&agent), "bellwether status -q", 1, &["Warning: /"]);
         assert_eq!(names(&agent), "a.n b.b.n taken.n", "{harm}");
+        check_metric(1);
         etc.run(Some(&agent), &format!("{undo}; reload; bellwether status -q"), 0, &[]);
     }
+    check_metric(0);
+    etc.run(Some(&agent), "for n in $(seq 20); do seq 2 >jobs.d/x$n.conf; done; reload", 1, &[]);
+    check_metric(20);
+    etc.run(None, "rm jobs.d/x*", 0, &[]);
     let quoted = r#"echo 'note = "a"' >>jobs.d/a.conf; reload"#;
     etc.run(Some(&agent), quoted, 0, &["a.conf:4: note: the quotes are part of the value"]);
     etc.run(Some(&agent), "mv jobs.d/a.conf jobs.d/a.old; reload", 0, &["a.old: not read"]);

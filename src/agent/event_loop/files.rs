@@ -27,6 +27,8 @@ pub(super) struct JobFiles {
     is_awaited: bool,
     /// The report of a reload that waits for that.
     report: Option<ReloadReport>,
+    /// How many of them have an error. One that concerns a directory or all files counts once.
+    invalid: usize,
 }
 
 impl JobFiles {
@@ -37,7 +39,13 @@ impl JobFiles {
             reading: Reading::default(),
             is_awaited: false,
             report: None,
+            invalid: 0,
         }
+    }
+
+    /// How many have an error; `None` if the settings name no directory.
+    pub(super) fn invalid(&self) -> Option<usize> {
+        self.dirs.has_any().then_some(self.invalid)
     }
 }
 
@@ -120,6 +128,7 @@ impl Agent<'_> {
             });
         }
         messages.extend(of_leader);
+        self.files.invalid = messages.len();
         messages.truncate(SHOWN_MAX);
         self.report(ProblemKind::JobFileInvalid, messages);
     }

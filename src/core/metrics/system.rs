@@ -1,4 +1,4 @@
-//! The metrics of the process and of its disk, which only the system knows.
+//! The metrics of the process, its files and its disk, which only the system knows.
 
 use std::time::Duration;
 
@@ -23,6 +23,10 @@ const FREE: Metric =
     Metric::gauge("bellwether_data_free_bytes", "Free space on the disk of the data directory.");
 const SPOOL: Metric =
     Metric::gauge("bellwether_spool_bytes", "Size of the output of runs that this node keeps.");
+const INVALID: Metric = Metric::gauge(
+    "bellwether_invalid_job_files",
+    "Files in jobs-dir and cron-dir of this node that have an error.",
+);
 const EXPIRY: Metric = Metric::gauge(
     "bellwether_certificate_expiry_timestamp_seconds",
     "When the TLS certificate that the API uses expires.",
@@ -35,6 +39,9 @@ pub struct SystemMeasures {
     pub responses: [u64; 4],
     /// When the certificate of the API expires; `None` without TLS.
     pub certificate_expiry: Option<Wall>,
+    /// The files and directories with jobs that do not take effect because of an error.
+    /// `None` if the node reads no directory.
+    pub invalid_job_files: Option<usize>,
     /// Processor time of the process.
     pub cpu: Option<Duration>,
     /// Resident memory, in bytes.
@@ -69,6 +76,10 @@ impl SystemMeasures {
             if let Some(value) = value {
                 metric.single(out, value);
             }
+        }
+        INVALID.describe(out);
+        if let Some(count) = self.invalid_job_files {
+            INVALID.sample(out, &[], count as f64);
         }
         EXPIRY.describe(out);
         if let Some(at) = self.certificate_expiry {
