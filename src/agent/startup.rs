@@ -154,7 +154,8 @@ pub(super) fn join_problem(settings: &AgentSettings, opened: &OpenDirectory) -> 
          cluster; reset each other node, and let it join this one"
     } else {
         "this node is a cluster of its own that has or had jobs, so it joins no other; let the \
-         other nodes join it, or give up its jobs with: bellwether cluster join ADDRESS --reset"
+         other nodes join it, or give up its history and all jobs that no file defines with: \
+         bellwether cluster join ADDRESS --reset"
     };
     log::warn!(why; "the setting join has no effect");
     Some(why.to_owned())

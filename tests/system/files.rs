@@ -218,6 +218,32 @@ fn a_node_without_a_leader_delivers_its_files_later() {
 }
 
 #[test]
+fn a_node_that_had_files_before_it_was_to_join_says_so_and_keeps_their_jobs_through_a_reset() {
+    let etc = Etc::new();
+    let net = Net::draw();
+    let server = first_server(&net, Agent::builder(), &etc);
+    etc.write("jobs.d/a.conf", "[a]\nschedule = @daily\ncommand = true\n");
+    let late = etc.agent(Agent::builder().args(["--server=true"]));
+    let mut late = late.flag("--node-name", "n2").start();
+    wait_for_names(&late, "a.n2");
+    late.stop();
+    late.add_flag("--bind-addr", &net.address(2));
+    late.add_flag("--join", &net.address(1));
+    late.add_flag("--encrypt-file", &etc.path().join("key").display().to_string());
+    late.relaunch();
+    late.wait_until_ready_again();
+    let parts = ["the jobs of the files run here, but", "cluster join ADDRESS --reset"];
+    etc.run(Some(&late), "reload", 0, &parts);
+    assert_eq!([names(&late), names(&server)], ["a.n2", ""]);
+    late.stop();
+    etc.run(Some(&late), "bellwether reset --yes $DIR", 0, &[]);
+    late.relaunch();
+    wait_for_names(&server, "a.n2");
+    let said = etc.run(Some(&late), "reload 2>&1", 0, &[]);
+    assert_eq!(said, "The agent was reloaded.\n");
+}
+
+#[test]
 fn a_restore_neither_brings_back_nor_removes_the_job_of_a_file() {
     let etc = Etc::new();
     etc.write("jobs.d/a.conf", "[old]\nschedule = @daily\ncommand = true\n");

@@ -65,6 +65,7 @@ impl Agent<'_> {
         }
         if let Some(report) = &mut report {
             report.errors.extend(reading.errors.iter().map(ToString::to_string));
+            report.warnings.extend(self.outside_cluster());
             report.warnings.extend(self.refused_jobs());
             let Reading { ignored, warnings, .. } = &self.files.reading;
             report.warnings.extend(ignored.iter().chain(warnings).map(ToString::to_string));
@@ -131,6 +132,16 @@ impl Agent<'_> {
         self.files.invalid = messages.len();
         messages.truncate(SHOWN_MAX);
         self.report(ProblemKind::JobFileInvalid, messages);
+    }
+
+    /// A warning if the jobs of the files go to another cluster than the settings name.
+    fn outside_cluster(&self) -> Option<String> {
+        let why = self.node.host().problem(ProblemKind::NotJoined)?;
+        self.files.reading.jobs().next()?;
+        Some(format!(
+            "the jobs of the files run here, but the cluster in the setting join does not see \
+             them: {why}"
+        ))
     }
 
     /// A warning for each reason why the launcher would not start a job, with the first such job.
