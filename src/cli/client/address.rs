@@ -75,11 +75,13 @@ impl Url {
     }
 }
 
-/// What a user has written as an address, for the log.
+/// What a user has written as an address, for a message or the log.
 pub(super) fn without_secrets(text: &str) -> String {
+    let is_path = text.starts_with(['/', '.']) && !text.starts_with("//");
     // A URL with a password is invalid, but without its scheme it may pass for a path.
     match (Address::parse(text), text.rsplit_once('@')) {
         (Err(_), _) => "an invalid address".into(),
+        (Ok(_), _) if is_path => escape_control(text),
         (Ok(_), Some((_, rest))) => format!("...@{}", escape_control(without_query(rest))),
         (Ok(_), None) => escape_control(without_query(text)),
     }
@@ -102,6 +104,9 @@ mod tests {
             ("https://u:secret@a", "an invalid address"),
             ("https://a/?token=secret", "an invalid address"),
             ("u:secret@a/cron", "...@a/cron"),
+            ("https://secret@a", "an invalid address"),
+            ("//secret@a", "...@a"),
+            ("/run/b@1/api.sock", "/run/b@1/api.sock"),
             ("https://u:1/secret@a", "...@a"),
             ("a:1/cron?token=secret", "a:1/cron"),
         ] {

@@ -1,5 +1,6 @@
 //! Finds the agent of a command and connects to it, with TLS if its address says so.
 
+use std::fmt;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
@@ -38,7 +39,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 /// An address at which to look for an agent.
 #[derive(Clone, Debug)]
 pub(super) struct Endpoint {
-    pub(super) address: String,
+    /// It may have a secret, so messages display the endpoint.
+    address: String,
     /// The file with the certificate of this agent, if the address comes from its settings.
     certificate: Option<PathBuf>,
 }
@@ -108,11 +110,7 @@ impl<'a> Connector<'a> {
                 Ok((stream, url)) => return Ok(Link { stream, endpoint, url }),
                 Err(ConnectError::Unusable(message)) => return Err(message),
                 Err(ConnectError::Absent(error)) => {
-                    tried.push(format!(
-                        "{} ({})",
-                        escape_control(&endpoint.address),
-                        reason(&error)
-                    ));
+                    tried.push(format!("{endpoint} ({})", reason(&error)));
                 }
             }
         }
@@ -155,7 +153,7 @@ impl<'a> Connector<'a> {
         url: &Url,
         timeout: Option<Duration>,
     ) -> Result<Box<dyn Stream>, ConnectError> {
-        let about = |why: &str| format!("{}: {why}", escape_control(&endpoint.address));
+        let about = |why: &str| format!("{endpoint}: {why}");
         // Whoever gives such an option expects that the token is encrypted.
         let is_given = |option: &&Opt| self.line.has(option.name);
         match (url.is_https, [CA_FILE, CLIENT_CERT].iter().find(is_given), tls::UNSUPPORTED) {
@@ -252,6 +250,12 @@ impl Endpoint {
     }
 }
 
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&without_secrets(&self.address))
+    }
+}
+
 /// Where the agent listens, if the settings of this host have TLS. The default address would refuse
 /// a request then, and the certificate seldom has a name for the loopback device.
 fn endpoints_with_tls(world: &World) -> Option<Vec<Endpoint>> {
@@ -283,7 +287,7 @@ fn log_attempt(endpoint: &Endpoint, error: Option<&ConnectError>) {
         // The error of the command says why.
         Some(ConnectError::Unusable(_)) => "cannot be used".into(),
     };
-    log::debug!(target: CLIENT, "{}: {result}", without_secrets(&endpoint.address));
+    log::debug!(target: CLIENT, "{endpoint}: {result}");
 }
 
 /// Why a connection failed, in few words.

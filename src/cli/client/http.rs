@@ -11,7 +11,7 @@ use serde_json::Value;
 use bellwether_base::text::escape_control;
 use bellwether_http::HTTPS_REQUIRED;
 
-use super::address::{Url, without_query};
+use super::address::{Url, without_query, without_secrets};
 use super::connect::{Connector, Endpoint, Link};
 use crate::agent::secrets;
 use crate::cli::command::CommandLine;
@@ -163,7 +163,7 @@ impl Client {
         let mut response = response.map_err(|error| NoResponse::of(&error, is_change(method)))?;
         match url.and_then(|url| response.misdirection(&url, target)) {
             Some(why) => {
-                let message = format!("{}: {why}", escape_control(&endpoint.address));
+                let message = format!("{endpoint}: {why}");
                 Err(NoResponse::new(message, response.status == 502 && is_change(method)))
             }
             None => Ok(response),
@@ -208,7 +208,8 @@ impl ClientResponse {
         let is_agent = self.field("X-Whom").is_some() || is_json;
         Some(match (self.status, is_agent) {
             (400, true) if !url.is_https && self.has_code(HTTPS_REQUIRED) => {
-                format!("the port uses TLS; write https://{}{}", url.authority, url.prefix)
+                let right = format!("https://{}{}", url.authority, url.prefix);
+                format!("the port uses TLS; write {}", without_secrets(&right))
             }
             (301..=303 | 307 | 308, false) => format!(
                 "the server redirects to {}; give the address at which it serves the API",

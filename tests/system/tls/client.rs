@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::net::TcpStream;
 
-use super::{Site, free_address, reload};
+use super::{Site, TOKEN, free_address, reload};
 use crate::common::{Agent, Certificate, DEADLINE, Keeper, LOCAL, wait_until};
 
 #[test]
@@ -127,4 +127,22 @@ fn nginx_may_serve_the_api_below_a_path_with_and_without_tls() {
     agent.stop();
     check(&cron, "jobs", 3, "the proxy gets no response from the agent");
     check(&cron, "api POST /v1/pause", 4, "it is unknown whether the change was made");
+}
+
+#[test]
+fn no_message_repeats_a_token_in_the_address() {
+    let site = Site::new();
+    let agent = site.agent().start();
+    let port = agent.address();
+    for (address, wanted) in [
+        (format!("https://$TOKEN@{port}"), "a URL has no user"),
+        (format!("$TOKEN@{port}"), "a URL has no user"),
+        (format!("$TOKEN@{port}/cron"), "tried ...@"),
+        (format!("http://{port}/$TOKEN@a"), "...@a: "),
+        (format!("https://{port}/$TOKEN@a"), "...@a: "),
+    ] {
+        let script = format!("BELLWETHER_ADDR={address} bellwether jobs --verbose");
+        let said = site.check(&script, 3, wanted);
+        assert!(!said.contains(TOKEN), "{said}");
+    }
 }

@@ -213,6 +213,10 @@ impl LocalNode {
 fn resolve(hosts: &[String]) -> Result<Vec<SocketAddr>, Failure> {
     let mut addresses = Vec::new();
     for host in hosts {
+        // What precedes it may be a token, which neither a name server nor a message may get.
+        if host.contains('@') {
+            return Err(Failure::usage("the address of a server has no user; write HOST[:PORT]"));
+        }
         let bare = host.trim_matches(['[', ']']);
         let found = match host.to_socket_addrs() {
             Ok(found) => Ok(found),
@@ -244,4 +248,15 @@ fn reach(servers: &[SocketAddr]) -> Result<SocketAddr, Failure> {
 fn source_address(peer: SocketAddr) -> Option<IpAddr> {
     let socket = UdpSocket::bind(if peer.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).ok()?;
     socket.connect(peer).and_then(|()| socket.local_addr()).ok().map(|address| address.ip())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_with_a_user_is_refused_and_not_repeated() {
+        let message = resolve(&["https://secret@127.0.0.1:0".into()]).unwrap_err().message;
+        assert!(message.contains("HOST[:PORT]") && !message.contains("secret"), "{message}");
+    }
 }
