@@ -130,7 +130,7 @@ pub(crate) fn read_identity(chain: &Path, key: &Path, reader: Reader) -> Result<
 /// A message that describes what is wrong with the file.
 pub(crate) fn read_public(path: &Path) -> Result<Pem, String> {
     let name = shown(path);
-    let failed = |error: std::io::Error| format!("{name}: cannot be read: {error}");
+    let failed = |error| secrets::unreadable(path, &error);
     // Opening a FIFO would block forever.
     if !fs::metadata(path).map_err(failed)?.is_file() {
         return Err(format!("{name}: is not a file"));
@@ -182,6 +182,10 @@ fn check_access(path: &Path, reader: Reader) -> Result<(), String> {
     let is_unreadable = match reader {
         Reader::Agent(uid, gid) if uid != 0 && uid != found.uid() => {
             let is_member = gid == found.gid() || reader.groups().contains(&found.gid());
+            if !is_member && found.gid() != 0 && mode & 0o046 == 0o040 {
+                let why = secrets::only_by_group(found.gid(), uid);
+                return Err(format!("{name}: can be read {why}"));
+            }
             mode & if is_member { 0o040 } else { 0o004 } == 0
         }
         Reader::Agent(..) | Reader::Myself | Reader::UnknownAgent => false,
@@ -261,10 +265,12 @@ mod tests {
         let found = file.as_file().metadata().unwrap();
         let other = found.uid() + 1;
         let group = found.gid();
+        let unreadable = if group == 0 { "cannot be read by" } else { "add the user to that" };
         for (mode, reader, wanted) in [
             (0o644, Reader::Agent(other, group + 1), ""),
             (0o640, Reader::Agent(other, group), ""),
-            (0o640, Reader::Agent(other, group + 1), "cannot be read by"),
+            (0o640, Reader::Agent(other, group + 1), unreadable),
+            (0o600, Reader::Agent(other, group), "cannot be read by"),
             (0o600, Reader::Myself, ""),
             (0o666, Reader::Myself, "chmod o-w"),
         ] {

@@ -7,6 +7,7 @@
 use std::ffi::CString;
 use std::fmt;
 use std::fs::{self, File};
+use std::io;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -26,6 +27,8 @@ const FILE_MAX_BYTES: u64 = 256 << 10;
 const OF_OTHERS: u32 = 0o066;
 /// The bit among them that lets the members of a group read it.
 const GROUP_READS: u32 = 0o040;
+/// Most symbolic links that are followed to explain an error, as in the kernel.
+const LINKS_MAX: usize = 40;
 /// Where a file system is read-only, no command can correct the permissions.
 const FOR_VOLUMES: &str = "on a volume of a container, set defaultMode: 0440 and fsGroup in \
                            Kubernetes, or mode: 0400 and uid in Docker";
@@ -183,7 +186,7 @@ fn without_marks(text: &str) -> String {
 /// The content of a file, and an error message if its permissions are wrong.
 fn read_bytes(path: &Path, reader: Reader) -> Result<(Vec<u8>, Option<String>), String> {
     let name = shown(path);
-    let failed = |error: std::io::Error| format!("{name}: cannot be read: {error}");
+    let failed = |error| unreadable(path, &error);
     // Check the file type before opening the file: opening a FIFO would block forever.
     let found = fs::metadata(path).map_err(failed)?;
     if !found.is_file() {
@@ -246,12 +249,7 @@ fn access_error(
     let is_member = needs_group && owner.1 == gid || owner.1 != 0 && groups.contains(&owner.1);
     let is_shared = owner.0 == 0 && is_member;
     if owner.0 == 0 && owner.1 != 0 && !is_shared && mode & OF_OTHERS == GROUP_READS {
-        // A command that changes the file would take it from the other members of its group.
-        let group = group_name(owner.1);
-        return Some(format!(
-            "{name}: can be read by the group {group}, to which the user {uid} does not belong; \
-             add the user to that group, or give it a private copy of the file"
-        ));
+        return Some(format!("{name}: can be read {}", only_by_group(owner.1, uid)));
     }
     let forbidden = if is_shared { OF_OTHERS & !GROUP_READS } else { OF_OTHERS };
     let is_unreadable = needs_group && !(is_shared && mode & GROUP_READS != 0);
@@ -270,6 +268,54 @@ fn access_error(
         return None;
     };
     Some(format!("{name}: {why}; to fix it: {command} '{name}'"))
+}
+
+/// The message for an `error` of this process in reading `path`, with a remedy if one is known.
+pub(super) fn unreadable(path: &Path, error: &io::Error) -> String {
+    let name = shown(path);
+    if error.kind() == io::ErrorKind::PermissionDenied
+        && let Some((last, found)) = last_visible(path)
+    {
+        let (what, of_others) = if found.is_dir() {
+            (format!("the directory {} can be entered", shown(&last)), 0o001)
+        } else {
+            ("can be read".to_owned(), 0o004)
+        };
+        let is_member =
+            found.gid() == user::gid() || Reader::Myself.groups().contains(&found.gid());
+        let is_closed = found.mode() & of_others == 0 && !is_member && found.uid() != user::uid();
+        if is_closed && found.gid() != 0 && found.mode() & (of_others << 3) != 0 {
+            return format!("{name}: {what} {}", only_by_group(found.gid(), user::uid()));
+        }
+        if is_closed && found.is_dir() {
+            return format!("{name}: {what} only by its owner; copy the file to another one");
+        }
+    }
+    format!("{name}: cannot be read: {error}")
+}
+
+/// The file at `path`, or the directory on the way to it into which this process cannot look.
+fn last_visible(path: &Path) -> Option<(PathBuf, fs::Metadata)> {
+    let mut path = std::path::absolute(path).ok()?;
+    for _ in 0..LINKS_MAX {
+        let (last, found) =
+            path.ancestors().find_map(|it| Some((it, it.symlink_metadata().ok()?)))?;
+        if !found.is_symlink() {
+            return Some((last.to_owned(), found));
+        }
+        path = last.parent()?.join(fs::read_link(last).ok()?);
+    }
+    None
+}
+
+/// The end of a message for a user who lacks the group `gid`. A command that changes the file would
+/// take it from the members of that group.
+pub(super) fn only_by_group(gid: u32, uid: u32) -> String {
+    format!(
+        "by the group {}, to which the user {uid} does not belong; add the user to that group, \
+         which counts from the next restart or login, or give it a private copy of the file",
+        group_name(gid)
+    )
 }
 
 /// The name of a local group, and else its number. A name service might keep the caller waiting.

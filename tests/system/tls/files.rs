@@ -175,6 +175,27 @@ fn a_key_may_be_shared_with_a_group_and_a_volume_gets_its_own_remedy() {
     let said = site.check(&format!("{user} --clear-groups {check}"), 2, "by the group daemon, to");
     assert!(!said.contains("chgrp"), "{said}");
 
+    // Debian's /etc/ssl/private is such a directory.
+    let private = "mkdir -m 710 private; cp -p tls.key private; ln -s private/tls.key link.key; \
+                   cat tls.crt tls.key >both.pem; chmod 640 both.pem; \
+                   chgrp daemon private both.pem; cp -p both.pem private";
+    site.check(private, 0, "");
+    let entered = "private can be entered by the group daemon, to which";
+    for (certificate, key, wanted) in [
+        ("tls.crt", "private/tls.key", entered),
+        ("tls.crt", "link.key", entered),
+        ("private/both.pem", "private/both.pem", entered),
+        ("both.pem", "both.pem", "both.pem: can be read by the group daemon, to which"),
+    ] {
+        site.write("other.conf", &format!("cert-file = {certificate}\nkey-file = {key}\n"));
+        let check = "./bellwether check-config other.conf";
+        site.check(&format!("chmod 644 other.conf; {user} --groups daemon {check}"), 0, "OK");
+        site.check(&format!("{user} --clear-groups {check}"), 2, wanted);
+    }
+    let closed =
+        format!("chmod 700 private; ln -sf private/both.pem both.pem; {user} --clear-groups");
+    site.check(&format!("{closed} ./bellwether check-config other.conf"), 2, "only by its owner");
+
     let said = site.check(&format!("chmod 644 tls.key; {check}"), 2, "chmod 640");
     assert!(!said.contains("defaultMode"), "{said}");
     let on_volume = format!("unshare -m sh -ec 'mount --bind -o ro tls.key tls.key; {check}'");
