@@ -13,10 +13,11 @@ use bellwether_base::text::abridged;
 use bellwether_base::time::{Mono, Wall};
 use bellwether_core::job::Feature;
 use bellwether_core::job::fields::value::Word;
+use bellwether_core::run::dispatch::SESSIONS_WITHIN;
 use bellwether_core::store::{Condition, Impairment, Member, MemberState};
 
-use crate::ApiView;
 use crate::host::NOT_REGISTERED;
+use crate::{ApiView, LeaderView};
 
 /// The warning in `/ready` while a registered node does not respond.
 pub const NODE_FAILED: &str = "node_failed";
@@ -29,7 +30,7 @@ pub const REDUNDANCY_LOST: &str = "redundancy_lost";
 /// The warning in `/ready` of a worker that has a session, but gets no gossip from any server.
 const NO_GOSSIP: &str = "no_gossip";
 
-/// How long a node or a new leader needs to receive messages from all nodes that are alive.
+/// How long a node needs after its start to receive messages from all nodes that are alive.
 const HEARD_WITHIN: Duration = Duration::from_secs(10);
 /// Most names in a list for people.
 const NAMES_MAX: usize = 5;
@@ -91,6 +92,13 @@ impl Quorum {
             (0, false) => format!("{count}; if another fails, nothing is started"),
             (more, false) => format!("{count}; {more} more may fail"),
         }
+    }
+}
+
+impl LeaderView<'_> {
+    /// Whether this leader is too new to conclude anything from the silence of `node`.
+    pub fn awaits(&self, node: NodeId, now: Mono) -> bool {
+        self.sessions.last_received(node).is_none() && self.sessions.age(now) < SESSIONS_WITHIN
     }
 }
 
@@ -195,11 +203,7 @@ impl ApiView<'_> {
             _ if polls_voters && voters.contains(&node) => {
                 self.heard_until.get(&node).is_some_and(|&until| now < until)
             }
-            Some(leads) => {
-                let is_expected = leads.sessions.last_received(node).is_none()
-                    && leads.sessions.age(now) < HEARD_WITHIN;
-                leads.contact(node, self.now).0 || is_expected && is_live
-            }
+            Some(leads) => leads.contact(node, self.now).0 || leads.awaits(node, now) && is_live,
             None => is_live,
         }
     }

@@ -148,8 +148,6 @@ impl Leader {
         let is_expected = member.state == MemberState::Registered
             || view.state().servers().voters.contains(&node)
             || self.dispatch.has_open_runs(view.state(), node);
-        let is_awaited = self.sessions.last_received(node).is_none()
-            && self.sessions.age(view.now.mono) < SESSIONS_WITHIN;
         let now = view.now.wall;
         let (cause, since) = if !is_expected {
             return None;
@@ -159,7 +157,7 @@ impl Leader {
             (cause, now)
         } else if is_reachable {
             return None;
-        } else if is_awaited {
+        } else if self.view().awaits(node, view.now.mono) {
             return before.filter(|condition| condition.cause == Impairment::NoResponse);
         } else {
             (Impairment::NoResponse, Wall(now.0.saturating_sub(silent.as_millis() as i64)))
