@@ -84,9 +84,11 @@ export function action(label, change, { question, attributes } = {}) {
  * @param {string} verb the label of the button
  * @param {DialogContent} content
  * @param {(values: object) => Change} changeFor gets the values of the fields
+ * @param {object} [attributes]
  * @returns {Element}
  */
-export const dialogAction = (verb, content, changeFor) => h("button", {
+export const dialogAction = (verb, content, changeFor, attributes) => h("button", {
+  ...attributes,
   key: verb,
   onclick: () => showDialog(verb, content, (values) => attempt(changeFor(values))),
   "aria-haspopup": "dialog",

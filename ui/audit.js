@@ -126,6 +126,7 @@ function detailsOf(entry) {
       && `${action === "silence" ? "from" : "due at"} ${full(entry.scheduled_for)}`,
     entry.until && `until ${full(entry.until)}`,
     entry.since && `with its due times since ${full(entry.since)}`,
+    entry.params && Object.entries(entry.params).map((pair) => pair.join("=")).join(" "),
     entry.force && `despite a ${entry.force.replace("_", " ")}`,
     entry.kill && "and its processes",
     entry.note,

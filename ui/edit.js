@@ -225,8 +225,9 @@ class Editor {
   async check() {
     const { revision } = this;
     const definition = this.definition();
-    const { name, schedule, command, executor_config: config } = definition;
-    const isComplete = this.isFileChanged() || this.stored || (name && (command || config?.url));
+    const { name, schedule, command, unit, executor_config: config } = definition;
+    const hasWork = command || unit || config?.url;
+    const isComplete = this.isFileChanged() || this.stored || (name && hasWork);
     const [times, job] = await Promise.allSettled([
       schedule && this.file === null && this.explain(definition),
       isComplete && this.maySave() && this.send("?dry-run&fields=next,warnings"),

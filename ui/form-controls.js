@@ -151,10 +151,12 @@ export const radios = (choices) => ({
       label))),
 });
 
-const NODE_CHOICES = { any: "One node", all: "All nodes", some: "Several nodes" };
-const isCount = (state) => state !== "any" && state !== "all";
+const NODE_CHOICES = {
+  any: "One node", all: "All nodes", some: "Several nodes", parent: "The nodes of the parent job",
+};
+const isCount = (state) => !["any", "all", "parent"].includes(state);
 
-/** @type {Control} "any", "all", or a number of nodes. */
+/** @type {Control} "any", "all", "parent", or a number of nodes. */
 export const nodeCount = {
   read: (value) => String(value ?? "all"),
   write: (state) => (isCount(state) ? Number(state) : state),
@@ -339,6 +341,39 @@ export const secrets = {
   mistake: (rows) => pairs("secret").mistake(namedSecrets(rows)),
   render: (slot) => itemList(slot, "secret", { "Add secret": { name: "", value: "file" } },
     (row, change) => secretCells(slot, row, change)),
+};
+
+function paramCells(slot, row, change) {
+  const part = (name, label, placeholder) => h("input.edit-code", {
+    ...partAttributes(slot, `params.${row.name}.${name}`),
+    "aria-label": label,
+    placeholder,
+    value: asText(row[name]),
+    oninput: onValue((typed) => change({ [name]: typed })),
+  });
+  return h("div.edit-rule",
+    h("div.edit-pair", nameCell(row, change), part("default", "Default", "Default")),
+    part("pattern", "Pattern", "Pattern, such as [0-9a-z-]+"),
+    h("label.edit-inline",
+      tickBox(row.default === null, (isOn) => change({ default: isOn ? null : "" })),
+      "Each run must set it"));
+}
+
+const paramRows = (rows) => rows.map((row) => ({ ...row, value: row.default || row.pattern }));
+
+/** @type {Control} The parameters of a job. A PATCH removes a part only if that is null. */
+export const params = {
+  ...pairs("parameter"),
+  read: (object) => Object.entries(object ?? {})
+    .map(([name, parts], id) => ({ id, name, default: null, ...parts })),
+  write: (rows, before) => Object.fromEntries(filled(paramRows(rows)).map((row) => {
+    const parts = Object.entries({ default: row.default, pattern: row.pattern || null })
+      .filter(([part, text]) => text !== null || before?.[row.name]?.[part] !== undefined);
+    return [row.name, Object.fromEntries(parts)];
+  })),
+  mistake: (rows) => pairs("parameter").mistake(paramRows(rows)),
+  render: (slot) => itemList(slot, "parameter", { "Add parameter": { name: "", default: "" } },
+    (row, change) => paramCells(slot, row, change)),
 };
 
 const RECIPIENT_KINDS = { mail: "Mail addresses", webhook: "Webhook URL", command: "Program" };

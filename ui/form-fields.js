@@ -85,6 +85,8 @@ export const GROUPS = [
       field("timezone", "Time zone", controls.text({ suggest: ({ names }) => names.zones })),
       field("parent_job", "Parent job", controls.text({ suggest: ({ names }) => names.jobs }),
         { empty: "None", hint: "Each success of it starts this job, in place of the schedule." }),
+      field("spread", "Spread", duration,
+        { empty: "None", hint: "Each node starts at its own offset below this, such as 30m." }),
       field("starts_at", "Not before", dateTime),
       field("expires_at", "Not after", dateTime),
       field("ephemeral", "Delete the job after its first success", checkbox),
@@ -104,10 +106,14 @@ export const GROUPS = [
       field("shell", "Shell", shellPath,
         { name: "shell_path", empty: "/bin/sh", when: (job) => isCommand(job) && job.shell }),
       field("env", "Variables", pairs("variable")),
+      field("params", "Parameters", controls.params,
+        { when: isCommand, hint: "A manual run may set them. They are in $BELLWETHER_PARAM_NAME." }),
       field("secrets", "Secrets", controls.secrets,
         { hint: "The node keeps their values. Files are in $CREDENTIALS_DIRECTORY." }),
       field("payload", "Standard input", lines({ isCode: true }),
         { isWide: true, when: (job, source) => isCommand(job) || source.payload }),
+      field("unit", "systemd unit", code,
+        { when: isCommand, empty: "None", hint: "In place of a command, such as backup.service." }),
     ],
   },
   {
@@ -151,6 +157,8 @@ export const GROUPS = [
       field("retry_backoff", "Wait before a retry", duration, { hint: "It doubles each time." }),
       field("success_codes", "Successful exit codes", controls.numbers,
         { when: isCommand, hint: "Such as 0, 24." }),
+      field("skip_codes", "Exit codes for nothing to do", controls.numbers,
+        { when: isCommand, empty: "None", hint: "Such a run is skipped." }),
       field("start_deadline", "Start deadline", duration, { hint: "A later run is missed." }),
       field("catchup", "After an outage", select({
         latest: "Run the latest missed run", all: "Run all missed runs", skip: "Skip missed runs",
@@ -217,7 +225,7 @@ export const GROUPS = [
 export const FIELDS = [...ESSENTIALS, ...GROUPS.flatMap(({ fields }) => fields)];
 
 // A PATCH changes these objects part by part, and replaces all other values.
-const MERGED_KEYS = ["env", "executor_config", "limits", "metadata", "secrets", "tags"];
+const MERGED_KEYS = ["env", "executor_config", "limits", "metadata", "params", "secrets", "tags"];
 // What Dkron's `executor_config` repeats of other keys.
 const REPEATED = ["command", "cwd", "env", "mem_limit", "payload", "shell", "su", "timeout"];
 

@@ -15,17 +15,34 @@ const DURATIONS = [
 ];
 
 /**
- * Starts a run, and opens its view.
+ * Starts a run, and opens its view. It first asks for the parameters of the job.
  * @param {object} job
  * @param {object} [attributes]
  * @returns {Element | false}
  */
-export const runButton = (job, attributes) => may("run", job) && action("Run", {
-  path: path("jobs", job.name, "run"),
-  command: `bellwether run ${job.name} -f`,
-  done: `A run of ${job.name} was requested.`,
-  then: (response) => openStartedRun(job.name, response),
-}, { attributes });
+export function runButton(job, attributes) {
+  if (!may("run", job)) return false;
+  const params = Object.entries(job.params ?? {});
+  if (params.length === 0) return action("Run", starting(job), { attributes });
+  const field = ([name, { default: value, pattern }]) => input(name, name, value,
+    { placeholder: pattern, required: value === undefined, spellcheck: "false" });
+  return dialogAction("Run", {
+    title: `Run ${job.name}`,
+    text: "The run and the audit log record these values.",
+    fields: () => params.map(field),
+  }, (values) => starting(job, values), attributes);
+}
+
+function starting({ name }, params) {
+  const given = Object.entries(params ?? {}).map((pair) => ` -p ${quote(pair.join("="))}`);
+  return {
+    path: path("jobs", name, "run"),
+    body: params && { params },
+    command: `bellwether run ${name}${given.join("")} -f`,
+    done: `A run of ${name} was requested.`,
+    then: (response) => openStartedRun(name, response),
+  };
+}
 
 /**
  * Repeats a run that has ended, and opens the view of the new one. For a lost run it asks first.

@@ -9,7 +9,7 @@ import { causeOf, circumstancesOf, readRun, statesUnknown, undelivered } from ".
 import { mayDefine } from "./roles.js";
 import { RUN_FIELDS, isOpen, runTable } from "./run-table.js";
 import { banner, outcomeOf } from "./states.js";
-import { away, ownZone, runPath, sentence, short, stamp, time, zoneOf } from "./text.js";
+import { away, ownZone, runPath, sentence, short, span, stamp, time, zoneOf } from "./text.js";
 import { timeline } from "./timeline.js";
 import { versionList } from "./versions.js";
 
@@ -131,7 +131,9 @@ const lastRuns = (job, runs) => card("Last runs",
     h("a", { href: `#/runs${query({ job: job.name })}` }, "All runs")),
   runs.length ? runTable(runs, job) : h("p.empty", "There are no runs."));
 
-const explain = (name, { text, advice, at, timezone }) => card("Why did it run, or not?", null,
-  h("div.card-body", h("p", text), advice && h("p", advice),
+const explain = (name, { text, advice, at, timezone, offsets }) =>
+  card("Why did it run, or not?", null, h("div.card-body", h("p", text), advice && h("p", advice),
+    offsets && h("details", h("summary", "Offsets of the nodes"),
+      facts(offsets.nodes.map((node) => [node.node_name, `+${span(node.offset_ms)}`]))),
     form(({ why }) => { location.hash = path("jobs", name) + (query({ why }) || "?why"); },
       input("why", `Due time in ${timezone}`, stamp(at, timezone)), h("button", "Explain"))));

@@ -122,7 +122,7 @@ export function causeOf({ reason, advice, execution_id: id }, run) {
 
 async function readDetails(name, runId) {
   const [job, run] = await Promise.all([
-    getOptional(`${path("jobs", name)}?fields=${SCOPE_KEYS},note`), readRun(name, runId),
+    getOptional(`${path("jobs", name)}?fields=${SCOPE_KEYS},note,params`), readRun(name, runId),
   ]);
   return { job, run };
 }

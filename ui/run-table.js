@@ -8,7 +8,8 @@ import { away, jobLink, moment, runPath, short, span, time, withLocalTime } from
 
 /** The part of a query that asks for what the table shows. */
 export const RUN_FIELDS = "output_size_limit=0&fields=id,job_name,node_name,group,state,trigger,"
-  + "scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,skipped_count,attempt";
+  + "scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,skipped_count,attempt,"
+  + "nothing_to_do";
 const STATES_WITHOUT_START = ["claimed", "queued", "starting", "missed", "skipped"];
 
 /**
@@ -56,6 +57,7 @@ export const stateOf = (run) => (run.unknown_since ? "unknown" : run.state);
 export function hasStarted(run) {
   // A run can be killed while it waits. Only then does it have a reason.
   if (stateOf(run) === "terminating") return !run.reason;
+  if (run.nothing_to_do) return true;
   return Boolean(run.node_name) && !STATES_WITHOUT_START.includes(run.state);
 }
 

@@ -3,7 +3,7 @@
 import { get, getOptional, getRuns, path } from "./api.js";
 import { card, facts, h, lasting } from "./dom.js";
 import { forgetButton, killButton, rerunButton } from "./job-actions.js";
-import { commandOf } from "./job-facts.js";
+import { commandOf, paramChips } from "./job-facts.js";
 import { outputPanel } from "./output.js";
 import {
   canRerun, duration, explainLink, hasStarted, isOpen, reasonOf, stateOf,
@@ -52,7 +52,9 @@ export function runView(name, id) {
       return [
         banner(stateOf(run), h("b", sentence(words(stateOf(run)))), " ", sentence(reasonOf(run))),
         h("div.card", { key: "facts" }, facts(runFacts(run), "figures"),
-          run.node_name && facts([["Command", executed(run, job, definition)]])),
+          run.node_name && facts([
+            ["Command", executed(run, job, definition)], ["Parameters", paramChips(run.params)],
+          ])),
         run.node_name
           && columns(siblings.length > 1 && siblingList(run, siblings), output.render()),
       ];
@@ -90,6 +92,7 @@ function executed(run, job, definition) {
 
 const runFacts = (run) => [
   ["Due", exactTime(run.scheduled_for)],
+  ["Parent was due", run.parent_scheduled_for && exactTime(run.parent_scheduled_for)],
   ["Started", hasStarted(run) && exactTime(run.started_at)],
   ["Duration", duration(run)],
   ["Node", run.node_name],

@@ -276,8 +276,13 @@ impl Editor {
     }
 
     /// Refuses a job of a user, unless the scope names that user, or the policy of this node's
-    /// launcher leaves that user to the role `write`.
+    /// launcher leaves that user to the role `write`. A unit may run as any user.
     fn check_user(&self, view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
+        if !spec.unit.is_empty() {
+            let error =
+                ApiError::new(ErrorCode::Forbidden, "a job with a unit needs the role admin");
+            return Err(error.in_field("unit").of_job(&*spec.name));
+        }
         let user = &spec.run_as_user;
         if user.is_empty() || self.scope.user() == Some(user) || view.host.any_writer.contains(user)
         {

@@ -83,6 +83,7 @@ use bellwether_base::time::{Mono, Now};
 use bellwether_core::audit::{AuditQuery, NodeAction};
 use bellwether_core::cron::Zones;
 use bellwether_core::job::NotificationRule;
+use bellwether_core::job::fields::value::Texts;
 use bellwether_core::run::dispatch::Dispatch;
 use bellwether_core::run::session::Sessions;
 use bellwether_core::schedule::Scheduler;
@@ -413,7 +414,9 @@ pub fn applied(view: &ApiView<'_>, lock: &ChangeKey, then: OnApplied, group: Ind
 /// # Errors
 /// A message that says why the job can't run at the moment.
 pub fn claim_manually(view: &ApiView<'_>, job: &Job) -> Result<Record, String> {
-    trigger::claim_manually(view, job, false).map(Record::Claim).map_err(|error| error.message)
+    trigger::claim_manually(view, job, false, Texts::new())
+        .map(Record::Claim)
+        .map_err(|error| error.message)
 }
 
 /// The response of a node that has left the cluster: the members as this node last knew them.

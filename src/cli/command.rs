@@ -276,12 +276,14 @@ impl Opt {
             ("run_as_user", _) => Self::value("user", "USER").alias(name),
             ("shell", _) => Self::value(name, "SHELL"),
             (_, "false") => Self::flag(name),
-            (_, "{}" | "[]") => {
-                Self { repeats: true, ..Self::value(name, "KEY=VALUE").kind(Kind::Part) }
-            }
+            (_, "{}") | ("notify", _) => Self::value(name, "KEY=VALUE").kind(Kind::Part).repeated(),
             _ => Self::value(name, "VALUE"),
         };
         Self { job_key: Some(field.key), ..option }
+    }
+
+    pub(super) const fn repeated(self) -> Self {
+        Self { repeats: true, ..self }
     }
 
     pub(super) const fn short(self, letter: char) -> Self {

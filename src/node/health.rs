@@ -230,7 +230,7 @@ mod tests {
     use bellwether_consensus::cluster::{Append, EntryId, Envelope, Message};
     use bellwether_core::job::Spec;
     use bellwether_core::store::{
-        Claim, Ending, FinalState, Finished, FireTrigger, Reason, Record, Servers,
+        Claim, Ending, FinalState, Finished, FireTrigger, Inputs, Reason, Record, Servers,
     };
     use bellwether_http::Method;
 
@@ -508,7 +508,16 @@ mod tests {
         let clock_era = 0;
         let trigger = FireTrigger::Schedule;
         let targets = vec![me];
-        let claim = Claim { job, version, due, clock_era, trigger, targets, parent: None };
+        let claim = Claim {
+            job,
+            version,
+            due,
+            clock_era,
+            trigger,
+            targets,
+            parent: None,
+            inputs: Inputs::default(),
+        };
         let run = RunId { group: Index(5), node: me, attempt: 1 };
         let ending = Ending::decided(FinalState::Failed, Reason::Untraceable, RELEASE);
         records.extend([

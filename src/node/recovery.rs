@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::fault::{InjectedFault, is_injected};
-use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Now;
 use bellwether_consensus::journal::Hard;
 use bellwether_core::cron::Zones;
@@ -154,7 +154,7 @@ impl Recovery {
                 self.end_retry(run);
                 continue;
             }
-            let open = self.state.open_runs().find(|&(run, _)| !self.state.is_queued(run));
+            let open = self.state.open_runs().find(|&(run, job)| self.may_have_started(job, run));
             let Some((run, job)) = open else { return };
             let (ending, tail) = ends.remove(&run).unwrap_or((lost, Vec::new()));
             let mut report = Finished { run, ending, tail };
@@ -162,6 +162,14 @@ impl Recovery {
             self.lost_runs += u64::from(report.ending.end == FinalState::Lost);
             self.add(Record::Finished(report));
         }
+    }
+
+    /// Whether the open `run` may have got a process. A missing record may have released it.
+    fn may_have_started(&self, job: JobId, run: RunId) -> bool {
+        let Some(run) = self.state.fire(job, run.group).and_then(|fire| fire.run(run)) else {
+            return false;
+        };
+        !run.is_queued() || run.awaits_offset() && run.not_before <= Some(self.now.wall)
     }
 
     /// Opens the next attempt after the failed `run`, so that the history shows that it may have
@@ -192,9 +200,9 @@ impl Recovery {
 mod tests {
     use bellwether_base::ident::{ClusterId, Epoch, Index, JobId, Lineage, StoreId};
     use bellwether_core::cron::Zone;
-    use bellwether_core::job::fields::success_codes::SuccessCodes;
+    use bellwether_core::job::fields::exit_codes::ExitCodes;
     use bellwether_core::job::{Executor, Spec};
-    use bellwether_core::store::{Claim, FireTrigger, Overlap};
+    use bellwether_core::store::{Claim, FireTrigger, Inputs, Overlap};
 
     use super::*;
     use crate::testing::{at, every_second, node_id, records_of};
@@ -216,7 +224,16 @@ mod tests {
         let clock_era = 0;
         let trigger = FireTrigger::Manual;
         let parent = None;
-        Record::Claim(Claim { job, version, due, clock_era, trigger, targets, parent })
+        Record::Claim(Claim {
+            job,
+            version,
+            due,
+            clock_era,
+            trigger,
+            targets,
+            parent,
+            inputs: Inputs::default(),
+        })
     }
 
     /// The state after the claim of [`run`] and the records `more`.
@@ -287,7 +304,7 @@ mod tests {
     #[test]
     fn an_end_from_the_runs_log_is_judged_by_the_definition_of_its_job() {
         use FinalState::{Failed, Succeeded};
-        let codes = |codes| SuccessCodes::parse(codes).unwrap();
+        let codes = |codes| ExitCodes::parse(codes).unwrap();
         let command = |list| Spec { success_codes: codes(list), ..every_second() };
         let request = Spec {
             executor: Executor::Http,

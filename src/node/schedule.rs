@@ -84,6 +84,7 @@ impl Schedule {
             | StateChange::Ended(..)
             | StateChange::Retried(..)
             | StateChange::Moved(..)
+            | StateChange::Released(..)
             | StateChange::Killed(..)
             | StateChange::Cleared(_)
             | StateChange::Silenced(_)

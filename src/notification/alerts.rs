@@ -183,21 +183,19 @@ fn ended_misses(state: &State, id: JobId, rules: &[NotificationRule]) -> Vec<(Jo
     ended
 }
 
-/// Whether `job` has succeeded on all its nodes after the miss at `since`. For the health of the
-/// job, those on which it did not start do not count.
+/// Whether `job` has succeeded, or had nothing to do, on all its nodes after the miss at `since`.
+/// For the health of the job, those on which it did not start do not count.
 fn has_made_good(job: &Job, since: Wall) -> bool {
-    if job.counts().last_success < Some(since) {
-        return false;
-    }
-    let is_good = |due: DueTime<'_>| {
-        due.outcome() == Some(FinalState::Succeeded) && due.finished() >= Some(since)
-    };
-    let counts = |due: &DueTime<'_>| due.outcome().is_some_and(|end| end != FinalState::Skipped);
-    let mut ended = job.due_times().filter(counts);
     // Without a history, the counts are all that is known.
-    job.facts.keep == 0
-        || ended.next().is_some_and(is_good)
-        || ended.take_while(|due| due.at.wall() > since).any(is_good)
+    if job.facts.keep == 0 {
+        return job.counts().last_success >= Some(since);
+    }
+    let is_good = |due: DueTime<'_>| due.is_done() && due.finished() >= Some(since);
+    let counts = |due: &DueTime<'_>| {
+        due.is_done() || due.outcome().is_some_and(|end| end != FinalState::Skipped)
+    };
+    let mut ended = job.due_times().filter(counts);
+    ended.next().is_some_and(is_good) || ended.take_while(|due| due.at.wall() > since).any(is_good)
 }
 
 impl Examined<'_> {

@@ -226,7 +226,7 @@ impl<'a> NotificationFacts<'a> {
             | NotificationKind::Output
             | NotificationKind::Silent => {
                 // A retry that did not start is no attempt.
-                let unstarted = self.ending().is_some_and(|it| !it.end.may_have_started());
+                let unstarted = self.ending().is_some_and(|it| !it.was_tried());
                 let attempt = self.execution.map(|execution| execution.run.attempt);
                 let tries = match attempt.map(|last| last.saturating_sub(unstarted.into())) {
                     Some(attempt @ 2..) => format!(", at attempt {attempt}"),
@@ -326,6 +326,7 @@ impl<'a> NotificationFacts<'a> {
             (FinalState::TimedOut, ..) => "timed out".into(),
             (FinalState::Killed, ..) => "killed".into(),
             (FinalState::Lost, ..) => LOST.into(),
+            _ if ending.is_idle() => "nothing to do".into(),
             (FinalState::Skipped | FinalState::Missed, ..) => "did not start".into(),
             (FinalState::Succeeded, ..) => "failed".into(),
         }

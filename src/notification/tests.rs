@@ -16,9 +16,9 @@ use bellwether_core::cron::civil::parse_rfc3339;
 use bellwether_core::job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
 use bellwether_core::schedule::{Scheduler, earliest_start, timing};
 use bellwether_core::store::{
-    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, MemberState,
-    Notification, NotificationChanges, Operation, Overlap, Reason, Record, Servers, Skip,
-    SkipReason, State, StateChange, node_subject,
+    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Inputs, JobPut, Member,
+    MemberState, Notification, NotificationChanges, Operation, Overlap, Reason, Record, Servers,
+    Skip, SkipReason, State, StateChange, node_subject,
 };
 
 use super::*;
@@ -120,6 +120,7 @@ impl World {
             trigger: FireTrigger::Manual,
             targets: vec![node()],
             parent: None,
+            inputs: Inputs::default(),
         };
         let run =
             RunId { group: self.apply(started, Record::Claim(claim)), node: node(), attempt: 1 };
@@ -336,6 +337,7 @@ fn each_notification_about_a_rerun_names_its_due_time() {
         trigger: FireTrigger::Rerun,
         targets: vec![node()],
         parent: None,
+        inputs: Inputs::default(),
     };
     let run = RunId { group: world.apply(NOW, Record::Claim(claim)), node: node(), attempt: 1 };
     for kind in [Failure, Recovery, Missed, Long, Start, Success, Output, Reminder] {
@@ -885,8 +887,7 @@ fn a_failure_is_told_whenever_it_ends_and_only_a_later_success_ends_its_alert() 
                         clock_era: world.state.clock_era(),
                         trigger,
                         targets: vec![node()],
-                        parent: None,
-                    };
+                        parent: None, inputs: Inputs::default() };
                     groups.push(world.apply(NOW, Record::Claim(claim)));
                 }
                 [how, claim, time] => {
@@ -934,6 +935,7 @@ fn a_lost_run_is_told_unless_it_is_the_failure_that_is_told() {
             trigger: FireTrigger::Manual,
             targets: targets.clone(),
             parent: None,
+            inputs: Inputs::default(),
         };
         let group = world.apply(NOW, Record::Claim(claim));
         for (node, end) in targets.into_iter().zip([other, FinalState::Lost]) {

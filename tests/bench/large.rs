@@ -13,7 +13,7 @@ use bellwether::journal::{
 };
 use bellwether::schedule::timing;
 use bellwether::store::{
-    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Record, SCHEMA,
+    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Inputs, JobPut, Record, SCHEMA,
     Servers, State,
 };
 use bellwether::time::{Second, Wall};
@@ -434,6 +434,7 @@ pub(crate) fn add_run(state: &mut State, job: JobId, end: FinalState) {
         trigger: FireTrigger::Manual,
         targets: vec![node()],
         parent: None,
+        inputs: Inputs::default(),
     };
     let group = apply(state, Record::Claim(claim));
     let at = now().wall();

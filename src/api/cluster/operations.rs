@@ -14,7 +14,7 @@ use bellwether_core::run::ORDERS_END_AFTER;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::store::{
     Execution, Finished, Impairment, Job, Killed, Member, MemberState, Operation,
-    PAUSE_NOTE_MAX_BYTES, Reason, RunState,
+    PAUSE_NOTE_MAX_BYTES, Queue, Reason, RunState,
 };
 use bellwether_http::Response;
 
@@ -167,7 +167,8 @@ pub(crate) fn pause(call: &Call<'_>) -> Handled {
     };
     let current = paused.map(|paused| terms(&paused.note, paused.until));
     let wanted = terms(&note, until);
-    let queued = state.open_runs().filter(|&(run, _)| state.is_queued(run)).count();
+    let stays = |run| state.queue_of(run).is_some_and(|queue| queue != Queue::Offset);
+    let queued = state.open_runs().filter(|&(run, _)| stays(run)).count();
     let warnings =
         |first: Option<String>| JsonStr::all(first.into_iter().chain(about_queued(queued, None)));
     if let Some(current) = current

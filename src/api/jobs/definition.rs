@@ -11,7 +11,7 @@ use bellwether_core::job::format::file::FileJob;
 use bellwether_core::job::{Context, Draft, Mode, Spec};
 use bellwether_core::json;
 use bellwether_core::run::tracking;
-use bellwether_core::schedule::fits;
+use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::Member;
 use bellwether_http::Response;
 
@@ -115,12 +115,12 @@ pub(super) fn known_body(call: &Call<'_>, known: &[Param]) -> Result<Map<String,
 /// nodes are not known.
 pub(crate) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     if let Some(refusal) = view.host.refusal_of_job(spec)
-        && view.state.member(view.me).is_some_and(|me| fits(me, &spec.tags))
+        && view.state.member(view.me).is_some_and(|me| is_node_of(me, spec))
     {
         return Some(format!("the job would fail on {}: {refusal}", view.node_name));
     }
     let key = spec.limits.run.needs_cgroup()?;
-    let targets = view.state.members().filter(|node| fits(node, &spec.tags));
+    let targets = view.state.members().filter(|node| is_node_of(node, spec));
     let has_none =
         |node: &&Member| tracking::method_of(node).is_some_and(|it| it != Tracking::Cgroup);
     let node = &targets.filter(has_none).min_by_key(|node| &node.name)?.name;

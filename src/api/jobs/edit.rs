@@ -7,8 +7,9 @@ use serde_json::Map;
 use bellwether_base::ident::{Index, check_job_name};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::{self, moment::Direction};
+use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
-use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, SET_KEY, check_chain};
+use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, Queue, SET_KEY, check_chain};
 use bellwether_http::Response;
 
 use super::definition::{
@@ -240,7 +241,9 @@ fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> 
     }
     let is_edited = !stored.facts.disabled && *stored.spec != *put.spec;
     if new.disabled || is_edited {
-        warnings.extend(about_queued(stored.queued_runs().count(), Some(&stored.name)));
+        let is_cancelled = |run| new.disabled && view.state.queue_of(run) == Some(Queue::Offset);
+        let queued = stored.queued_runs().filter(|&run| !is_cancelled(run)).count();
+        warnings.extend(about_queued(queued, Some(&stored.name)));
     }
     warnings
 }
@@ -281,7 +284,7 @@ fn unchanged(
     then.is_unchanged = true;
     let lock = ChangeKey::Job(job.name.to_string());
     if then.run_once == RunOnce::Wanted {
-        match claim_manually(call.view, job, false) {
+        match claim_manually(call.view, job, false, Texts::new()) {
             Ok(claim) => {
                 then.run_once = RunOnce::Done;
                 return call.change(lock, Change::Claim(claim), OnApplied::Stored(then));

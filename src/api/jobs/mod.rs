@@ -15,6 +15,7 @@ pub(super) mod expiry;
 pub(super) mod locks;
 pub(super) mod node_files;
 pub(super) mod notify;
+pub(crate) mod offsets;
 pub(super) mod preview;
 pub(super) mod recipients;
 pub(super) mod render;

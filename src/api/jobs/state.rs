@@ -5,7 +5,7 @@
 
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::format::canonical::disabled_reason;
-use bellwether_core::schedule::{JobHealth, RecentRuns, fits, replaced_in_a_row};
+use bellwether_core::schedule::{JobHealth, RecentRuns, is_node_of, replaced_in_a_row};
 use bellwether_core::store::{Execution, FinalState, Fire, Job, SkipReason};
 
 use super::stored::stored_spec;
@@ -90,9 +90,9 @@ pub(crate) fn unaccounted_since(view: &ApiView<'_>) -> Wall {
 
 /// The name of a node that could run `job` if it were not drained.
 pub(crate) fn drained_node<'a>(view: &ApiView<'a>, job: &Job) -> Option<&'a str> {
-    let tags = stored_spec(job).ok()?.tags;
+    let spec = stored_spec(job).ok()?;
     let mut drained = view.state.members().filter(|member| view.state.is_drained(member.id));
-    drained.find(|member| fits(member, &tags)).map(|member| &*member.name)
+    drained.find(|member| is_node_of(member, &spec)).map(|member| &*member.name)
 }
 
 /// The state `name`, of which one execution is the example.
@@ -200,7 +200,7 @@ fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -
 fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> JobState {
     let name = JobStateName::Late;
     let newest = job.due_times().find(|due| !due.is_open());
-    let unsuccessful = newest.filter(|due| due.outcome() != Some(FinalState::Succeeded));
+    let unsuccessful = newest.filter(|due| !due.is_done());
     let mut state = JobState { state: name.into(), ..JobState::default() };
     if replaced_in_a_row(job).is_some() {
         state.reason = "each run is replaced by the next one before it ends".into();

@@ -3,28 +3,36 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_base::ident::{Index, JobId, NodeId};
+use serde_json::Value;
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::text::quoted;
 use bellwether_base::time::Second;
-use bellwether_core::job::{Feature, Spec};
+use bellwether_core::job::fields::params::read_values;
+use bellwether_core::job::fields::value::Texts;
+use bellwether_core::job::{Feature, RunOn, Spec, SpecReader};
 use bellwether_core::run::dispatch::BY_HAND_MAX;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
-    NODES_WITHIN, NodeReach, TargetChoice, choose_targets, fits, wanted_nodes, why_no_node,
+    NODES_WITHIN, NodeReach, TargetChoice, choose_targets, is_node_of, nodes_after_parent,
+    wanted_nodes, why_no_node,
 };
 use bellwether_core::store::{
-    Claim, FireTrigger, Job, Overlap, Reason, RunState, State, TARGETS_MAX,
+    Claim, DueTime, FireTrigger, Inputs, Job, Origin, Overlap, Queue, Reason, RunState, SkipEntry,
+    State, TARGETS_MAX,
 };
 use bellwether_http::{Body, Response};
 
+use super::definition::{known_body, optional_object};
 use super::stored::stored_spec;
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::response::etag::check_version;
 use crate::response::group::with_group;
 use crate::response::stream::{ExecutionItem, Items, ResponseStream};
 use crate::router::call::bad_query;
-use crate::router::params::{FORCE, WAIT};
+use crate::router::params::{FORCE, PARAMS, WAIT};
 use crate::runs::render::Style;
-use crate::{ApiView, Call, Handled, Scope};
+use crate::{ApiView, Call, Handled, Scope, conflict};
 
 /// The longest time that a client can wait for the end of a run.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
@@ -34,8 +42,20 @@ pub(crate) fn run(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     check_version(call, Some(job))?;
     let force = call.has(&FORCE);
-    let claim = claim_manually(call.view, job, force)?;
+    let given = given_params(call, job).map_err(|error| error.of_job(&*job.name))?;
+    let claim = claim_manually(call.view, job, force, given)?;
     Ok(call.claim(job, claim))
+}
+
+/// The values of parameters in the body. Dkron's clients send any body, so its other content is an
+/// error only for a job with parameters.
+fn given_params(call: &Call<'_>, job: &Job) -> Result<Texts, ApiError> {
+    let keys = if SpecReader::new(&job.spec).params().is_default() {
+        optional_object(call).unwrap_or_default()
+    } else {
+        known_body(call, &[PARAMS])?
+    };
+    Ok(read_values(keys.get(PARAMS.key).unwrap_or(&Value::Null))?)
 }
 
 /// How a client waits for the end of a run.
@@ -98,7 +118,8 @@ pub(crate) struct Rerun {
     pub(crate) settled: Option<BTreeSet<NodeId>>,
 }
 
-/// The claim of a manual run of `job`.
+/// The claim of a manual run of `job` with the `given` values of parameters. A child follows the
+/// last success of its parent.
 ///
 /// # Errors
 /// Those of [`claim_rerun`]; and if the job forbids overlapping runs and a run is open or will be
@@ -107,34 +128,64 @@ pub(crate) fn claim_manually(
     view: &ApiView<'_>,
     job: &Job,
     force: bool,
+    given: Texts,
 ) -> Result<Claim, ApiError> {
-    check_not_paused(view, force)
-        .and_then(|()| check_alone(view, job))
-        .and_then(|()| claim(view, job, None))
-        .map_err(|error| error.of_job(&*job.name))
+    let claimed = || {
+        let params = stored_spec(job)?.params.values(given)?;
+        check_not_paused(view, force)?;
+        check_alone(view, job)?;
+        let parent_due = origin(view.state, job, None).map(|origin| origin.due);
+        claim(view, job, None, Inputs::new(params, parent_due))
+    };
+    claimed().map_err(|error: ApiError| error.of_job(&*job.name))
+}
+
+/// The newest success of the parent of `job`, or the newest one before `skip`.
+pub(crate) fn origin(state: &State, job: &Job, skip: Option<&SkipEntry>) -> Option<Origin> {
+    let parent = state.job_named(&job.timing.parent)?;
+    state.supports(Feature::Inputs).then(|| parent.last_origin(skip))?
+}
+
+/// The inputs that `due` had, as far as the job still has its parameters.
+fn repeated_inputs(state: &State, job: &Job, due: &DueTime<'_>) -> Result<Inputs, ApiError> {
+    if !state.supports(Feature::Inputs) {
+        return Ok(Inputs::default());
+    }
+    let params = stored_spec(job)?.params;
+    let former = job.inputs_of(due).cloned().unwrap_or_default();
+    let mut given = former.params().clone();
+    given.retain(|name, _| params.0.contains_key(name));
+    let values = params.values(given).map_err(|error| {
+        conflict(&format!("the job no longer takes the values of that run: {error}"))
+    })?;
+    let skipped = || origin(state, job, Some(due.skip?)).map(|origin| origin.due);
+    Ok(Inputs::new(values, former.parent_due.or_else(skipped)))
 }
 
 /// The claim of a rerun of `job`.
 ///
 /// # Errors
-/// If the cluster is paused and `force` is false; if too many runs wait for their nodes or for the
-/// lock; if no node may run the job; or if too few of these nodes are reachable.
+/// If a parameter has no allowed value; if the cluster is paused and `force` is false; if too many
+/// runs wait for their nodes or for the lock; if no node may run the job; or if too few of these
+/// nodes are reachable.
 pub(crate) fn claim_rerun(
     view: &ApiView<'_>,
     job: &Job,
     force: bool,
-    due: Second,
+    due: &DueTime<'_>,
     rerun: &Rerun,
 ) -> Result<Claim, ApiError> {
-    let claim = check_not_paused(view, force).and_then(|()| claim(view, job, Some(rerun)));
+    let claim = check_not_paused(view, force)
+        .and_then(|()| repeated_inputs(view.state, job, due))
+        .and_then(|inputs| claim(view, job, Some(rerun), inputs));
     let mut claim = claim.map_err(|error| error.of_job(&*job.name))?;
     if view.state.supports(Feature::Outcomes) {
         let spec = stored_spec(job)?;
-        let drained = drained_nodes(view.state, &spec, due, rerun, claim.targets.len());
+        let drained = drained_nodes(view.state, &spec, due.at, rerun, claim.targets.len());
         claim.targets.extend(drained);
         claim.targets.sort_unstable();
     }
-    Ok(Claim { due: Some(due), ..claim })
+    Ok(Claim { due: Some(due.at), ..claim })
 }
 
 /// The drained nodes that owe the work of `rerun`, and whose place none of its `found` nodes takes.
@@ -153,7 +204,7 @@ fn drained_nodes(
         rerun.nodes.contains(&node) && state.is_drained(node)
             || rerun.is_whole && state.is_drained_after(node, due)
     };
-    let drained = state.members().filter(|it| is_owed(it.id) && fits(it, &spec.tags));
+    let drained = state.members().filter(|it| is_owed(it.id) && is_node_of(it, spec));
     drained.map(|it| it.id).take(wanted.saturating_sub(found)).collect()
 }
 
@@ -191,7 +242,8 @@ fn check_alone(view: &ApiView<'_>, job: &Job) -> Result<(), ApiError> {
     if job.facts.overlap != Overlap::Forbid {
         return Ok(());
     }
-    let what = if let Some(run) = job.open_runs().next() {
+    let hinders = |run: &RunId| view.state.queue_of(*run) != Some(Queue::Offset);
+    let what = if let Some(run) = job.open_runs().find(hinders) {
         format!("the run {} is open", execution_id(view.state, run))
     } else if let Some(run) = job.owed_retries().next() {
         format!("the run {} is retried", execution_id(view.state, run))
@@ -201,7 +253,12 @@ fn check_alone(view: &ApiView<'_>, job: &Job) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::Overlap, format!("{what}, and the job forbids two at once")))
 }
 
-fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Claim, ApiError> {
+fn claim(
+    view: &ApiView<'_>,
+    job: &Job,
+    rerun: Option<&Rerun>,
+    inputs: Inputs,
+) -> Result<Claim, ApiError> {
     if view.leads.is_some_and(|leads| !leads.dispatch.has_room_for_manual()) {
         let message =
             format!("{BY_HAND_MAX} manual runs are waiting to start; try again in a moment");
@@ -227,7 +284,16 @@ fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Claim, 
     }
     let due = None;
     let clock_era = view.state.clock_era();
-    Ok(Claim { job: job.id, version: job.version, due, clock_era, trigger, targets, parent: None })
+    Ok(Claim {
+        job: job.id,
+        version: job.version,
+        due,
+        clock_era,
+        trigger,
+        targets,
+        parent: None,
+        inputs,
+    })
 }
 
 /// The nodes for a requested fire of `job`; at least one.
@@ -236,7 +302,7 @@ fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<N
     let sessions = view.leads.map(|leads| leads.sessions);
     let is_reachable = |node| sessions.is_some_and(|all| all.is_responsive(node, view.now.mono));
     let TargetChoice { targets, missing } = choose(view.state, job, &spec, rerun, &is_reachable);
-    let why = why_no_node(view.state, &spec.tags, &is_reachable);
+    let why = why_no_node(view.state, &spec, &is_reachable);
     // Nodes need a few seconds to reconnect to a new leader. After that time, the run starts on the
     // reachable nodes without the others.
     let age = sessions.map(|all| all.age(view.now.mono).as_secs());
@@ -254,6 +320,11 @@ fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<N
     }
     let message = if !why.is_empty() {
         format!("no node can run this job: {why}")
+    } else if spec.run_on == RunOn::Parent {
+        let parent = quoted(&spec.parent_job);
+        format!(
+            "the job runs where {parent} has succeeded, and no such node is known; run that job"
+        )
     } else if rerun.is_some_and(|rerun| !rerun.is_whole) {
         "the node on which it lacks a success is drained, removed or no longer a node of the job, \
          and no other node is known to lack a result"
@@ -273,6 +344,10 @@ fn choose(
     rerun: Option<&Rerun>,
     is_reachable: NodeReach<'_>,
 ) -> TargetChoice {
+    if spec.run_on == RunOn::Parent && rerun.is_none() {
+        let nodes = origin(state, job, None).map(|origin| origin.nodes).unwrap_or_default();
+        return TargetChoice { targets: nodes_after_parent(state, spec, &nodes), missing: 0 };
+    }
     let salt = state.applied().0 as i64;
     let all = choose_targets(state, spec, job.id, salt, is_reachable);
     let Some(Rerun { nodes, is_whole, settled }) = rerun else { return all };
@@ -286,7 +361,7 @@ fn choose(
     let wanted = if *is_whole {
         all.targets.len() + all.missing
     } else if spec.runs_on_each() {
-        let is_kept = |node: NodeId| state.member(node).is_some_and(|it| fits(it, &spec.tags));
+        let is_kept = |node: NodeId| state.member(node).is_some_and(|it| is_node_of(it, spec));
         targets.len() + nodes.iter().filter(|node| !is_kept(**node)).count()
     } else {
         nodes.len().min(all.targets.len() + all.missing)

@@ -9,6 +9,7 @@ mod moment;
 pub(crate) mod reply;
 
 use crate::cluster::health::{NO_COMMIT, why_no_commit};
+use crate::jobs::offsets;
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::runs::render::HistoryEntry;
@@ -233,6 +234,7 @@ impl WhyQuestion<'_> {
             schedule: self.in_force().map(|valid| valid.timing.schedule.clone()),
             next: scheduler.next_due(self.job, now).map(Second::wall),
             next_run: scheduler.next_run(state, self.job, now).map(Second::wall),
+            offsets: offsets::of(self.view, self.job, usize::MAX),
         }
     }
 

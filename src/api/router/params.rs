@@ -327,3 +327,8 @@ const fn all_and_states() -> [&'static str; ExecutionState::WORDS.len() + 1] {
     }
     all
 }
+pub(crate) const PARAMS: Param = Param {
+    key: "params",
+    kind: ParamKind::Texts,
+    help: "The values of parameters of the job, by name",
+};

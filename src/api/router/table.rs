@@ -16,9 +16,10 @@ use super::params::{
     COUNT, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
     ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
     JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT,
-    NAME, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL,
-    PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE,
-    SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
+    NAME, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARAMS,
+    PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
+    SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, VERSION,
+    WAIT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -80,8 +81,11 @@ fn jobs_routes() -> Vec<Route> {
     let sets = |path, handler, keys| {
         changes(Post, path, Role::Write, ReplyBody::Job, handler).with(BodyKind::Keys(keys))
     };
-    let runs =
-        |path| changes(Post, path, Role::Run, ReplyBody::Run, trigger::run).takes(&[FORCE, WAIT]);
+    let runs = |path| {
+        changes(Post, path, Role::Run, ReplyBody::Run, trigger::run)
+            .takes(&[FORCE, WAIT])
+            .with(BodyKind::Keys(&[PARAMS]))
+    };
     let results = json::<Vec<NotifyResult<'_>>>("the delivery result for each recipient");
     let ended = json::<Vec<DueTimeOutcome>>("the outcomes");
     let reason = json::<Explanation<'_>>("why the job did or did not run");

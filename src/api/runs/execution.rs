@@ -6,7 +6,8 @@ use std::time::Duration;
 use bellwether_base::ident::Index;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil;
-use bellwether_core::store::{Ending, FinalState, Skip};
+use bellwether_core::job::fields::params::ParamValues;
+use bellwether_core::store::{Ending, FinalState, Inputs, Skip};
 
 use super::reason::start_errno;
 use crate::types::{Execution, ExecutionState, SkippedCount};
@@ -33,6 +34,7 @@ pub(super) struct ExecutionFacts<'a> {
     pub(super) output: Cow<'a, [u8]>,
     pub(super) reason: Cow<'a, str>,
     pub(super) job_version: Option<u64>,
+    pub(super) inputs: Option<&'a Inputs>,
     pub(super) skipped: Option<&'a Skip>,
     /// When the process gets SIGKILL, if a user has killed the run.
     pub(super) kill_at: Option<Wall>,
@@ -79,12 +81,15 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             output_bytes,
             reason: run.reason.into(),
             job_version: run.job_version,
+            params: ParamValues(run.inputs.map(|it| it.params().clone()).unwrap_or_default()),
+            parent_scheduled_for: run.inputs.and_then(|it| it.parent_due),
             errno: run.ending.as_ref().and_then(start_errno),
             skipped_from: run.skipped.map(|skip| skip.first.wall()),
             skipped_count: run.skipped.map(skipped_count),
             kill_at: run.kill_at,
             unknown_since: run.unknown_since,
             held_up: run.held_up,
+            nothing_to_do: run.ending.is_some_and(|ending| ending.is_idle()),
             job_deleted: run.job_deleted,
             reachable: run.contact.map(|contact| contact.0),
             last_seen: run.contact.map(|contact| contact.1),
@@ -126,6 +131,7 @@ mod tests {
         output: Cow::Borrowed(b""),
         reason: Cow::Borrowed(""),
         job_version: None,
+        inputs: None,
         skipped: None,
         kill_at: None,
         unknown_since: None,

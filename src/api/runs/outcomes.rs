@@ -1,6 +1,7 @@
 //! Shows the [`DueTime`]s of a job, and tells which of its executions still stand.
 
 use std::cell::OnceCell;
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, RunId};
@@ -18,7 +19,11 @@ use crate::types::DueTimeOutcome;
 /// The execution that shows what has become of `due`: an open one, or else the worst result.
 pub(crate) fn decisive<'a>(due: &DueTime<'a>) -> Option<HistoryEntry<'a>> {
     let pending = runs_in(due, Role::Pending);
-    let pending = pending.max_by_key(|run| (run.run.is_open(), !has_succeeded(run)));
+    // Of the runs that wait for their offset, the next one says most.
+    let offset = |run: &Execution| run.run.awaits_offset().then(|| Reverse(run.recorded_start()));
+    let pending = pending.max_by_key(|run| {
+        (run.run.is_open(), offset(run).is_none(), offset(run), !has_succeeded(run))
+    });
     let run = pending.or(due.worst().map(|(run, _)| run));
     let skip = due.skip.map(|(index, wall, skip)| HistoryEntry::Skip(*index, *wall, skip));
     run.copied().map(HistoryEntry::Run).or(skip)

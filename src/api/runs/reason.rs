@@ -4,6 +4,7 @@
 
 use std::borrow::Cow;
 use std::rc::Rc;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -12,6 +13,7 @@ use bellwether_base::exec::order::{AbnormalEnd, StartStage};
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
 use bellwether_core::cron::civil::format_utc;
+use bellwether_core::cron::duration;
 use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::http;
 use bellwether_core::job::warnings::lasting;
@@ -218,6 +220,13 @@ const UNREACHABLE: &str = "cannot be reached";
 
 /// What an open run waits for.
 pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> Wait {
+    if execution.run.awaits_offset() {
+        let start = execution.recorded_start();
+        let offset = (start.second() - execution.due_second()).unsigned_abs();
+        let offset = duration::format(Duration::from_secs(offset));
+        let start = format_utc(start);
+        return Wait::ordinary(format!("spread starts it at {start}, {offset} after its due time"));
+    }
     if execution.run.is_queued() {
         let for_lock = holders::awaited(view, execution.id());
         let for_job = "it waits until another run of the job has ended";
@@ -299,6 +308,15 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::Replaced) => "it was replaced by a later run of the job".into(),
         Some(Reason::MemoryLimit) => of_end(AbnormalEnd::MemoryLimit),
         Some(Reason::OutOfMemory) => of_end(AbnormalEnd::OutOfMemory),
+        Some(Reason::ConditionFalse) => of_end(AbnormalEnd::ConditionFalse),
+        Some(Reason::AlreadyActive) => of_end(AbnormalEnd::AlreadyActive),
+        Some(Reason::SkipCode) => {
+            let code = ending.exit_code.unwrap_or_default();
+            format!("it exited with status {code}, which is among its skip_codes").into()
+        }
+        Some(Reason::Suspended) => {
+            "the job was disabled, or the cluster paused, before the offset of its node".into()
+        }
         Some(Reason::NodeRemoved) if ending.end == FinalState::Missed => {
             "its node was removed before it could start".into()
         }
@@ -363,6 +381,8 @@ fn of_end(how: AbnormalEnd) -> Cow<'static, str> {
              until they had ended",
             errno,
         ),
+        AbnormalEnd::ConditionFalse => "a condition of its unit is false".into(),
+        AbnormalEnd::AlreadyActive => "its unit was active already".into(),
         AbnormalEnd::LauncherStopped => "the launcher was stopped, and ended it".into(),
         AbnormalEnd::MemoryLimit => {
             "out of memory: it reached its limits.total_memory, and was killed".into()

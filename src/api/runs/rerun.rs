@@ -17,7 +17,7 @@ use super::render::HistoryEntry;
 use super::skipped::{not_rerun, scheduled};
 use super::{existing_job, find_named};
 use crate::error::{ApiError, ErrorCode, Remedy};
-use crate::jobs::trigger::{Rerun, claim_rerun, lacks_node, left_out_nodes};
+use crate::jobs::trigger::{Rerun, claim_rerun, lacks_node, left_out_nodes, origin};
 use crate::jobs::why::why_absent;
 use crate::response::etag::check_version;
 use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
@@ -138,7 +138,7 @@ fn add_lacking(
         let is_by_user = |it: Ending| it.end == FinalState::Killed && !it.is_replaced();
         plan.killed += u64::from(lacking.is_empty() && due.results().any(|(_, it)| is_by_user(it)));
         let Some(shown) = decisive(due).filter(|_| !lacking.is_empty()) else { continue };
-        let rerun = rerun_of(job, due, (&lacking, false));
+        let rerun = rerun_of(view, job, due, (&lacking, false));
         if *lacks.entry(rerun).or_insert_with_key(|rerun| lacks_node(view, job, rerun)) {
             plan.without_node += 1;
             if plan.without_node > RERUNS_MAX as u64 {
@@ -208,7 +208,7 @@ fn add_left_out(
     repeated: Repeated<'_, '_>,
     preview: &mut RerunPreview,
 ) {
-    for node in left_out_nodes(view, job, due.at, &rerun_of(job, due, repeated)) {
+    for node in left_out_nodes(view, job, due.at, &rerun_of(view, job, due, repeated)) {
         // Only its runs still have the name of a removed node.
         let name = match repeated.0.iter().find(|shown| shown.node() == Some(node)) {
             Some(shown) => node_of(view, shown),
@@ -311,8 +311,10 @@ fn last_second(at: Wall, form: Form) -> Second {
 /// The results of `due` that are no success: those whose work is certainly still wanted, and those
 /// that a user must name. A lost run may have succeeded, and other ends were intended.
 fn unsuccessful<'a>(job: &Job, due: &DueTime<'a>) -> (Results<'a>, Results<'a>) {
+    let has_success = due.success().is_some();
+    let is_wanted_again = |it: &Ending| it.end != FinalState::Succeeded && !has_success;
     let mut results = Vec::new();
-    for (execution, ending) in due.results().filter(|(_, it)| it.end != FinalState::Succeeded) {
+    for (execution, ending) in due.results().filter(|(_, it)| is_wanted_again(it)) {
         results.push((job.needs_rerun(&ending), HistoryEntry::Run(*execution)));
     }
     if due.worst().is_none()
@@ -355,8 +357,19 @@ fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDue
     FailedDueTime { scheduled_for: at.wall(), state, execution_id: id_of(view, shown).into() }
 }
 
-fn rerun_of(job: &Job, due: &DueTime<'_>, (repeated, is_whole): Repeated<'_, '_>) -> Rerun {
-    let nodes: BTreeSet<_> = repeated.iter().filter_map(HistoryEntry::node).collect();
+fn rerun_of(
+    view: &ApiView<'_>,
+    job: &Job,
+    due: &DueTime<'_>,
+    (repeated, is_whole): Repeated<'_, '_>,
+) -> Rerun {
+    let mut nodes: BTreeSet<_> = repeated.iter().filter_map(HistoryEntry::node).collect();
+    if job.runs_on_parent() {
+        if nodes.is_empty() && due.skip.is_some() {
+            nodes.extend(origin(view.state, job, due.skip).into_iter().flat_map(|it| it.nodes));
+        }
+        return Rerun { nodes, is_whole: false, settled: None };
+    }
     if is_whole || repeated.iter().any(|shown| shown.node().is_none()) {
         return Rerun { nodes, is_whole: true, settled: Some(BTreeSet::new()) };
     }
@@ -385,7 +398,7 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, repeated: Repeated<'_, '
         let message = format!("the run {} is lost, and may still be running", id_of(view, lost));
         return Err(refused(message).with_remedy(Remedy::Force));
     }
-    let claim = claim_rerun(view, job, force, due.at, &rerun_of(job, due, repeated))?;
+    let claim = claim_rerun(view, job, force, due, &rerun_of(view, job, due, repeated))?;
     Ok(call.claim(job, claim))
 }
 

@@ -14,6 +14,7 @@ use crate::index::ended_runs::{EndedRuns, RETRIED};
 use crate::index::job_lists::ListQuery;
 use crate::index::order::Snapshot;
 use crate::index::{Need, Pending};
+use crate::jobs::offsets;
 use crate::response::etag::Responder;
 use crate::response::fields::Fields;
 use crate::response::incremental;
@@ -151,7 +152,9 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
                 let count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
                 let next = Second(next).wall();
                 let job_name = (&*job.name).into();
-                objects.push(UpcomingJob { job_name, next, count }.to_json());
+                let offsets = offsets::of(view, job, offsets::NAMED_MAX);
+                budget.spend(offsets.as_ref().map_or(0, |offsets| offsets.count));
+                objects.push(UpcomingJob { job_name, next, count, offsets }.to_json());
             }
             jobs.next();
         }

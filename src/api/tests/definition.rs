@@ -4,7 +4,7 @@ use super::changes::upgraded;
 use super::*;
 use bellwether_base::rng::Rng;
 use bellwether_core::job::testing::random_spec;
-use bellwether_core::job::{RunTotals, Spec, render};
+use bellwether_core::job::{RunOn, RunTotals, Spec, render};
 use serde_json::{Value, json};
 
 /// A request with a job file as its body.
@@ -110,7 +110,8 @@ fn every_job_survives_its_file() {
     }
     for seed in 0..100 {
         let spec = random_spec(&mut Rng::new(seed));
-        let spec = Spec { name: "a".into(), parent_job: String::new(), ..spec };
+        let run_on = if spec.run_on == RunOn::Parent { RunOn::All } else { spec.run_on };
+        let spec = Spec { name: "a".into(), parent_job: String::new(), run_on, ..spec };
         let mut job = Vec::new();
         render(&spec.to_bytes(), &RunTotals::default(), &mut job);
         let job = String::from_utf8(job).unwrap();

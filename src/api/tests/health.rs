@@ -1,5 +1,6 @@
 //! Tests of what the API says about nodes that do not respond, and about the jobs that they block.
 
+use bellwether_core::store::Inputs;
 use serde_json::{Value, json};
 
 use bellwether_core::run::session::{SessionBody, SessionMessage};
@@ -89,7 +90,16 @@ fn claim(world: &mut World, name: &str, nodes: &[u32]) -> u64 {
     let clock_era = 0;
     let trigger = FireTrigger::Manual;
     let parent = None;
-    world.apply(Record::Claim(Claim { job, version, due, clock_era, trigger, targets, parent }));
+    world.apply(Record::Claim(Claim {
+        job,
+        version,
+        due,
+        clock_era,
+        trigger,
+        targets,
+        parent,
+        inputs: Inputs::default(),
+    }));
     world.state.applied().0
 }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use bellwether_core::schedule::NODES_WITHIN;
+use bellwether_core::store::Inputs;
 use serde_json::Value;
 
 #[test]
@@ -19,7 +20,7 @@ fn the_job_object_has_all_keys_of_both_dkron_versions() {
                notify expect warn_after note version created_at updated_at missed_count \
                recent failures_in_a_row disabled_reason success_codes secrets disabled_until \
                lock lock_slots lock_scope lock_timeout kill_leftovers run_as_uid source_file \
-               source_disabled";
+               source_disabled unit spread skip_codes params";
     let mut wanted: Vec<&str> =
         [seed, later, own].iter().flat_map(|words| words.split_whitespace()).collect();
     wanted.sort_unstable();
@@ -132,6 +133,7 @@ fn history() -> World {
             trigger: FireTrigger::Schedule,
             targets: vec![node(1)],
             parent: None,
+            inputs: Inputs::default(),
         })
     };
     let after = job.decided_until;
@@ -218,6 +220,7 @@ fn a_client_that_counts_executions_without_success_counts_only_failures() {
         trigger,
         targets,
         parent,
+        inputs: Inputs::default(),
     }));
     for (job, errors, missed) in [("a", 1, 3), ("b", 0, 1)] {
         for route in [format!("/v1/executions/{job}"), format!("/v1/jobs/{job}/executions")] {
@@ -285,6 +288,7 @@ fn overlaps_in_a_row_are_shown_as_one_skipped_execution() {
             trigger: FireTrigger::Schedule,
             targets: vec![node(1)],
             parent: None,
+            inputs: Inputs::default(),
         }));
     }
     let shown = "200 | X-Total-Count: 1 | ~ \"id\":\"6-skip\" | ~ \"success\":false | \
@@ -380,6 +384,7 @@ fn an_unregistered_node_is_shown_by_its_number() {
         trigger: FireTrigger::Manual,
         targets: vec![node(0xabc)],
         parent: None,
+        inputs: Inputs::default(),
     }));
     let list = world.body("GET /v1/jobs/a/executions", 200);
     let id = list[0]["id"].as_str().unwrap();

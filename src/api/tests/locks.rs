@@ -1,6 +1,6 @@
 //! Tests of locks: their definitions, and what the API says about holders and waiters.
 
-use bellwether_core::store::{LockMiss, Reason};
+use bellwether_core::store::{Inputs, LockMiss, Reason};
 
 use super::why::{hourly, pass, world};
 use super::*;
@@ -100,7 +100,16 @@ fn the_holder_is_named_for_a_due_time_that_was_skipped_behind_a_waiter() {
     let due = Some(world.now.wall.second());
     let trigger = FireTrigger::Schedule;
     let targets = vec![node(1)];
-    let claim = Claim { job, version, due, clock_era: 0, trigger, targets, parent: None };
+    let claim = Claim {
+        job,
+        version,
+        due,
+        clock_era: 0,
+        trigger,
+        targets,
+        parent: None,
+        inputs: Inputs::default(),
+    };
     world.apply(Record::Claim(claim));
     let named = "was open. That run is queued: it waits for the lock db, held by full";
     world.talk(&[("GET /v1/jobs/a/why?at=13:00", &format!("200 | ~ {named} | ! concurrency"))]);

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use bellwether_core::run::session::{RunReport, SessionBody, SessionMessage};
-use bellwether_core::store::{Operation, Retry};
+use bellwether_core::store::{Inputs, Operation, Retry};
 
 use super::*;
 
@@ -108,6 +108,7 @@ fn the_number_of_waiting_runs_that_users_have_started_is_limited() {
             trigger: FireTrigger::Manual,
             targets: targets.clone(),
             parent: None,
+            inputs: Inputs::default(),
         }));
         while world.dispatch.poll().is_some() {}
     }

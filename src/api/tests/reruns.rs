@@ -5,6 +5,7 @@ use super::*;
 use crate::runs::rerun::RERUNS_MAX;
 use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_core::run::session::{SessionBody, SessionMessage};
+use bellwether_core::store::Inputs;
 use bellwether_core::store::Operation;
 
 /// Claims the due time so many hours after noon on as many nodes as there are `ends`.
@@ -16,7 +17,16 @@ pub(super) fn fire(world: &mut World, hour: i64, ends: &[FinalState]) {
     let trigger = FireTrigger::Schedule;
     let targets = (1..=ends.len() as u32).map(node).collect();
     pass(world, 60 * hour);
-    let claim = Claim { job, version, due, clock_era: 0, trigger, targets, parent: None };
+    let claim = Claim {
+        job,
+        version,
+        due,
+        clock_era: 0,
+        trigger,
+        targets,
+        parent: None,
+        inputs: Inputs::default(),
+    };
     world.apply(Record::Claim(claim));
     let group = world.state.applied().0;
     for (on, end) in (1..).zip(ends) {
@@ -183,6 +193,7 @@ fn a_rerun_leaves_out_the_nodes_on_which_the_due_time_has_succeeded() {
         trigger,
         targets,
         parent: None,
+        inputs: Inputs::default(),
     }));
     world.end(world.state.applied().0, 2, Failed, b"");
     assert_eq!(rerun(&mut world, "rerun?at=14:00").1, [1], "only n1 can be reached");
@@ -492,7 +503,16 @@ fn of_the_fires_of_a_child_in_one_second_a_rerun_is_first_for_the_failed_one() {
             let trigger = FireTrigger::Parent;
             let targets = vec![node(1)];
             let parent = Some(parent);
-            let claim = Claim { job, version, due: None, clock_era: 0, trigger, targets, parent };
+            let claim = Claim {
+                job,
+                version,
+                due: None,
+                clock_era: 0,
+                trigger,
+                targets,
+                parent,
+                inputs: Inputs::default(),
+            };
             world.apply(Record::Claim(claim));
             world.end(world.state.applied().0, 1, end, b"");
         }

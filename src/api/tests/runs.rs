@@ -1,6 +1,7 @@
 //! Tests of the list of the runs of all jobs.
 
 use bellwether_base::rng::Rng;
+use bellwether_core::store::Inputs;
 
 use super::*;
 
@@ -180,6 +181,7 @@ fn all_runs_are_found_page_by_page() {
             trigger: FireTrigger::Manual,
             targets: vec![node(1), node(2), node(3)],
             parent: None,
+            inputs: Inputs::default(),
         }));
     }
     for filter in ["", "&job=a"] {

@@ -2,6 +2,7 @@
 
 use bellwether_core::job::fields::recipient::Recipient;
 use bellwether_core::job::{Draft, Mode, NotificationKind};
+use bellwether_core::store::Inputs;
 
 use super::routes::ROUTES;
 use super::*;
@@ -326,7 +327,16 @@ fn the_summary_has_no_blocked_job_and_no_notification_from_outside_the_scope() {
     let clock_era = 0;
     let trigger = FireTrigger::Manual;
     let parent = None;
-    world.apply(Record::Claim(Claim { job, version, due, clock_era, trigger, targets, parent }));
+    world.apply(Record::Claim(Claim {
+        job,
+        version,
+        due,
+        clock_era,
+        trigger,
+        targets,
+        parent,
+        inputs: Inputs::default(),
+    }));
     let recipient = Recipient::Mail("hidden".into()).id();
     let kind = NotificationKind::Failure;
     let at = NOON;

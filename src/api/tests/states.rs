@@ -7,7 +7,7 @@ use FinalState::{Failed, Killed, Lost, Missed, Skipped, Succeeded};
 use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::run::session::RunReport;
-use bellwether_core::store::{Operation, Reason, Retry};
+use bellwether_core::store::{Inputs, Operation, Reason, Retry};
 
 /// Compares the states of the job `a` in its object, in the filter and in the summary.
 #[track_caller]
@@ -60,6 +60,7 @@ fn claim(world: &mut World, hour: i64) -> RunId {
         trigger: FireTrigger::Schedule,
         targets: vec![node(1)],
         parent: None,
+        inputs: Inputs::default(),
     };
     world.apply(Record::Claim(claim));
     RunId { group: world.state.applied(), node: node(1), attempt: 1 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use bellwether_core::job::Spec;
-use bellwether_core::store::{Facts, JobPut};
+use bellwether_core::store::{Facts, Inputs, JobPut};
 
 use super::*;
 use crate::backup::plan::COMPARED_MAX;
@@ -59,8 +59,16 @@ fn run_all(world: &mut World, end: Option<FinalState>) {
     for job in world.state.jobs().map(|job| job.id).collect::<Vec<_>>() {
         let trigger = FireTrigger::Manual;
         let targets = vec![node(1)];
-        let claim =
-            Claim { job, version: job.0, due: None, clock_era: 0, trigger, targets, parent: None };
+        let claim = Claim {
+            job,
+            version: job.0,
+            due: None,
+            clock_era: 0,
+            trigger,
+            targets,
+            parent: None,
+            inputs: Inputs::default(),
+        };
         let group = apply_fast(world, Record::Claim(claim));
         if let Some(end) = end {
             let run = RunId { group, node: node(1), attempt: 1 };

@@ -1,6 +1,6 @@
 //! Tests of the reasons why jobs did or did not run, and of the audit trail.
 
-use bellwether_core::store::{Interruption, InterruptionCause, Operation, Reason};
+use bellwether_core::store::{Inputs, Interruption, InterruptionCause, Operation, Reason};
 
 use super::*;
 
@@ -54,6 +54,7 @@ fn run(world: &mut World, minutes: i64, end: Option<Ending>) -> RunId {
         trigger: FireTrigger::Schedule,
         targets: vec![node(1)],
         parent: None,
+        inputs: Inputs::default(),
     };
     pass(world, minutes);
     world.apply(Record::Claim(claim));

@@ -24,6 +24,8 @@ json_struct! {
         pub parent_job: JsonStr<'static>,
         /// What the job runs.
         pub command: JsonStr<'static>,
+        /// The systemd unit that it starts instead.
+        pub unit: JsonStr<'static>,
         /// The user who runs the command.
         pub run_as_user: JsonStr<'static>,
         /// Whether the job has no due times.
@@ -108,6 +110,27 @@ json_struct! {
         /// What has become of the due time, if the history has it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub outcome: Option<DueTimeOutcome>,
+        /// When each node starts its run, if the job has spread.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub offsets: Option<Offsets>,
+    }
+
+    /// How long after a due time the nodes of a job with spread start their runs.
+    pub struct Offsets {
+        /// The nodes, soonest first. A list of jobs has only the first five.
+        pub nodes: Vec<NodeOffset>,
+        /// The number of nodes that may run the job.
+        pub count: usize,
+        /// The offset of the last one, in milliseconds.
+        pub longest_ms: u64,
+    }
+
+    /// When one node starts its run.
+    pub struct NodeOffset {
+        /// The node.
+        pub node_name: JsonStr<'static>,
+        /// The time from the due time to the start, in milliseconds.
+        pub offset_ms: u64,
     }
 
     /// The result of a test notification.

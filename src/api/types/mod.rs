@@ -28,7 +28,7 @@ pub use controls::{
     FailedDueTime, HeldLock, JobVersion, LockHolder, RerunPlan, Suspension, SuspensionKind,
 };
 pub use error::{AllowedMethods, ErrorBody, NestedErrors};
-pub use jobs::{DeletedJob, Explanation, Job, NotifyResult, SchedulePreview};
+pub use jobs::{DeletedJob, Explanation, Job, NodeOffset, NotifyResult, Offsets, SchedulePreview};
 pub use keyword::Keyword;
 pub use leftovers::{LeftoverList, LeftoverRun, UnknownNode};
 pub use outcomes::{DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName};

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use bellwether_base::time::Wall;
+use bellwether_core::job::fields::params::ParamValues;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::json::object::{JsonSchema, is_default, json_struct};
 use bellwether_core::json::rfc3339;
@@ -63,6 +64,13 @@ json_struct! {
         /// The version of the job that the run has.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub job_version: Option<u64>,
+        /// The values of the parameters of the job.
+        #[serde(skip_serializing_if = "ParamValues::is_empty")]
+        pub params: ParamValues,
+        /// The due time of the parent job that the run follows.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub parent_scheduled_for: Option<Wall>,
         /// The errno(3) with which the start of the process failed.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub errno: Option<i32>,
@@ -84,6 +92,9 @@ json_struct! {
         /// Whether the run is open, and its node cannot be reached or cannot start runs.
         #[serde(skip_serializing_if = "is_default")]
         pub held_up: bool,
+        /// Whether the run is skipped because of its exit code, or of a condition of its unit.
+        #[serde(skip_serializing_if = "is_default")]
+        pub nothing_to_do: bool,
         /// Whether the job was deleted while the run was open.
         #[serde(skip_serializing_if = "is_default")]
         pub job_deleted: bool,
@@ -143,7 +154,7 @@ json_struct! {
 pub enum ExecutionState {
     /// The run is decided, but its node has not confirmed the order.
     Claimed,
-    /// The run waits for another run of its job.
+    /// The run waits for its offset, for another run of its job, or for its lock.
     Queued,
     /// The node has accepted the order.
     Starting,

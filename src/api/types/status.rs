@@ -5,7 +5,7 @@ use bellwether_core::job::UndeliveredNotification;
 use bellwether_core::json::object::{is_default, json_struct};
 use bellwether_core::json::rfc3339;
 
-use super::{BriefExecutions, ExecutionState, JobProblems, JsonStr, Keyword, PauseState};
+use super::{BriefExecutions, ExecutionState, JobProblems, JsonStr, Keyword, Offsets, PauseState};
 
 json_struct! {
     /// What needs attention, what runs, and what comes next.
@@ -108,6 +108,9 @@ json_struct! {
         pub next: Wall,
         /// The number of such due times until the end of the list.
         pub count: u64,
+        /// When its nodes start their runs, if the job has spread.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub offsets: Option<Offsets>,
     }
 
     /// What ended and what is due in equal steps of time.

@@ -9,6 +9,7 @@ pub mod order;
 pub mod output;
 pub mod policy;
 pub mod secret;
+pub mod unit;
 
 use crate::codec::{fields, variants};
 use crate::ident::RunId;

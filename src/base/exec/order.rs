@@ -107,6 +107,8 @@ pub struct SpawnExtras {
     pub kills_leftovers: bool,
     /// The number that the account of `user` must have.
     pub uid: Option<u32>,
+    /// The systemd unit to start in place of the program; empty if there is none.
+    pub unit: String,
 }
 
 impl SpawnExtras {
@@ -119,6 +121,7 @@ impl SpawnExtras {
     pub fn version(&self) -> u16 {
         match self {
             Self { kills_leftovers: true, .. } | Self { uid: Some(_), .. } => 6,
+            Self { unit, .. } if !unit.is_empty() => 6,
             Self { run_limits, .. } if *run_limits != RunLimits::default() => 5,
             Self { secrets, .. } if !secrets.is_empty() => 5,
             Self { user, .. } if !user.is_empty() => 3,
@@ -247,6 +250,10 @@ pub enum AbnormalEnd {
     /// The kernel has killed a process of the run, because the machine or the service had no
     /// memory.
     OutOfMemory,
+    /// systemd has not started the unit, because a condition of it is false.
+    ConditionFalse,
+    /// The unit was not started, because it is active already.
+    AlreadyActive,
 }
 
 impl AbnormalEnd {
@@ -258,6 +265,8 @@ impl AbnormalEnd {
             Self::LauncherStopped => (10, 0),
             Self::MemoryLimit => (11, 0),
             Self::OutOfMemory => (12, 0),
+            Self::ConditionFalse => (13, 0),
+            Self::AlreadyActive => (14, 0),
         }
     }
 
@@ -268,6 +277,8 @@ impl AbnormalEnd {
             Self::LauncherStopped,
             Self::MemoryLimit,
             Self::OutOfMemory,
+            Self::ConditionFalse,
+            Self::AlreadyActive,
         ];
         all.into_iter().find(|end| end.to_numbers() == (stage, errno))
     }
@@ -371,7 +382,7 @@ impl Codec for SpawnExtras {
             out.put(&self.run_limits);
         }
         if self.version() >= 6 {
-            out.put(&self.secrets).put(&self.kills_leftovers).put(&self.uid);
+            out.put(&self.secrets).put(&self.kills_leftovers).put(&self.uid).put(&self.unit);
         } else if !self.secrets.is_empty() {
             out.put(&self.secrets);
         }
@@ -392,7 +403,7 @@ impl Codec for SpawnExtras {
             extras.secrets = input.get()?;
         }
         if input.remaining() > 0 {
-            (extras.kills_leftovers, extras.uid) = input.get()?;
+            (extras.kills_leftovers, extras.uid, extras.unit) = input.get()?;
             version = 6;
         }
         if extras.version() < version || version < 6 && has_secrets && extras.secrets.is_empty() {

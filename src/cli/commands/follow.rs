@@ -8,10 +8,14 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
+use serde_json::json;
+
 use bellwether_api::ErrorCode;
 use bellwether_api::types::ExecutionState::{self, Ended};
 use bellwether_api::types::{self, Job};
-use bellwether_base::text::escape_control;
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::job::Feature;
+use bellwether_core::job::fields::value::Texts;
 use bellwether_core::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_sys::file::wait_readable;
 use bellwether_sys::random;
@@ -21,6 +25,7 @@ use super::{leftovers, selection};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
 use crate::cli::client::{Request, in_path, job_path, read_json};
+use crate::cli::command::CommandLine;
 use crate::cli::context::Context;
 use crate::cli::format::table::{copy_as, took};
 use crate::cli::terminal::Content;
@@ -59,7 +64,15 @@ pub(in crate::cli) fn pause() {
 
 /// Starts a job, and perhaps follows it to its end.
 pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let request = |name: &str| Request::post(&cx.with_options(&(job_path(name) + "/run")));
+    let params = params(cx.line).map_err(Failure::usage)?;
+    if !params.is_empty() {
+        // An older server would run the job without them.
+        cx.client.require_feature(Feature::Inputs, "--param")?;
+    }
+    let request = |name: &str| {
+        let request = Request::post(&cx.with_options(&(job_path(name) + "/run")));
+        if params.is_empty() { request } else { request.json(&json!({ "params": params })) }
+    };
     if cx.line.args.len() > 1 {
         // Not a dry run: a job that cannot start now must not keep those before it from running.
         selection::to_change(cx)?;
@@ -73,6 +86,20 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         code = if code == 0 { last } else { code };
     }
     Ok(ExitCode::from(code))
+}
+
+/// The values that the options give to parameters.
+fn params(line: &CommandLine) -> Result<Texts, String> {
+    let mut values = Texts::new();
+    for (_, text) in line.options.iter().filter(|(option, _)| option.name == "param") {
+        let Some((name, value)) = text.split_once('=') else {
+            return Err(format!("--param: {} is not NAME=VALUE", quoted(text)));
+        };
+        if values.insert(name.to_owned(), value.to_owned()).is_some() {
+            return Err(format!("--param: {} is given again", quoted(name)));
+        }
+    }
+    Ok(values)
 }
 
 /// Says that the job `name` runs or what it waits for, or with `--follow` follows it to its end.
@@ -117,8 +144,8 @@ fn waits(run: &Execution) -> bool {
     run.state.is(ExecutionState::Queued) || run.held_up
 }
 
-fn is_unstarted(run: &Execution) -> bool {
-    run.state.known().is_some_and(ExecutionState::is_unstarted)
+pub(super) fn is_unstarted(run: &Execution) -> bool {
+    run.state.known().is_some_and(ExecutionState::is_unstarted) && !run.nothing_to_do
 }
 
 /// Requests a run. If nobody knows whether it was started, the same request is sent again, so that
@@ -222,9 +249,10 @@ fn last_attempts(runs: &[Execution]) -> Vec<&Execution> {
 }
 
 /// Says how the job ended on each node if there are several. Returns the first exit code that is
-/// not 0.
+/// not 0. That of a run with nothing to do counts only if no node had more.
 fn conclude(runs: &[&Execution]) -> u8 {
-    let failed: Vec<u8> = runs.iter().map(|run| exit_code(run)).filter(|code| *code != 0).collect();
+    let busy: Vec<_> = runs.iter().filter(|run| !run.nothing_to_do).collect();
+    let failed: Vec<u8> = busy.iter().map(|run| exit_code(run)).filter(|code| *code != 0).collect();
     if runs.len() > 1 {
         let names = runs.iter().map(|run| run.node_name.to_string());
         let width = names.map(|name| name.chars().count()).max().unwrap_or(0);
@@ -232,11 +260,21 @@ fn conclude(runs: &[&Execution]) -> u8 {
             log::info!("{:width$}  {}", run.node_name, outcome(run));
         }
         match failed.len() {
+            0 if busy.len() < runs.len() => {
+                log::info!(
+                    "had nothing to do on {} of {} nodes",
+                    runs.len() - busy.len(),
+                    runs.len()
+                );
+            }
             0 => log::info!("succeeded on all {} nodes", runs.len()),
             count => log::info!("failed on {count} of {} nodes", runs.len()),
         }
     }
-    failed.first().copied().unwrap_or(0)
+    match runs.first() {
+        Some(run) if busy.is_empty() => exit_code(run),
+        Some(_) | None => failed.first().copied().unwrap_or(0),
+    }
 }
 
 /// Lets Ctrl-C end the program while it follows a run, and says that this does not end the run.
@@ -365,6 +403,7 @@ fn exit_code(run: &Execution) -> u8 {
     match run.state.known() {
         Some(Ended(Succeeded)) => 0,
         Some(Ended(TimedOut)) => TIMED_OUT,
+        _ if run.nothing_to_do => own.unwrap_or(NOBODY_KNOWS),
         Some(Ended(end @ (Failed | Killed))) => match (own, signal) {
             (Some(0) | None, None) if end == Killed => NOBODY_KNOWS,
             // 0 is not among the `success_codes` of the job.

@@ -61,6 +61,12 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
         };
         file::add(&mut keys, &key, value.to_owned())?;
     }
+    if keys.contains_key("unit") {
+        return Ok(keys.into());
+    }
+    if line.args.len() <= 2 {
+        return Err("COMMAND is missing; give it after --, or give --unit".into());
+    }
     keys.entry("shell").or_insert(true.into());
     Ok(keys.into())
 }

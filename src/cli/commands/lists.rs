@@ -5,15 +5,15 @@ use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{
-    Execution, ExecutionState, Explanation, Job, JobStateName, Member, PauseState, SkippedCount,
-    UpcomingJob,
+    Execution, ExecutionState, Explanation, Job, JobStateName, Member, Offsets, PauseState,
+    SkippedCount, UpcomingJob,
 };
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::cron::{self, Zones};
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{Feature, Status};
 
-use super::follow::{run_with_id, runs_of};
+use super::follow::{is_unstarted, run_with_id, runs_of};
 use super::selection::user_to_send;
 use super::silence::until;
 use super::states::{Detail, clauses};
@@ -28,7 +28,7 @@ use crate::cli::format::table::{Format, Rows, copy, each, names, took};
 /// The keys of a job that the list needs, and those that version 0.2 and older don't have.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
                           timezone,zone,command,run_as_user";
-pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run";
+pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run,unit";
 const SILENCE_FIELDS: &str = "silence,planned_silences";
 /// For how many failing jobs of a list the cause is shown, which takes a request each.
 const CAUSES_MAX: usize = 50;
@@ -115,7 +115,10 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     type Column = (&'static str, fn(&Job) -> String);
     let zone: Column = ("TIMEZONE", |job| zone_name(job).to_owned());
     let user: Column = ("USER", |job| job.run_as_user.to_string());
-    let command: Column = ("COMMAND", |job| job.command.to_string());
+    let command: Column = ("COMMAND", |job| match &job.unit {
+        unit if unit.is_empty() => job.command.to_string(),
+        unit => format!("unit {unit}"),
+    });
     let more: &[_] = match Format::of(cx) {
         Format::Wide if cx.is_terminal => &[zone, user, command],
         // Programs count columns, so a new one comes last.
@@ -333,18 +336,16 @@ pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
         Format::Columns | Format::Wide => {}
     }
-    let mut rows = Rows::new(cx, &["NEXT", "JOB", "TIMES"], "no job is due until then");
-    let mut frequent = Vec::new();
-    each(response, &mut |job: UpcomingJob<'_>| {
-        let row = [cx.time(job.next), job.job_name.to_string(), job.count.to_string()];
-        if job.count > OFTEN {
-            frequent.push(row);
-        } else {
-            return rows.push(row);
+    let mut jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
+    jobs.sort_by_key(|job| job.count > OFTEN);
+    let has_offsets = jobs.iter().any(|job| job.offsets.is_some());
+    let headers = &["NEXT", "JOB", "TIMES", "OFFSETS"][..if has_offsets { 4 } else { 3 }];
+    let mut rows = Rows::new(cx, headers, "no job is due until then");
+    for job in jobs {
+        let mut row = vec![cx.time(job.next), job.job_name.to_string(), job.count.to_string()];
+        if has_offsets {
+            row.push(job.offsets.as_ref().map(Offsets::in_words).unwrap_or_default());
         }
-        Ok(())
-    })?;
-    for row in frequent {
         rows.push(row)?;
     }
     rows.finish()?;
@@ -420,6 +421,7 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         ("Hint", why.advice.to_string()),
         ("Schedule", why.schedule.clone().unwrap_or_default().to_string()),
         ("Next run", cx.time(why.next_run)),
+        ("Offsets", why.offsets.as_ref().map(Offsets::in_words).unwrap_or_default()),
     ] {
         if !value.is_empty() {
             lines += &cx.wrap(format!("  {label}: {value}"));
@@ -444,11 +446,9 @@ fn started(cx: &Context<'_>, why: &Explanation<'_>) -> Vec<String> {
     let mut ids: Vec<String> = why.executions.iter().map(ToString::to_string).collect();
     let groups: BTreeSet<u64> =
         ids.iter().filter_map(|id| id.split('-').next()?.parse().ok()).collect();
-    let is_unstarted =
-        |state: ExecutionState| state.is_unstarted() || state == ExecutionState::Queued;
     for group in groups {
         for run in runs_of(cx, &job_path(why.job_name.raw()), group).unwrap_or_default() {
-            if run.state.known().is_some_and(is_unstarted) {
+            if is_unstarted(&run) || run.state.is(ExecutionState::Queued) {
                 ids.retain(|id| *id != run.id.to_string());
             }
         }

@@ -211,6 +211,10 @@ pub(super) const CONTROL: &[Row] = &[
                 "Shows the output, waits for the end with all retries, and exits as the job did.",
             ),
             Opt::flag("force").sent().help("Runs the job even while the cluster is paused."),
+            Opt::value("param", "NAME=VALUE")
+                .short('p')
+                .repeated()
+                .help("Sets a parameter that the job declares in params."),
         ])
         .aliases(&["job run"])
         .guesses(&["start", "trigger", "exec", "job start", "job trigger"])
@@ -218,13 +222,14 @@ pub(super) const CONTROL: &[Row] = &[
             "Runs a job now, also a disabled one:
   bellwether run backup
   bellwether run migrate -f && deploy
+  bellwether run report -p DAY=2030-01-31
 
 With -f, the exit code is that of the job; 128 and the number of the signal that ended it; 124
 after its timeout; 126 or 127 if it could not be started; and 125 if the run was missed or skipped,
 or its outcome is unknown. If the agent refuses the run, as when the job has no node, the exit code
 is that of any failed command. A job may also exit with these codes itself: the last line on
 standard error tells the difference. If the job runs on several nodes, the first code that is not 0
-counts. Ctrl-C ends only the command, not the run.",
+counts; one of skip_codes only if no node has had work. Ctrl-C ends only the command, not the run.",
         )
         .remote(follow::run),
     changes("rerun", "repeat a run with its due time")
@@ -342,7 +347,7 @@ pub(super) const DEFINE: &[Row] = &[
         .args(&[
             Arg::new("NAME", Kind::Name),
             Arg::new("SCHEDULE", Kind::Schedule),
-            Arg::new("COMMAND", Kind::Program).repeated(),
+            Arg::new("COMMAND", Kind::Program).repeated().optional(),
         ])
         .takes_job_keys()
         .aliases(&["job add", "job create"])
@@ -351,7 +356,10 @@ pub(super) const DEFINE: &[Row] = &[
             "Creates a job whose command a shell runs. It never replaces a job. A single word
 after -- is a shell script; several words are a program and its arguments:
   bellwether add backup '0 3 * * *' -- 'pg_dump shop | gzip > /srv/shop.gz'
-  bellwether add space @monthly --timeout 5m --env LANG=C -- df -h",
+  bellwether add space @monthly --timeout 5m --env LANG=C -- df -h
+
+A job with --unit has no command:
+  bellwether add rotate @daily --unit logrotate.service",
         )
         .remote(jobs::add),
     reads("job show", "show the definition and the state of a job")

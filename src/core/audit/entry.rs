@@ -11,6 +11,7 @@ use bellwether_base::time::{Second, Wall};
 
 use super::LogName;
 use super::actor::Actor;
+use crate::job::fields::params::ParamValues;
 use crate::job::fields::value::MASK;
 use crate::job::{FIELDS, Spec};
 use crate::json::object::{is_default, json_struct};
@@ -86,6 +87,9 @@ json_struct! {
         /// What a run or rerun has overridden: pause or lost_run.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub force: JsonStr<'static>,
+        /// The values of the parameters of a run or rerun.
+        #[serde(skip_serializing_if = "ParamValues::is_empty")]
+        pub params: ParamValues,
         /// Whether a deletion has also ended the processes of the job.
         #[serde(skip_serializing_if = "is_default")]
         pub kill: bool,
@@ -175,6 +179,7 @@ impl AuditedChange {
             until: self.details.until.map(Second::wall),
             since: self.details.since.map(Second::wall),
             force: self.details.force.map_or("", |force| force.name()).into(),
+            params: ParamValues(self.details.params),
             kill: self.details.kill,
             note: self.details.note.into(),
             ..LogEntry::by(&actor, log, self.number, wall)

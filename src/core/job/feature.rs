@@ -70,6 +70,14 @@ pub enum Feature {
     MasksByKey,
     /// Nodes deliver the jobs of their files, and a restore can keep every suspension.
     NodeFiles,
+    /// The key `unit` of a job.
+    Units,
+    /// The key `spread` of a job.
+    Spread,
+    /// The key `skip_codes` of a job.
+    SkipCodes,
+    /// The key `params` of a job, and `parent` in `run_on`. A fire keeps its inputs.
+    Inputs,
 }
 
 impl Feature {
@@ -99,7 +107,11 @@ impl Feature {
             | Self::Persons
             | Self::WholeKeys
             | Self::MasksByKey
-            | Self::NodeFiles => 9,
+            | Self::NodeFiles
+            | Self::Units
+            | Self::Spread
+            | Self::SkipCodes
+            | Self::Inputs => 9,
         }
     }
 

@@ -23,6 +23,7 @@ mod new;
 pub mod node_files;
 pub mod shell_words;
 pub mod spec;
+mod spread;
 mod valid;
 pub mod warnings;
 
@@ -46,4 +47,5 @@ pub use format::schema::{definition_schema, job_schema};
 pub use lock::Lock;
 pub use spec::reader::{FromStored, SpecReader, StoredValue};
 pub use spec::{FIELDS, JobField, Spec};
+pub use spread::Spread;
 pub use valid::ValidJob;

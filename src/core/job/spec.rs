@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use bellwether_base::exec::unit;
 use bellwether_base::ident::{JOB_NAME_MAX_CHARS, check_job_name};
 use bellwether_base::text::{Diagnostic, quoted, shown_name};
 use bellwether_base::time::Wall;
@@ -17,15 +18,16 @@ use bellwether_base::time::Wall;
 use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
 use super::fields::config::secret_texts;
+use super::fields::exit_codes::{Empty, ExitCodes, ExitMeanings};
 use super::fields::expression::config_schema;
 use super::fields::limits::Limits;
 use super::fields::lock::{LockScope, SLOTS_MAX};
 use super::fields::notify::{self, NotificationRule};
+use super::fields::params::Params;
 use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
 use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user};
 use super::fields::processors::Processors;
 use super::fields::secrets::Secrets;
-use super::fields::success_codes::SuccessCodes;
 use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
 use super::shell_words::command_words;
@@ -293,9 +295,11 @@ job_fields! {
     /// The wait before the first retry; it doubles with each further retry.
     retry_backoff: Duration = SECOND, Duration::from_millis(100)..=RETRY_WAIT_MAX, "\"1s\"",
         example = r#""30s""#;
-    /// On how many of the matching nodes the job runs. If a new job sets neither this key nor
-    /// `tags`, the setting `default-run-on` of the agent decides.
-    run_on: RunOn = RunOn::All, (), "\"all\"", example = r#""any""#;
+    /// On how many of the matching nodes the job runs; `parent` means those on which its parent
+    /// job has succeeded. If a new job sets neither this key nor `tags`, the setting
+    /// `default-run-on` of the agent decides.
+    run_on: RunOn = RunOn::All, (), "\"all\"", example = r#""any""#,
+        schema = |json| if json == b"\"parent\"" { Feature::Inputs.schema() } else { 1 };
     /// How many due times may wait with `"concurrency": "queue"`; 0 stands for 1.
     queue_max: u64 = 0, 0..=100, "0", schema = |_| 3, example = "5";
     /// Limits of each process: `memory` for its own data, `cpu_seconds` of processor time,
@@ -332,7 +336,7 @@ job_fields! {
         schema = |_| Feature::DisabledReason.schema(), example = r#""Until the disk is replaced""#;
     /// The exit codes with which a run has succeeded. 0 counts only if it is listed. An HTTP job
     /// cannot have this key.
-    success_codes: SuccessCodes = SuccessCodes::default(), (), "[0]", schema = |_| 7,
+    success_codes: ExitCodes = ExitCodes::ZERO, Empty::Refused, "[0]", schema = |_| 7,
         example = "[0, 24]";
     /// The names of secrets that the node of a run keeps, and how the process gets each: `file` in
     /// the directory `$CREDENTIALS_DIRECTORY`, `env:VARIABLE`, or for an HTTP job `header:NAME`. A
@@ -373,6 +377,23 @@ job_fields! {
     /// Whether the file in `source_file` disables the job. Only its node sets this key.
     source_disabled: bool = false, (), "false", schema = |_| Feature::NodeFiles.schema(),
         is_set_by_node = true, example = "true";
+    /// The systemd service that a run starts, in place of `command`. The policy of the launcher
+    /// must list it.
+    unit: String = String::new(), unit::NAME_MAX_BYTES, EMPTY,
+        schema = |_| Feature::Units.schema(), example = r#""backup.service""#;
+    /// Each node starts its run at its own offset from the due time, which is shorter than this
+    /// and always the same. At most the shortest interval of the schedule.
+    spread: Option<Duration> = None,
+        OptionalDuration { range: SECOND..=DAY, zero_is_none: true }, EMPTY,
+        schema = |_| Feature::Spread.schema(), example = r#""30m""#;
+    /// The exit codes that mean that there was nothing to do. Such a run is skipped: it is not
+    /// retried, and starts no dependent job.
+    skip_codes: ExitCodes = ExitCodes::NONE, Empty::Allowed, "[]",
+        schema = |_| Feature::SkipCodes.schema(), example = "[75]", is_strict = true;
+    /// The parameters that a manual run may set, each with a `default` and a `pattern`. The
+    /// process gets their values as `BELLWETHER_PARAM_NAME`.
+    params: Params = Params::default(), (), "{}", schema = |_| Feature::Inputs.schema(),
+        example = r#"{"DAY": {"default": "yesterday", "pattern": "[0-9a-z-]+"}}"#;
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new
@@ -461,10 +482,12 @@ impl Spec {
         if !self.lock.is_empty() {
             check_job_name(&self.lock).map_err(|why| DefinitionError::new("lock", why))?;
         }
-        if self.executor == Executor::Http && self.success_codes != SuccessCodes::default() {
-            let why = "is for commands; an HTTP job has executor_config.expectCode";
-            return Err(DefinitionError::new("success_codes", why));
+        if self.run_on == RunOn::Parent && self.parent_job.is_empty() {
+            return Err(DefinitionError::new("run_on", "\"parent\" needs the key parent_job"));
         }
+        self.exit_meanings().check(self.executor)?;
+        self.check_unit()?;
+        self.params.check(self.executor)?;
         self.secrets.check(self.executor, &self.env)?;
         let config = &self.executor_config;
         let is_doubled =
@@ -504,9 +527,14 @@ impl Spec {
         }
     }
 
-    /// Whether the job runs on every matching node.
+    /// What the exit codes of the job mean.
+    pub fn exit_meanings(&self) -> ExitMeanings {
+        ExitMeanings { success: self.success_codes, skip: self.skip_codes }
+    }
+
+    /// Whether each node has its own run, which no other node may take over.
     pub fn runs_on_each(&self) -> bool {
-        self.run_on == RunOn::All && self.counted_tag().is_none()
+        matches!(self.run_on, RunOn::All | RunOn::Parent) && self.counted_tag().is_none()
     }
 
     /// The tag with the lowest count: its key and that count. `None` if no tag has a count.

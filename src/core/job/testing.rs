@@ -12,12 +12,13 @@ use crate::cron::Zone;
 use bellwether_base::exec::{ProcessLimits, RunLimits};
 
 use super::dkron::as_sent::SentValues;
+use super::fields::exit_codes::ExitCodes;
 use super::fields::limits::Limits;
 use super::fields::lock::LockScope;
 use super::fields::notify::{NotificationKind, NotificationRule};
+use super::fields::params::{Param, Params};
 use super::fields::process::Executor;
 use super::fields::secrets::{SecretUse, Secrets};
-use super::fields::success_codes::SuccessCodes;
 use super::fields::value::{TIME_MAX, Word};
 use super::{
     Catchup, Concurrency, Context, Counts, Processors, RunOn, RunTotals, Shell, Spec, Status,
@@ -103,8 +104,9 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
         expect: rng.chance(1, 3).then(|| seconds(rng, 90_000) + Duration::from_secs(60)),
         warn_after: rng.chance(1, 3).then(|| seconds(rng, 90_000)),
         disabled_reason: String::new(),
-        success_codes: SuccessCodes::new((0..rng.below(3)).map(|_| rng.below(256) as u8))
-            .unwrap_or_default(),
+        success_codes: Some(ExitCodes::new((0..rng.below(3)).map(|_| rng.below(256) as u8)))
+            .filter(|codes| *codes != ExitCodes::NONE)
+            .unwrap_or(ExitCodes::ZERO),
         secrets: Secrets::default(),
         disabled_until: None,
         lock: if rng.chance(1, 2) { format!("lock{}", rng.next_u64()) } else { String::new() },
@@ -115,6 +117,10 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
         run_as_uid: None,
         source_file: String::new(),
         source_disabled: false,
+        unit: String::new(),
+        spread: None,
+        skip_codes: ExitCodes::NONE,
+        params: Params::default(),
         sent: SentValues::default(),
     };
     if !spec.run_as_user.is_empty() && spec.kill_leftovers {
@@ -129,7 +135,7 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
     }
     if spec.executor == Executor::Http {
         spec.executor_config.insert("url".into(), "http://localhost/".into());
-        spec.success_codes = SuccessCodes::default();
+        spec.success_codes = ExitCodes::ZERO;
     }
     if rng.chance(1, 2) {
         spec.tags.insert("dc".into(), "north".into());
@@ -151,7 +157,36 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
         spec.starts_at = Some(starts);
         spec.expires_at = Some(Wall(starts.0 + 1 + rng.below(TIME_MAX.0 as u64 / 2) as i64));
     }
+    add_random_starts(&mut spec, rng);
     spec
+}
+
+/// Sets the keys that exclude others.
+fn add_random_starts(spec: &mut Spec, rng: &mut Rng) {
+    if spec.parent_job.is_empty() {
+        spec.spread = rng.chance(1, 3).then(|| Duration::from_secs(1 + rng.below(60)));
+    } else if spec.counted_tag().is_none() && rng.chance(1, 3) {
+        spec.run_on = RunOn::Parent;
+    }
+    if spec.executor == Executor::Http {
+        return;
+    }
+    if !spec.success_codes.contains(75) && rng.chance(1, 3) {
+        spec.skip_codes = ExitCodes::new([75]);
+    }
+    for number in 0..rng.below(3) {
+        let param = Param { default: Some(random_text(rng, 6)), pattern: Some("(?s).*".into()) };
+        spec.params.0.insert(format!("P{number}"), param);
+    }
+    if rng.chance(1, 8) {
+        *spec = Spec {
+            name: spec.name.clone(),
+            schedule: spec.schedule.clone(),
+            timezone: spec.timezone.clone(),
+            unit: "backup@home.service".into(),
+            ..Spec::default()
+        };
+    }
 }
 
 fn random_limits(rng: &mut Rng) -> Limits {

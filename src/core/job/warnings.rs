@@ -305,7 +305,9 @@ fn same_meaning(key: &str) -> Option<&'static str> {
 pub(super) fn about_nodes(default: RunOn, nodes: usize) -> Option<String> {
     let (runs, other) = match default {
         RunOn::All => ("each of the", "\"run_on\": \"any\" runs it on one"),
-        RunOn::Any | RunOn::Count(_) => ("one of the", "\"run_on\": \"all\" runs it on each"),
+        RunOn::Any | RunOn::Count(_) | RunOn::Parent => {
+            ("one of the", "\"run_on\": \"all\" runs it on each")
+        }
     };
     if nodes <= 1 {
         return None;

@@ -13,7 +13,7 @@ impl<'s> CompactObject<'s> {
             let start = at + 1;
             let end = text_end(self.0, at);
             let value = self.0.get(end + 2..)?;
-            let value = &value[..any_value_len(value)];
+            let value = &value[..value_len(value)];
             at = end + 2 + value.len() + 1;
             Some((&self.0[start..end], value))
         })
@@ -30,27 +30,8 @@ pub fn pairs(object: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     CompactObject(object).pairs()
 }
 
-/// Length of the value at the start of `json`. An object must have only simple values.
-pub(crate) fn value_len(json: &[u8]) -> usize {
-    if json.starts_with(b"[") {
-        return any_value_len(json);
-    }
-    let is_object = json.starts_with(b"{");
-    let mut at = 0;
-    while let Some(byte) = json.get(at) {
-        match byte {
-            b'"' => at = text_end(json, at),
-            b'}' if is_object => return at + 1,
-            b',' | b'}' if !is_object => return at,
-            _ => {}
-        }
-        at += 1;
-    }
-    json.len()
-}
-
 /// Length of the value at the start of `json`, which may hold others.
-pub(crate) fn any_value_len(json: &[u8]) -> usize {
+pub(crate) fn value_len(json: &[u8]) -> usize {
     let mut at = 0;
     let mut depth = 0_usize;
     while let Some(byte) = json.get(at) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bellwether_base::time::Wall;
 
 use super::text::{Histogram, Metric};
+use crate::job::Spread;
 use crate::store::{EndedRun, Ending, FinalState, FireTrigger, Job, RunState, SkippedTimes, State};
 
 const RUNS: Metric = Metric::counter(
@@ -60,7 +61,7 @@ impl Default for RunCounts {
 impl RunCounts {
     /// Adds what the newest record has ended and skipped.
     pub(super) fn add(&mut self, state: &State) {
-        for EndedRun { execution, ending, .. } in state.ended() {
+        for EndedRun { job, execution, ending, .. } in state.ended() {
             self.count(ending.end, 1, ending.finished);
             if !ending.end.may_have_started() || ending.reason.is_some() && !ending.is_replaced() {
                 continue;
@@ -70,7 +71,12 @@ impl RunCounts {
                 && !execution.run.is_retry()
                 && execution.trigger != FireTrigger::Rerun
             {
-                let delay_ms = u64::try_from(ending.started.ms_since(due.wall())).unwrap_or(0);
+                let job = state.job_or_deleted(*job);
+                let start = match job.and_then(|job| Some((job, Spread::of(&job.spec)?))) {
+                    Some((job, spread)) => state.offset_start(job, spread, execution.run.node, due),
+                    None => due.wall(),
+                };
+                let delay_ms = u64::try_from(ending.started.ms_since(start)).unwrap_or(0);
                 self.start_delays.observe(Duration::from_millis(delay_ms));
             }
         }

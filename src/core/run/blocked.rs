@@ -7,7 +7,7 @@ use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
 use super::launch::execution_id;
-use crate::store::{Execution, FinalState, Job, MemberState, Overlap, State};
+use crate::store::{Execution, Job, MemberState, Overlap, State};
 
 /// Most parent jobs above a job that are examined.
 const ANCESTORS_MAX: usize = 16;
@@ -126,7 +126,7 @@ fn awaited_run(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Ex
             state.member(run.node).is_some_and(|it| it.state == MemberState::Registered)
                 && !state.is_drained(run.node);
         let is_needed = job.facts.per_node && !run.retried && is_chosen;
-        run.outcome().is_none_or(|ending| is_needed && ending.end != FinalState::Succeeded)
+        run.outcome().is_none_or(|ending| is_needed && !ending.is_done())
     })
 }
 

@@ -157,13 +157,16 @@ pub struct Dispatch {
     waits_for_disk: bool,
     /// The newest record that may have waited for the full disk.
     held_up: Index,
+    /// The newest record of an earlier leader.
+    inherited: Index,
     tasks: VecDeque<DispatchTask>,
 }
 
 impl Dispatch {
     /// What a new leader of `epoch` knows. It asks about every run that may be alive.
     pub fn new(epoch: Epoch, state: &State, scheduler: &Scheduler, now: Now) -> Self {
-        let mut new = Self { epoch, began: now.mono, ..Self::default() };
+        let mut new =
+            Self { epoch, began: now.mono, inherited: state.applied(), ..Self::default() };
         new.inherit_conditions(state);
         let open = state.open_runs().filter(|&(run, _)| !state.is_queued(run));
         let runs = open.chain(state.lost_runs());
@@ -198,6 +201,7 @@ impl Dispatch {
             }
             StateChange::Retried(job, run) => self.retried(state, scheduler, *job, *run, now),
             StateChange::Moved(job, from, to) => self.moved(state, *job, *from, *to, now),
+            StateChange::Released(job, run) => self.replace(state, *job, [*run], now),
             StateChange::Members => self.forget_removed_nodes(state),
             StateChange::Killed(_, run) => {
                 self.retries.forget(*run);

@@ -4,8 +4,8 @@
 //! success. Whoever records or logs the end of a run uses these rules.
 
 use super::launch::claimed_spec;
+use crate::job::fields::exit_codes::ExitMeanings;
 use crate::job::fields::http;
-use crate::job::fields::success_codes::SuccessCodes;
 use crate::job::{Executor, Spec, SpecReader};
 use crate::store::{Ending, Feature, FinalState, Finished, Fire, Reason, State};
 
@@ -28,7 +28,7 @@ pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Optio
     }
     let spec = claimed_spec(fire)?;
     match spec.executor {
-        Executor::Shell => *ending = judge_exit(&spec.success_codes, *ending),
+        Executor::Shell => *ending = judge_exit(spec.exit_meanings(), *ending),
         Executor::Http => judge_response(&spec, ending, tail),
     }
     Some(spec)
@@ -40,6 +40,7 @@ fn has_keys_about_result(fire: &Fire) -> bool {
     !spec.processors().is_default()
         || !spec.executor().is_default()
         || !spec.success_codes().is_default()
+        || !spec.skip_codes().is_default()
 }
 
 /// `ending` without a reason that `schema` lacks.
@@ -50,14 +51,17 @@ pub(super) fn readable_in(ending: Ending, schema: u16) -> Ending {
     ending
 }
 
-/// The end of a run whose job has these `success_codes`.
-pub fn judge_exit(codes: &SuccessCodes, ending: Ending) -> Ending {
+/// The end of a run whose job gives exit codes these meanings.
+pub fn judge_exit(codes: ExitMeanings, ending: Ending) -> Ending {
     if ending.reason == Some(Reason::MemoryLimit) {
         return ending;
     }
     match ending.own_exit_code() {
         None => ending,
-        Some(code) if codes.contains(code) => {
+        Some(code) if codes.skip.contains(code) => {
+            Ending { end: FinalState::Skipped, reason: Some(Reason::SkipCode), ..ending }
+        }
+        Some(code) if codes.success.contains(code) => {
             Ending { end: FinalState::Succeeded, reason: None, ..ending }
         }
         Some(_) => Ending { end: FinalState::Failed, ..ending },

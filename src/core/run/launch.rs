@@ -14,14 +14,15 @@ use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
 
 use crate::cron::civil;
+use crate::job::fields::exit_codes::ExitCodes;
 use crate::job::fields::http;
+use crate::job::fields::params::VARIABLE_PREFIX;
 use crate::job::fields::process::RUN_VARIABLES;
 use crate::job::fields::request::secret_options;
-use crate::job::fields::success_codes::SuccessCodes;
 use crate::job::spec::RETRY_WAIT_MAX;
-use crate::job::{Concurrency, Executor, Feature, Lock, Shell, Spec};
+use crate::job::{Concurrency, Executor, Feature, Lock, Shell, Spec, Spread};
 use crate::schedule::{Scheduler, choose_other};
-use crate::store::{Fire, Queue, Run, RunState, State};
+use crate::store::{Fire, Job, Queue, Run, RunState, State};
 
 /// Most bytes of output that the runs of one fire write to the journal together.
 const TAILS_PER_FIRE_BYTES: usize = 256 * 1024;
@@ -32,6 +33,10 @@ const _: () = assert!(http::OPTIONS_MAX_BYTES <= INPUT_MAX_BYTES);
 const RETRY: &str = "retry";
 /// The variable with the `success_codes` of a job that has others than 0.
 pub const SUCCESS_CODES: &str = "BELLWETHER_SUCCESS_CODES";
+/// The variable with the `skip_codes` of a job that has any.
+pub const SKIP_CODES: &str = "BELLWETHER_SKIP_CODES";
+/// The variable with the due time of the parent job.
+const PARENT_DUE: &str = "BELLWETHER_PARENT_SCHEDULED_FOR";
 
 /// The definition that `fire` runs; `None` when it cannot be read.
 pub fn claimed_spec(fire: &Fire) -> Option<Spec> {
@@ -46,18 +51,22 @@ pub fn run_time_left(fire: &Fire, run: &Run, spec: &Spec, now: Wall) -> Duration
     wait_left(run, now) + left(since, spec.start_deadline, now)
 }
 
-/// How long after `now` a run of `fire` may wait for its lock, or for the end of the run that it
-/// replaces; `None` if it waits for neither.
+/// How long after `now` a run of `fire` waits for its offset, or may wait for its lock or for the
+/// end of the run that it replaces; `None` if it waits for none of these.
 pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
+    let since = run.not_before.unwrap_or(fire.claimed);
     match run.state {
+        RunState::Queued(Queue::Offset) => {
+            let longest = Spread::of(&fire.spec).map_or(Duration::ZERO, |spread| spread.0);
+            Some(time_until(since, now).min(longest))
+        }
         RunState::Queued(Queue::Lock) => {
-            let since = run.not_before.unwrap_or(fire.claimed);
             Some(wait_left(run, now) + left(since, Lock::timeout_of(&fire.spec)?, now))
         }
         RunState::Queued(Queue::Job) if !fire.is_rerun() => {
             let spec =
                 claimed_spec(fire).filter(|spec| spec.concurrency == Concurrency::Replace)?;
-            Some(left(fire.claimed, spec.kill_grace + spec.start_deadline, now))
+            Some(left(since, spec.kill_grace + spec.start_deadline, now))
         }
         RunState::Open | RunState::Queued(Queue::Job) | RunState::Ended(_) => None,
     }
@@ -78,8 +87,7 @@ pub fn wait_left(run: &Run, now: Wall) -> Duration {
     if !run.is_retry() {
         return Duration::ZERO;
     }
-    let ahead = run.not_before.map_or(0, |not_before| not_before.ms_since(now));
-    Duration::from_millis(u64::try_from(ahead).unwrap_or(0)).min(RETRY_WAIT_MAX)
+    time_until(run.not_before.unwrap_or(now), now).min(RETRY_WAIT_MAX)
 }
 
 /// How long after `now` a run may start if an earlier leader has claimed it. This is the time
@@ -106,9 +114,10 @@ pub fn late_time_left(
 /// The order to start the process of `run`. `spec` is the definition of its job. The worker fills
 /// in the instance. `None` if the state has no such run, or the command names no program.
 pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option<SpawnOrder> {
-    let name = &state.job_or_deleted(job)?.name;
     let fire = state.fire(job, run.group)?;
+    let job = state.job_or_deleted(job)?;
     let (program, input) = match (spec.executor, &spec.shell) {
+        _ if !spec.unit.is_empty() => (Program::Words(Vec::new()), String::new()),
         (Executor::Http, _) => {
             let is_new = Feature::Request.is_in(schema_of(state, run.node));
             let secrets = secret_options(&spec.secrets);
@@ -131,7 +140,7 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
         run,
         instance: Instance(0),
         program,
-        env: environment(spec, name, fire, run, state),
+        env: environment(spec, job, fire, run, state),
         cwd: Some(spec.cwd.clone()).filter(|cwd| !cwd.is_empty()),
         timeout_ms: spec.timeout.map_or(0, millis),
         kill_grace_ms: millis(spec.kill_grace),
@@ -146,6 +155,7 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
             secrets: spec.secrets.requests(),
             kills_leftovers: spec.kill_leftovers,
             uid: spec.run_as_uid,
+            unit: spec.unit.clone(),
         }),
     })
 }
@@ -210,11 +220,12 @@ pub fn node_name(state: &State, run: RunId) -> Cow<'_, str> {
 /// The job's variables, followed by those of bellwether, which a job can't override.
 fn environment(
     spec: &Spec,
-    name: &str,
+    job: &Job,
     fire: &Fire,
     run: RunId,
     state: &State,
 ) -> Vec<(String, String)> {
+    let name = &*job.name;
     let scheduled_for = fire.due.map_or(fire.claimed, |due| due.wall());
     let node = state.member(run.node).map_or("", |member| &member.name);
     let trigger = if run.attempt > 1 { RETRY } else { fire.trigger.name() };
@@ -229,8 +240,9 @@ fn environment(
         node.to_owned(),
         name.to_owned(),
     ];
-    let is_theirs =
-        |key: &str| !RUN_VARIABLES.contains(&key) && ![OUTPUT_FILE, SUCCESS_CODES].contains(&key);
+    let is_theirs = |key: &str| {
+        !RUN_VARIABLES.contains(&key) && ![OUTPUT_FILE, SUCCESS_CODES, SKIP_CODES].contains(&key)
+    };
     let theirs = spec.env.iter().filter(|(key, _)| is_theirs(key));
     let mut all: Vec<(String, String)> = Vec::new();
     if let Shell::At(path) = &spec.shell {
@@ -239,16 +251,28 @@ fn environment(
     all.extend(theirs.map(|(key, value)| (key.clone(), value.clone())));
     all.extend(RUN_VARIABLES.into_iter().map(str::to_owned).zip(values));
     all.extend(file);
-    if spec.success_codes != SuccessCodes::default() {
+    if spec.success_codes != ExitCodes::ZERO {
         all.push((SUCCESS_CODES.to_owned(), spec.success_codes.to_string()));
+    }
+    if spec.skip_codes != ExitCodes::NONE {
+        all.push((SKIP_CODES.to_owned(), spec.skip_codes.to_string()));
+    }
+    if let Some(inputs) = job.inputs(run.group) {
+        for (name, value) in inputs.params() {
+            all.push((format!("{VARIABLE_PREFIX}{name}"), value.clone()));
+        }
+        all.extend(inputs.parent_due.map(|due| (PARENT_DUE.to_owned(), civil::format_utc(due))));
     }
     all
 }
 
 /// How much of `wait`, which began at `since`, is left.
 fn left(since: Wall, wait: Duration, now: Wall) -> Duration {
-    let ahead = u64::try_from((since + wait).ms_since(now)).unwrap_or(0);
-    Duration::from_millis(ahead).min(wait)
+    time_until(since + wait, now).min(wait)
+}
+
+fn time_until(at: Wall, now: Wall) -> Duration {
+    Duration::from_millis(u64::try_from(at.ms_since(now)).unwrap_or(0))
 }
 
 fn millis(duration: Duration) -> u64 {

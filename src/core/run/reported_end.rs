@@ -32,7 +32,7 @@ fn unpacked(ending: Ending) -> Ending {
     let reason = match AbnormalEnd::from_numbers(stage, 0) {
         Some(AbnormalEnd::MemoryLimit) => Some(Reason::MemoryLimit),
         Some(AbnormalEnd::OutOfMemory) => Some(Reason::OutOfMemory),
-        Some(AbnormalEnd::SignalRefused(_) | AbnormalEnd::LauncherStopped) | None => return ending,
+        Some(_) | None => return ending,
     };
     if status >= 0 {
         Ending { reason, exit_code: Some(status), ..ending }

@@ -311,7 +311,16 @@ fn end(run: RunId, ending: Ending, tail: Vec<u8>) -> Transition {
 fn abnormal_ending(exit: &Exit, how: AbnormalEnd) -> Ending {
     let ending = ending_of_exit(exit);
     let failed = |reason| Ending { end: FinalState::Failed, reason: Some(reason), ..ending };
+    let skipped = |reason| Ending {
+        end: FinalState::Skipped,
+        reason: Some(reason),
+        exit_code: None,
+        signal: None,
+        ..ending
+    };
     match how {
+        AbnormalEnd::ConditionFalse => skipped(Reason::ConditionFalse),
+        AbnormalEnd::AlreadyActive => skipped(Reason::AlreadyActive),
         AbnormalEnd::MemoryLimit => failed(Reason::MemoryLimit),
         AbnormalEnd::OutOfMemory => failed(Reason::OutOfMemory),
         // The journal holds either this reason or the exit status.

@@ -12,10 +12,10 @@ use bellwether_base::time::{Second, Wall};
 
 use super::{Scheduler, rules, timeline, whole_seconds};
 
-use crate::job::SpecReader;
+use crate::job::{SpecReader, Spread};
 use crate::store::{
-    DueTime, Ending, Execution, FinalState, Fire, FireTrigger, Job, Overlap, Role, RunState,
-    SkipReason, Status,
+    DueTime, Ending, Execution, FinalState, Fire, FireTrigger, Job, Overlap, Reason, Role,
+    RunState, SkipReason, Status,
 };
 
 /// How many of the last successful runs say how long a run takes.
@@ -75,6 +75,7 @@ impl RecentRuns {
         let mut counted = 0;
         let mut unsettled = Vec::new();
         let mut is_rerun = false;
+        let mut is_idle = false;
         for (due, verdict) in job.verdicts() {
             if searched >= SEARCHED_MAX {
                 break;
@@ -97,7 +98,11 @@ impl RecentRuns {
             }
             // One that has only reruns may be a backfill, which nobody has expected in time.
             let is_expected = !due.trigger().is_requested() && due.trigger() != FireTrigger::Parent;
-            if !is_overtaken && is_expected {
+            // Nothing was to be done, so the older due times are not awaited any more.
+            is_idle |= verdict.is_none() && !due.is_open() && due.is_done();
+            let is_cancelled =
+                due.worst().is_some_and(|(_, it)| it.reason == Some(Reason::Suspended));
+            if !is_overtaken && is_expected && !is_idle && !is_cancelled {
                 unsettled.push(due);
             }
         }
@@ -244,7 +249,8 @@ impl Scheduler {
         };
         let due = (1..after).try_fold(first, |due, _| timeline.next_after(due))?;
         let start_deadline = SpecReader::new(&job.spec).start_deadline().try_get()?;
-        let spare = start_deadline + (2 * recent.longest).max(SPARE_MIN);
+        let spread = Spread::of(&job.spec).map_or(Duration::ZERO, |spread| spread.0);
+        let spare = spread + start_deadline + (2 * recent.longest).max(SPARE_MIN);
         Some(due.plus(whole_seconds(spare)))
     }
 }

@@ -3,10 +3,10 @@
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Now, Second};
 
-use super::targets::{NodeReach, choose};
+use super::targets::{NodeReach, TargetChoice, choose, nodes_after_parent};
 use super::{Scheduler, whole_seconds};
-use crate::job::Spec;
-use crate::store::{Claim, FireTrigger, Job, Record, Skip, SkipReason, State};
+use crate::job::{Feature, RunOn, Spec};
+use crate::store::{Claim, FireTrigger, Inputs, Job, Record, Skip, SkipReason, State};
 
 /// How long, in seconds, a fire waits until the requested number of nodes is reachable. After this
 /// time it runs on fewer nodes. A fire for all nodes does not wait.
@@ -62,7 +62,16 @@ impl Scheduler {
                 (end.0 as i64, wait.map_or(now.wall.second().plus(1), |wait| wait.since))
             }
         };
-        let mut choice = choose(state, spec, job.id, salt, reach.is_reachable);
+        let origin = match cause {
+            FireCause::Due(..) => None,
+            FireCause::End(end) => state.origin(job.id, end),
+        };
+        let mut choice = if spec.run_on == RunOn::Parent {
+            let nodes = origin.map_or(&[][..], |origin| &origin.nodes);
+            TargetChoice { targets: nodes_after_parent(state, spec, nodes), missing: 0 }
+        } else {
+            choose(state, spec, job.id, salt, reach.is_reachable)
+        };
         if choice.missing > 0 {
             let deadline = whole_seconds(spec.start_deadline);
             let until = if choice.targets.is_empty() {
@@ -81,13 +90,23 @@ impl Scheduler {
             }
         }
         if !choice.targets.is_empty() {
-            return Ok(self.claim(state, job, cause, choice.targets));
+            // A server that can't read inputs may have joined since the parent has ended.
+            let parent_due = origin.filter(|_| state.supports(Feature::Inputs)).map(|it| it.due);
+            let inputs = Inputs::new(spec.params.defaults(), parent_due);
+            return Ok(self.claim(state, job, cause, choice.targets, inputs));
         }
         let reason = if choice.missing > 0 { SkipReason::Unreachable } else { SkipReason::NoNode };
         Ok(skip(state, job.id, cause, reason, now))
     }
 
-    fn claim(&self, state: &State, job: &Job, cause: FireCause, targets: Vec<NodeId>) -> Record {
+    fn claim(
+        &self,
+        state: &State,
+        job: &Job,
+        cause: FireCause,
+        targets: Vec<NodeId>,
+        inputs: Inputs,
+    ) -> Record {
         let (due, parent, trigger) = match cause {
             FireCause::Due(due, _) if due >= self.live_since => {
                 (Some(due), None, FireTrigger::Schedule)
@@ -97,7 +116,16 @@ impl Scheduler {
         };
         let version = job.version;
         let clock_era = state.clock_era();
-        Record::Claim(Claim { job: job.id, version, due, clock_era, trigger, targets, parent })
+        Record::Claim(Claim {
+            job: job.id,
+            version,
+            due,
+            clock_era,
+            trigger,
+            targets,
+            parent,
+            inputs,
+        })
     }
 
     /// The fires of the job that wait for nodes.

@@ -40,7 +40,7 @@ pub use health::JobHealth;
 pub use set_back::SetBackJobs;
 pub use targets::{
     NODE_TAG, NodeReach, TargetChoice, choose as choose_targets, choose_other, fits, is_common_tag,
-    tags_of, wanted_nodes, why_no_node,
+    is_node_of, nodes_after_parent, tags_of, wanted_nodes, why_no_node,
 };
 
 /// Most jobs that one call of [`Scheduler::poll`] checks. The next call checks the others, so that

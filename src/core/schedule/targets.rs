@@ -74,7 +74,7 @@ pub fn wanted_nodes(spec: &Spec) -> usize {
             usize::try_from(count).unwrap_or(usize::MAX)
         }
         (None, RunOn::Any) => 1,
-        (None, RunOn::All) => TARGETS_MAX,
+        (None, RunOn::All | RunOn::Parent) => TARGETS_MAX,
     }
 }
 
@@ -98,16 +98,16 @@ pub fn choose_other(
     may_run.map(|member| member.id).min_by_key(|&node| rank(job, salt, node))
 }
 
-/// What keeps each node that has all `tags` of a job from running it, as a clause such as `n1 is
+/// What keeps each node that has all tags of a job from running it, as a clause such as `n1 is
 /// drained, n2 has left the cluster`. Empty if no node has the tags.
-pub fn why_no_node(state: &State, tags: &Texts, is_reachable: NodeReach<'_>) -> String {
+pub fn why_no_node(state: &State, spec: &Spec, is_reachable: NodeReach<'_>) -> String {
     let why = |member: &Member| match member.state {
         MemberState::Left => Some("has left the cluster"),
         MemberState::Registered if state.is_drained(member.id) => Some("is drained"),
         MemberState::Registered if !is_reachable(member.id) => Some("cannot be reached"),
         MemberState::Registered => None,
     };
-    let matching = state.members().filter(|member| has_tags(member, tags));
+    let matching = state.members().filter(|member| is_meant(member, spec));
     let clause = |member: &Member| why(member).map(|why| format!("{} {why}", member.name));
     let mut clauses: Vec<String> = matching.filter_map(clause).take(NAMED_MAX + 1).collect();
     if let Some(last) = clauses.get_mut(NAMED_MAX) {
@@ -130,13 +130,30 @@ pub(super) fn without_node_since(state: &State, spec: &Spec) -> Option<Second> {
 }
 
 fn may_run(state: &State, member: &Member, spec: &Spec) -> bool {
-    // Any node can give itself the tag, but the job of a file is only for the node of that name.
-    let is_meant = spec.source_file.is_empty() || spec.tags.get(NODE_TAG) == Some(&member.name);
-    is_meant && !state.is_drained(member.id) && fits(member, &spec.tags)
+    is_node_of(member, spec) && !state.is_drained(member.id)
 }
 
-/// Whether `member` is a registered node that runs jobs and has all `tags` of a job. It may be
-/// drained.
+/// Whether `member` is a registered node that may run the job `spec` unless it is drained.
+pub fn is_node_of(member: &Member, spec: &Spec) -> bool {
+    member.state == MemberState::Registered && is_meant(member, spec)
+}
+
+fn is_meant(member: &Member, spec: &Spec) -> bool {
+    // Any node can give itself the tag, but the job of a file is only for the node of that name.
+    let is_named = spec.source_file.is_empty() || spec.tags.get(NODE_TAG) == Some(&member.name);
+    is_named && has_tags(member, &spec.tags)
+}
+
+/// The nodes of a job with `run_on = parent`, whose parent has succeeded on `nodes`. The run of a
+/// drained one is missed, so it is among them unless no other one is.
+pub fn nodes_after_parent(state: &State, spec: &Spec, nodes: &[NodeId]) -> Vec<NodeId> {
+    let is_target = |node: &NodeId| state.member(*node).is_some_and(|it| is_node_of(it, spec));
+    let targets: Vec<NodeId> = nodes.iter().copied().filter(is_target).take(TARGETS_MAX).collect();
+    if targets.iter().all(|&node| state.is_drained(node)) { Vec::new() } else { targets }
+}
+
+/// Whether `member` is a registered node that runs jobs and has all `tags`. For the nodes of a job,
+/// see [`is_node_of`].
 pub fn fits(member: &Member, tags: &Texts) -> bool {
     member.state == MemberState::Registered && has_tags(member, tags)
 }

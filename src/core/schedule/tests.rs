@@ -14,8 +14,8 @@ use super::*;
 use crate::cron::Zone;
 use crate::job::Concurrency;
 use crate::store::{
-    Claim, Entry, Facts, FireTrigger, JobPut, Member, MemberState, Operation, Overlap, SetBack,
-    StateChange,
+    Claim, Entry, Facts, FireTrigger, Inputs, JobPut, Member, MemberState, Operation, Overlap,
+    SetBack, StateChange,
 };
 
 /// 2026-06-01T00:00:00Z. The tests give times in seconds after this one.
@@ -459,7 +459,16 @@ fn a_retry_avoids_nodes_with_an_open_run_if_overlaps_are_forbidden() {
         let clock_era = 0;
         let trigger = FireTrigger::Manual;
         let parent = None;
-        let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
+        let claim = Claim {
+            job,
+            version,
+            due,
+            clock_era,
+            trigger,
+            targets,
+            parent,
+            inputs: Inputs::default(),
+        };
         leader.apply(Record::Claim(claim), at(1));
         let not_first = |node: NodeId| node.get() != 1;
         let chosen: BTreeSet<NodeId> = (0..50)

@@ -36,6 +36,7 @@ pub use jobs::controls::RERUN_TIMES_MAX;
 pub use jobs::cursor::JobCursor;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
+pub use jobs::origins::Origin;
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::revisions::DELETED_MAX;
 pub use jobs::sets::set_of;
@@ -51,6 +52,7 @@ pub use notifications::{
 pub use record::change::{ChainError, EndedRun, Restored, SkippedTimes, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, output_in};
 pub use record::condition::{Condition, Impairment};
+pub use record::inputs::Inputs;
 pub use record::report::RunReport;
 pub use record::{
     Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,
@@ -247,6 +249,7 @@ impl State {
             }
             Record::Retry(retry) => self.retry(retry, wall),
             Record::Move { run, node } => self.move_run(run, node, wall),
+            Record::Release(run) => self.release(run, index, wall),
             Record::Condition { node, condition } => self.set_condition(node, condition),
             Record::Operation(operation) => self.operate(operation, index, wall),
             Record::HistoryCleared(job) => self.clear_history(job),
@@ -304,6 +307,7 @@ impl State {
             | StateChange::Completed(..)
             | StateChange::Retried(..)
             | StateChange::Moved(..)
+            | StateChange::Released(..)
             | StateChange::Killed(..)
             | StateChange::Silenced(_)
             | StateChange::Paused

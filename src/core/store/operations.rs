@@ -71,8 +71,8 @@ impl State {
                 self.undrain(node);
                 StateChange::Members
             }
-            Operation::Pause(note) => self.pause(note, None, wall),
-            Operation::PauseUntil(note, until) => self.pause(note, Some(until), wall),
+            Operation::Pause(note) => self.pause(note, None, index, wall),
+            Operation::PauseUntil(note, until) => self.pause(note, Some(until), index, wall),
             Operation::Unpause => self.unpause(wall),
             Operation::Silence(job, until, note) => self.silence(job, (None, until, note), wall),
             Operation::PlanSilence(job, start, until, note) => {
@@ -88,11 +88,18 @@ impl State {
         self.drain_times.remove(&node);
     }
 
-    fn pause(&mut self, note: String, until: Option<Second>, wall: Wall) -> StateChange {
+    fn pause(
+        &mut self,
+        note: String,
+        until: Option<Second>,
+        index: Index,
+        wall: Wall,
+    ) -> StateChange {
         let since = self.owed_until(wall.second());
         let has_author = self.supports(Feature::Controls);
         let author = if has_author { self.events.actor.clone() } else { String::new() };
         self.paused = Some(Paused { since, note, until, author });
+        self.cancel_all_offsets(index, wall);
         StateChange::Paused
     }
 

@@ -22,9 +22,9 @@ impl State {
         let is_owed = claim.parent.is_none_or(|end| self.chains.owes(claim.job, end));
         let is_paused = claim.decides().is_some_and(|due| self.owed_until(due) < due);
         let drained = claim.targets.iter().filter(|&&node| self.is_drained(node)).count();
-        // Such a rerun is missed there, so that no other node's success passes for the whole.
-        let is_partial = claim.trigger == FireTrigger::Rerun
-            && drained < claim.targets.len()
+        // Such a fire is missed there, so that no other node's success passes for the whole.
+        let is_partial = (1..claim.targets.len()).contains(&drained)
+            && (claim.trigger == FireTrigger::Rerun || job.runs_on_parent())
             && self.supports(Feature::Outcomes);
         let is_drained = drained > 0 && !is_partial;
         is_current && is_due && is_owed && !is_paused && !is_drained

@@ -8,6 +8,7 @@ mod ephemeral;
 mod idempotency;
 mod locks;
 mod lost;
+mod offsets;
 mod operations;
 mod outcomes;
 mod overlap;
@@ -25,9 +26,10 @@ mod snapshots;
 mod versions;
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use super::*;
-use crate::job::{LockScope, NotificationKind};
+use crate::job::{LockScope, NotificationKind, RunOn};
 use bellwether_base::ident::{Boot, ClusterId, NotificationId, RecipientId, StoreId};
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Wall;
@@ -66,10 +68,15 @@ fn timing(schedule: &str) -> JobTiming {
 fn line_bytes(words: &[&str]) -> Vec<u8> {
     let value =
         |name: &str| words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
-    let Some(lock) = value("lock") else { return words.join(" ").into_bytes() };
+    if ["lock", "spread", "on"].into_iter().all(|key| value(key).is_none()) {
+        return words.join(" ").into_bytes();
+    }
     let spec = crate::job::Spec {
         name: "a".into(),
-        lock: lock.into(),
+        parent_job: value("after").unwrap_or_default().into(),
+        run_on: value("on").map_or(RunOn::All, |_| RunOn::Parent),
+        spread: value("spread").map(|seconds| Duration::from_secs(seconds.parse().unwrap())),
+        lock: value("lock").unwrap_or_default().into(),
         lock_slots: value("slots").map_or(1, |slots| slots.parse().unwrap()),
         lock_scope: value("scope").map_or(LockScope::Cluster, |_| LockScope::Node),
         ..Default::default()

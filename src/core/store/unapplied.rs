@@ -58,6 +58,7 @@ impl Record {
             | Self::RestoreCommit(RestoreCommit { jobs: None, .. })
             | Self::Retry(_)
             | Self::Move { .. }
+            | Self::Release(_)
             | Self::Condition { .. }
             | Self::HistoryCleared(_)
             | Self::Interruption(_)
@@ -274,6 +275,7 @@ fn job_completed(record: &Record, state: &State) -> Option<JobId> {
 
 #[cfg(test)]
 mod tests {
+    use crate::store::Inputs;
     use bellwether_base::ident::Epoch;
     use bellwether_base::time::{Second, Wall};
 
@@ -306,6 +308,7 @@ mod tests {
             trigger: FireTrigger::Schedule,
             targets: vec![NodeId::new(1).expect("not 0")],
             parent: None,
+            inputs: Inputs::default(),
         })
     }
 

@@ -38,6 +38,7 @@ fn commands() -> Vec<LauncherCommand> {
             }],
             kills_leftovers: true,
             uid: Some(33),
+            unit: "a.service".into(),
         }),
         ..order(2, Program::Shell("exit 1".into()))
     };

@@ -57,8 +57,8 @@ fn skip_line(
     let job = state.job(skip.job)?;
     let mut reason = api::why_skipped(skip.reason).into_owned();
     if matches!(skip.reason, SkipReason::NoNode | SkipReason::Unreachable) {
-        let tags = Spec::from_bytes(&job.spec).unwrap_or_default().tags;
-        reason = format!("{reason}: {}", why_no_node(state, &tags, is_reachable));
+        let spec = Spec::from_bytes(&job.spec).unwrap_or_default();
+        reason = format!("{reason}: {}", why_no_node(state, &spec, is_reachable));
     }
     // The line describes the entry of the history that it names.
     let (.., whole) = job.skips().next_back()?;
@@ -80,7 +80,8 @@ fn skip_line(
 mod tests {
     use bellwether_base::ident::{Index, JobId, NodeId, RunId};
     use bellwether_core::store::{
-        Claim, Ending, Finished, FireTrigger, Member, Operation, Overlap, Reason, Record, Skip,
+        Claim, Ending, Finished, FireTrigger, Inputs, Member, Operation, Overlap, Reason, Record,
+        Skip,
     };
 
     use super::*;
@@ -139,7 +140,16 @@ mod tests {
         let clock_era = 0;
         let trigger = FireTrigger::Manual;
         let parent = None;
-        Record::Claim(Claim { job: JOB, version, due, clock_era, trigger, targets, parent })
+        Record::Claim(Claim {
+            job: JOB,
+            version,
+            due,
+            clock_era,
+            trigger,
+            targets,
+            parent,
+            inputs: Inputs::default(),
+        })
     }
 
     #[test]

@@ -387,7 +387,9 @@ mod tests {
     };
     use bellwether_base::ident::{Instance, RunId, StoreId};
     use bellwether_core::run::runs_log::RunsRecord;
-    use bellwether_core::store::{Claim, FinalState, FireTrigger, JobPut, Record, RunState};
+    use bellwether_core::store::{
+        Claim, FinalState, FireTrigger, Inputs, JobPut, Record, RunState,
+    };
 
     use super::*;
     use crate::runner::Runner;
@@ -448,6 +450,7 @@ mod tests {
             trigger: FireTrigger::Manual,
             targets: vec![node_id()],
             parent: None,
+            inputs: Inputs::default(),
         }));
         records
     }

@@ -259,7 +259,7 @@ fn members_soon(view: View<'_>) -> usize {
 #[cfg(test)]
 mod tests {
     use bellwether_base::ident::{Boot, ClusterId, JobId, Lineage, StoreId};
-    use bellwether_core::store::{Claim, FireTrigger, SCHEMA};
+    use bellwether_core::store::{Claim, FireTrigger, Inputs, SCHEMA};
 
     use super::*;
     use crate::testing::{at, every_second, node_after, records_of, sync, sync_one};
@@ -327,6 +327,7 @@ mod tests {
             trigger,
             targets,
             parent,
+            inputs: Inputs::default(),
         }));
         let mut leader = node_after(records, 0);
         while leader.replica.consensus().election().leads().is_none() {

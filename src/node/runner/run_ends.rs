@@ -12,10 +12,10 @@ use bellwether_base::exec::order::{LauncherCommand, SpawnOrder};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::RunId;
 use bellwether_core::job::Spec;
+use bellwether_core::job::fields::exit_codes::{ExitCodes, ExitMeanings};
 use bellwether_core::job::fields::http;
-use bellwether_core::job::fields::success_codes::SuccessCodes;
 use bellwether_core::run::judge::judge_exit;
-use bellwether_core::run::launch::{SUCCESS_CODES, claimed_spec, execution_id};
+use bellwether_core::run::launch::{SKIP_CODES, SUCCESS_CODES, claimed_spec, execution_id};
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::run::table::WorkerTask;
 use bellwether_core::store::{Ending, FinalState};
@@ -46,7 +46,7 @@ struct RunLabels {
     awaits_user: bool,
     /// Whether the run is an HTTP request.
     is_request: bool,
-    success_codes: Option<SuccessCodes>,
+    codes: Option<ExitMeanings>,
     /// The result, once it is logged with the name of the job.
     logged: Option<FinalState>,
 }
@@ -61,15 +61,15 @@ impl RunEndLog {
 impl RunLabels {
     fn of_order(order: &SpawnOrder) -> Self {
         let user = Some(order.extras.user.clone()).filter(|user| !user.is_empty());
+        let success = ExitCodes::parse(order.variable(SUCCESS_CODES).unwrap_or("0"));
+        let skip = ExitCodes::parse(order.variable(SKIP_CODES).unwrap_or_default());
         Self {
             job: order.variable("BELLWETHER_JOB_NAME").map(str::to_owned),
             execution: order.variable("BELLWETHER_EXECUTION_ID").unwrap_or_default().to_owned(),
-            awaits_user: user.is_none(),
+            awaits_user: user.is_none() && order.extras.unit.is_empty(),
             user,
             is_request: order.program.sends_request(),
-            success_codes: order
-                .variable(SUCCESS_CODES)
-                .map_or(Some(SuccessCodes::default()), SuccessCodes::parse),
+            codes: success.zip(skip).map(|(success, skip)| ExitMeanings { success, skip }),
             logged: None,
         }
     }
@@ -101,7 +101,7 @@ impl Background<'_> {
         RunLabels {
             job: state.job_or_deleted(id).map(|job| job.name.to_string()),
             execution: execution_id(state, run),
-            success_codes: spec.as_ref().map(|spec| spec.success_codes.clone()),
+            codes: spec.as_ref().map(Spec::exit_meanings),
             user: spec.map(|spec| spec.run_as_user).filter(|user| !user.is_empty()),
             is_request,
             ..RunLabels::default()
@@ -175,7 +175,7 @@ impl RunEndLog {
         let judged = if fire.map_or(labels.is_request, |fire| http::is_request(&fire.spec)) {
             judge_request(fire.and_then(claimed_spec).as_ref(), ending, tail)
         } else {
-            judge_command(labels.success_codes.as_ref(), *ending).map(|ending| (ending, tail))
+            judge_command(labels.codes, *ending).map(|ending| (ending, tail))
         };
         let outcome = judged.map(|(ending, tail)| {
             let cause = job.map(|job| Cause::new(job, run.group, ending));
@@ -198,7 +198,7 @@ fn default_user<'a>(policy: Option<&'a PolicyStatus>, agent_user: &'a str) -> Op
 
 /// The end that the leader will record for a command. `None` if that depends on `codes`, which this
 /// node lacks.
-fn judge_command(codes: Option<&SuccessCodes>, ending: Ending) -> Option<Ending> {
+fn judge_command(codes: Option<ExitMeanings>, ending: Ending) -> Option<Ending> {
     match codes {
         Some(codes) => Some(judge_exit(codes, ending)),
         None => ending.own_exit_code().is_none().then_some(ending),

@@ -59,7 +59,7 @@ impl Slots {
                 match state.queue_of(run) {
                     None => self.holders.insert(run),
                     Some(Queue::Lock) => self.waiters.insert(run),
-                    Some(Queue::Job) => continue,
+                    Some(Queue::Offset | Queue::Job) => continue,
                 };
             }
         }

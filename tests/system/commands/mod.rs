@@ -6,6 +6,7 @@ mod hostile;
 mod incidents;
 mod migrate;
 mod mistakes;
+mod starts;
 mod verbose;
 
 use crate::common::{

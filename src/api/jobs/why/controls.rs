@@ -3,6 +3,7 @@
 use bellwether_base::ident::RunId;
 use bellwether_base::time::Wall;
 use bellwether_core::job::Lock;
+use bellwether_core::job::fields::params::ParamValues;
 use bellwether_core::store::{Execution, FireTrigger, Job, RunState};
 
 use super::{Explained, WhyQuestion};
@@ -12,7 +13,8 @@ use crate::runs::holders::{awaited, holder_name};
 const SEARCHED_MAX: usize = 200;
 
 impl WhyQuestion<'_> {
-    /// Says that `run` is a rerun, and that the job has had another definition since its claim.
+    /// Says that `run` is a rerun, that the job has had another definition since its claim, and
+    /// which parameters it has.
     pub(super) fn add_origin(&self, explained: &mut Explained, run: &Execution) {
         let mut origin = String::new();
         if run.trigger == FireTrigger::Rerun
@@ -23,6 +25,9 @@ impl WhyQuestion<'_> {
         let version = self.view.state.version_at(self.job, run.group);
         if let Some(version) = version.filter(|&version| version != self.job.version) {
             origin += &format!("The run has version {version}; the job was changed since. ");
+        }
+        if let Some(inputs) = self.job.inputs(run.group).filter(|it| !it.params().is_empty()) {
+            origin += &format!("The run has {}. ", ParamValues(inputs.params().clone()));
         }
         explained.text.insert_str(0, &origin);
     }
@@ -71,7 +76,7 @@ impl WhyQuestion<'_> {
         let held = |execution: &Execution| match execution.run.state {
             RunState::Open => execution.run.not_before.unwrap_or(execution.claimed) <= at,
             RunState::Ended(ending) => {
-                ending.end.may_have_started() && (ending.started..=ending.finished).contains(&at)
+                ending.was_tried() && (ending.started..=ending.finished).contains(&at)
             }
             RunState::Queued(_) => false,
         };

@@ -29,15 +29,15 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
         |run: &Execution| run.run.outcome().filter(|it| it.finished.second() < question.until);
     let due = parent.due_times().find(|due| newest_runs(due).any(|run| end(run).is_some()))?;
     let ended = newest_runs(&due).filter_map(|run| Some((end(run)?, run)));
-    let (ending, last) = ended.max_by_key(|(ending, run)| (ending.finished, run.id()))?;
-    let state = state_text(ending.end);
+    let (ending, last) = ended.max_by_key(|(it, run)| (!it.is_idle(), it.finished, run.id()))?;
+    let state = end_text(&ending);
     let at = question.show(ending.finished.second());
     let node = |run: &Execution| node_name(question.view.state, run.id());
     // A success on one node is none of the parent, which must succeed on all of its nodes.
-    let unsuccessful = newest_runs(&due).find(|run| end(run).is_none() || !has_succeeded(run));
+    let unsuccessful = newest_runs(&due).find(|run| end(run).is_none_or(|it| !it.is_done()));
     Some(match unsuccessful {
         Some(other) if ending.end == FinalState::Succeeded => {
-            let what = end(other).map_or("had not ended", |it| state_text(it.end));
+            let what = end(other).map_or("had not ended", |it| end_text(&it));
             format!("{state} on {} at {at}, but {what} on {}", node(last), node(other))
         }
         None if question.view.state.former_pause(ending.finished.second()).is_some() => {
@@ -56,8 +56,7 @@ impl<'a> WhyQuestion<'a> {
     pub(super) fn newest(&self, range: impl RangeBounds<Second>) -> Option<DueTime<'a>> {
         let mut all = self.job.due_times().filter(|due| range.contains(&due.at)).peekable();
         let first = all.peek().cloned();
-        let is_settled =
-            |due: &DueTime<'_>| !due.is_open() && due.outcome() == Some(FinalState::Succeeded);
+        let is_settled = |due: &DueTime<'_>| !due.is_open() && due.is_done();
         let due = all.find(|due| !is_settled(due)).or(first)?;
         Some(DueTime { at: last_due_time(self.view, self.job, &due), ..due })
     }
@@ -113,8 +112,10 @@ impl<'a> WhyQuestion<'a> {
         let found = self.job.due_times().find_map(|due| Some((role(&due)?.1, due)));
         let Some((role, due)) = found else { return explained };
         if role == Role::Superseded {
-            let outcome = if due.is_open() { None } else { due.outcome() };
-            let outcome = outcome.map_or("is still open", state_text);
+            let outcome = match due.worst() {
+                Some((_, ending)) if !due.is_open() => end_text(&ending),
+                _ => due.outcome().filter(|_| !due.is_open()).map_or("is still open", state_text),
+            };
             let text = format!("Another run decides its due time, which {outcome}. ");
             explained.text.insert_str(0, &text);
         }
@@ -140,9 +141,7 @@ impl<'a> WhyQuestion<'a> {
     fn of_run(&self, run: &Execution, all: &[Execution]) -> Explained {
         let mut explained = match run.run.state {
             RunState::Open | RunState::Queued(_) => self.open(run),
-            RunState::Ended(ending) if ending.end.may_have_started() => {
-                self.ended(all, run, &ending)
-            }
+            RunState::Ended(ending) if ending.was_tried() => self.ended(all, run, &ending),
             RunState::Ended(ending) => self.not_started(all, run, &ending),
         };
         self.add_origin(&mut explained, run);
@@ -155,7 +154,9 @@ impl<'a> WhyQuestion<'a> {
             why += &self.former_holder(ending.finished);
         }
         let slug = match ending.reason {
-            Some(Reason::Overlap) => "overlap",
+            Some(Reason::Overlap | Reason::AlreadyActive) => "overlap",
+            Some(Reason::Suspended) if self.is_paused_at(ending.finished) => "paused",
+            Some(Reason::Suspended) => "disabled",
             Some(Reason::Unreachable | Reason::NodeRemoved | Reason::Forgotten) => "unreachable",
             Some(Reason::Drained) => "no_node",
             Some(Reason::Killed) => "killed",
@@ -172,6 +173,12 @@ impl<'a> WhyQuestion<'a> {
             n => format!("It succeeded on {n} nodes, but did not start on {node}: {why}."),
         };
         Explained { decided: Some(ending.finished), ..Explained::new(slug, text) }
+    }
+
+    fn is_paused_at(&self, at: Wall) -> bool {
+        let state = self.view.state;
+        let is_current = state.paused().is_some_and(|pause| pause.since <= at.second());
+        is_current || state.former_pause(at.second().plus(1)).is_some()
     }
 
     fn open(&self, run: &Execution) -> Explained {
@@ -218,7 +225,7 @@ impl<'a> WhyQuestion<'a> {
             2 => " and one other node".into(),
             _ => format!(" and {} other nodes", nodes - 1),
         };
-        let state = state_text(ending.end);
+        let state = end_text(ending);
         let is_reported = ending.exit_code.is_some() || ending.signal.is_some();
         let mut text = if ending.end == FinalState::Lost && is_reported {
             let how = match ending.exit_code {
@@ -357,6 +364,10 @@ impl<'a> WhyQuestion<'a> {
             }
         }
     }
+}
+
+fn end_text(ending: &Ending) -> &'static str {
+    if ending.is_idle() { "had nothing to do" } else { state_text(ending.end) }
 }
 
 fn state_text(end: FinalState) -> &'static str {

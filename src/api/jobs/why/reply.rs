@@ -6,7 +6,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::json::object::ToJson;
 
 use crate::runs::reason::Cause;
-use crate::types::{DueTimeOutcome, Explanation, JsonStr};
+use crate::types::{DueTimeOutcome, Explanation, JsonStr, Offsets};
 
 /// The reason why a job did or did not run.
 #[derive(Debug)]
@@ -51,6 +51,7 @@ pub(crate) struct WhyReply {
     pub(super) schedule: Option<String>,
     pub(super) next: Option<Wall>,
     pub(super) next_run: Option<Wall>,
+    pub(super) offsets: Option<Offsets>,
 }
 
 impl WhyReply {
@@ -76,6 +77,7 @@ impl WhyReply {
             next: self.next,
             next_run: self.next_run,
             outcome: self.explained.outcome,
+            offsets: self.offsets,
         }
     }
 }

@@ -287,6 +287,9 @@ fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
         entry.since.map(|since| format!(" with its due times since {}", shown(since))),
     ];
     let mut details: String = details.into_iter().flatten().collect();
+    if !entry.params.is_empty() {
+        details += &format!(" with {}", entry.params);
+    }
     if !entry.force.is_empty() {
         details += &format!(" despite a {}", entry.force.to_string().replace('_', " "));
     }

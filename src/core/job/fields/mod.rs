@@ -4,19 +4,21 @@
 //! of one field or of a few related ones.
 
 pub(super) mod config;
+pub mod exit_codes;
 pub mod expression;
 pub mod http;
 pub mod limits;
 pub mod lock;
 pub mod mailbox;
 pub mod notify;
+pub mod params;
 pub mod policy;
 pub mod process;
 pub mod processors;
 pub mod recipient;
 pub mod request;
 pub mod secrets;
-pub mod success_codes;
 mod unicode;
+mod unit;
 pub(super) mod url;
 pub mod value;

@@ -57,6 +57,8 @@ pub enum RunOn {
     Any,
     /// On this number of nodes, 1–[`TARGETS_MAX`].
     Count(u64),
+    /// On those where the parent job has succeeded.
+    Parent,
 }
 
 impl FieldType for RunOn {
@@ -66,6 +68,7 @@ impl FieldType for RunOn {
         *self = match json.as_str().map(str::to_ascii_lowercase).as_deref() {
             Some("all") => Self::All,
             Some("any") => Self::Any,
+            Some("parent") => Self::Parent,
             _ => {
                 let mut count = 0;
                 count.read(json, &(1..=TARGETS_MAX))?;
@@ -79,19 +82,20 @@ impl FieldType for RunOn {
         match self {
             Self::All => out.extend_from_slice(b"\"all\""),
             Self::Any => out.extend_from_slice(b"\"any\""),
+            Self::Parent => out.extend_from_slice(b"\"parent\""),
             Self::Count(count) => count.write(out),
         }
     }
 
     fn describe((): &()) -> String {
-        format!("\"all\", \"any\" or a number 1-{TARGETS_MAX}")
+        format!("\"all\", \"any\", \"parent\" or a number 1-{TARGETS_MAX}")
     }
 
     fn json_schema((): &()) -> Value {
         let range = u64::json_schema(&(1..=TARGETS_MAX));
         json!({
             "type": ["string", "integer"],
-            "pattern": "^(all|any)$",
+            "pattern": "^(all|any|parent)$",
             "minimum": range["minimum"],
             "maximum": range["maximum"],
         })

@@ -20,7 +20,7 @@ use crate::job::fields::limits::{MEMORY, TOTAL_MEMORY};
 use crate::job::spec::reader::SpecReader;
 use crate::job::spec::{FIELDS, FIELDS_COUNT, STORED_DEFAULTS, Spec};
 use crate::json;
-use crate::json::compact::{CompactObject, any_value_len, text_end};
+use crate::json::compact::{CompactObject, text_end, value_len};
 use crate::json::write::push_text;
 
 /// The key of the values as the client sent them. It follows the fields.
@@ -185,7 +185,7 @@ fn sent(rest: &[u8]) -> Option<CompactObject<'_>> {
         return Some(CompactObject(b"{}"));
     }
     let json = rest.strip_prefix(SENT)?.strip_suffix(b"}")?;
-    (json.starts_with(b"{") && any_value_len(json) == json.len()).then_some(CompactObject(json))
+    (json.starts_with(b"{") && value_len(json) == json.len()).then_some(CompactObject(json))
 }
 
 /// The canonical form of the same definition without its secrets, see [`Spec::masked`].
@@ -392,7 +392,8 @@ mod tests {
         r#""keep":100,"idempotent":false,"notify":[],"expect":"","warn_after":"","note":"","#,
         r#""disabled_reason":"","success_codes":[0],"secrets":{},"disabled_until":null,"#,
         r#""lock":"","lock_slots":1,"lock_scope":"cluster","lock_timeout":"24h0m0s","#,
-        r#""kill_leftovers":false,"run_as_uid":null,"source_file":"","source_disabled":false"#,
+        r#""kill_leftovers":false,"run_as_uid":null,"source_file":"","source_disabled":false,"#,
+        r#""unit":"","spread":"","skip_codes":[],"params":{}"#,
     );
 
     #[test]

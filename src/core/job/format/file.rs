@@ -222,8 +222,9 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
         }
         Some(part) => {
             let object = keys.entry(own).or_insert_with(|| Map::new().into());
+            let has_option = part.contains('.');
             let (object, part) = match part.split_once('.') {
-                Some((plugin, option)) if own == "processors" => {
+                Some((plugin, option)) if is_nested(own) => {
                     let plugins = object.as_object_mut().ok_or("is not an object")?;
                     (plugins.entry(plugin).or_insert_with(|| Map::new().into()), option)
                 }
@@ -231,7 +232,7 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
             };
             let object = object.as_object_mut().ok_or("is not an object")?;
             let value = match (own, value.parse::<u64>()) {
-                ("processors", _) if value == "{}" => Map::new().into(),
+                _ if is_nested(own) && value == "{}" && !has_option => Map::new().into(),
                 ("limits", Ok(number)) => number.into(),
                 _ => Value::from(value),
             };
@@ -243,6 +244,11 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
 
 /// The key whose value is a list. A single rule is written like an object.
 const NOTIFY: &str = "notify";
+
+/// Whether the parts of the object `key` have parts.
+fn is_nested(key: &str) -> bool {
+    key == "processors" || key == "params"
+}
 
 fn is_object(field: &JobField) -> bool {
     field.stored_default == "{}"
@@ -383,8 +389,7 @@ fn words(value: &Value) -> Value {
 /// Whether a part of the object `key` can be an entry.
 fn is_plain(key: &str, (part, value): (&String, &Value)) -> bool {
     let is_name = |name: &str| {
-        // Only processors have parts with parts.
-        let has_dot = key == "processors" && name.contains('.');
+        let has_dot = is_nested(key) && name.contains('.');
         !has_dot && !name.contains(['=', '\n', '\r']) && !name.contains("<<") && name.trim() == name
     };
     let is_value = match value {

@@ -253,6 +253,7 @@ mod tests {
             r#""disabled_until":null,"lock":"","lock_slots":1,"lock_scope":"cluster","#,
             r#""lock_timeout":"24h0m0s","kill_leftovers":false,"run_as_uid":null,"#,
             r#""source_file":"","source_disabled":false,"#,
+            r#""unit":"","spread":"","skip_codes":[],"params":{},"#,
             r#""success_count":3,"error_count":0,"#,
             r#""missed_count":0,"last_success":"1970-01-01T00:00:01.500Z","last_error":null,"#,
             r#""status":"partially_failed","next":null,"dependent_jobs":[],"version":7,"#,

@@ -16,7 +16,7 @@ use bellwether_base::time::Second;
 use super::canonical::repair_note;
 use super::schema::read_only_keys;
 use super::times::LocalTimes;
-use crate::cron::{Expression, JobTraits, Zone, Zones, civil};
+use crate::cron::{Expression, JobTraits, Schedule, Zone, Zones, civil};
 use crate::job::dkron::spelling::{FieldValues, GivenValues, Mode, is_config_text, sent_values};
 use crate::job::dkron::{is_default_zone, match_keys, memory_limit, payload, variables};
 use crate::job::error::DefinitionError;
@@ -29,7 +29,7 @@ use crate::job::mask::unmask_password;
 use crate::job::spec::{FIELDS, FIELDS_COUNT, JobField, NEW_JOB, Spec};
 use crate::job::valid::ValidJob;
 use crate::job::warnings::limited;
-use crate::job::{dkron, warnings};
+use crate::job::{dkron, spread, warnings};
 use crate::json::kind;
 use crate::{cron, json};
 
@@ -119,7 +119,9 @@ impl Draft {
         let is_set = |key: &&str| self.object.get(*key).is_some_and(|it| !requests_nothing(it));
         let is_new =
             |key: &&str| FIELDS.iter().any(|it| it.key == *key && (it.schema)(b"") > schema);
-        ["disabled_until", "lock", "kill_leftovers"].into_iter().filter(is_set).find(is_new)
+        let keys =
+            ["disabled_until", "lock", "kill_leftovers", "unit", "spread", "skip_codes", "params"];
+        keys.into_iter().filter(is_set).find(is_new)
     }
 
     /// Sets `key`, or this `part` of the object under `key`, to `value` unless it has a value.
@@ -216,6 +218,8 @@ impl Draft {
         warnings
             .extend(expression.iter().flat_map(|parsed| about_due_times(&spec, parsed, context)));
         check_parent(&spec)?;
+        let schedule = expression.as_ref().map(|(expression, _)| &expression.schedule);
+        warnings.extend(check_starts(&spec, schedule, context.now)?);
         check_command(&spec, &object)?;
         if spec.executor == Executor::Shell {
             warnings.extend(warnings::about_command(&spec.command, spec.shell != Shell::None));
@@ -521,6 +525,20 @@ fn about_due_times(
     warnings
 }
 
+/// Checks the keys that depend on what starts the job, and returns a warning about them.
+fn check_starts(
+    spec: &Spec,
+    schedule: Option<&Schedule>,
+    now: Second,
+) -> Result<Option<String>, DefinitionError> {
+    let schedule = schedule.filter(|_| spec.parent_job.is_empty());
+    spec.params.check_declarations(schedule.is_some_and(Schedule::is_manual))?;
+    match schedule.filter(|schedule| !schedule.is_manual()) {
+        Some(schedule) => spread::check(spec, schedule, now).map(|()| None),
+        None => Ok(spec.spread.map(|_| "spread: has no effect on a job without due times".into())),
+    }
+}
+
 fn check_parent(spec: &Spec) -> Result<(), DefinitionError> {
     if spec.parent_job.is_empty() {
         return Ok(());
@@ -546,6 +564,9 @@ fn misspelt(key: &str, unknown: &Map<String, Value>) -> String {
 fn check_command(spec: &Spec, unknown: &Map<String, Value>) -> Result<(), DefinitionError> {
     if spec.executor == Executor::Http {
         return http::check(spec).and_then(|()| check_secrets(spec));
+    }
+    if !spec.unit.is_empty() {
+        return Ok(());
     }
     if spec.command.trim().is_empty() {
         let suggestion = misspelt("command", unknown);

@@ -1,4 +1,5 @@
-//! Limits how long a run waits for the run that it replaces, or for its lock.
+//! Releases a run when its offset has passed. Limits how long a run waits for the run that it
+//! replaces, or for its lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +10,8 @@ use super::{Dispatch, ORDERS_PER_TURN};
 use crate::run::launch;
 use crate::store::{Ending, FinalState, Finished, LockMiss, Queue, Reason, Record, State};
 
-/// The times at which queued runs are given up. A wait may last days, so the deadline of a run is
-/// removed when it leaves its queue.
+/// The times at which queued runs are released or given up. A wait may last days, so the deadline
+/// of a run is removed when it leaves its queue.
 #[derive(Debug, Default)]
 pub(super) struct QueueDeadlines {
     of_runs: BTreeMap<RunId, Mono>,
@@ -69,11 +70,15 @@ impl Dispatch {
         }
     }
 
-    /// Ends the runs that have waited too long.
+    /// Releases the runs whose offset has passed, and ends those that have waited too long.
     pub(super) fn end_late_waits(&mut self, state: &State, now: Now) {
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some(run) = self.queued.pop_due(now.mono) else { return };
             let (end, reason) = match state.queue_of(run) {
+                Some(Queue::Offset) => {
+                    self.append(Record::Release(run));
+                    continue;
+                }
                 Some(Queue::Job) => (FinalState::Skipped, Reason::Overlap),
                 Some(Queue::Lock) => (FinalState::Missed, Reason::Lock(LockMiss::Timeout)),
                 None => continue,

@@ -11,7 +11,7 @@ use crate::job::SpecReader;
 use crate::run::session::{Order, SessionBody};
 use crate::run::{launch, rules};
 use crate::schedule::Scheduler;
-use crate::store::{FinalState, Fire, Job, Overlap, Queue, Reason, RunState, State};
+use crate::store::{FinalState, Fire, Overlap, Queue, Reason, RunState, State};
 
 impl Dispatch {
     /// Orders the open runs of the fire that the last applied record has claimed.
@@ -19,20 +19,29 @@ impl Dispatch {
         let Some(fire) = state.fire(job, state.applied()) else { return };
         let runs = fire.started_runs().take(rules::targets_ordered()).collect();
         self.start(state, scheduler, job, fire, runs, now);
-        if state.job(job).is_some_and(|job| job.facts.overlap == Overlap::Replace) {
-            self.retries.forget_cancelled(state, job);
-            for run in fire.runs_in(Queue::Job) {
-                self.limit_wait(state, job, run, now);
-            }
-            let replaced: Vec<RunId> = state
-                .job(job)
-                .into_iter()
-                .flat_map(Job::open_runs)
-                .filter(|&run| state.is_to_end(run))
-                .collect();
-            for run in replaced {
-                self.killed(run, now);
-            }
+        for run in fire.runs_in(Queue::Offset) {
+            self.limit_wait(state, job, run, now);
+        }
+        self.replace(state, job, fire.runs_in(Queue::Job), now);
+    }
+
+    /// Ends the runs of `job` that its newly `admitted` runs replace, if they do.
+    pub(super) fn replace(
+        &mut self,
+        state: &State,
+        job: JobId,
+        admitted: impl IntoIterator<Item = RunId>,
+        now: Now,
+    ) {
+        let Some(job) = state.job(job).filter(|job| job.facts.overlap == Overlap::Replace) else {
+            return;
+        };
+        self.retries.forget_cancelled(state, job.id);
+        for run in admitted {
+            self.limit_wait(state, job.id, run, now);
+        }
+        for run in job.open_runs().filter(|&run| state.is_to_end(run)) {
+            self.killed(run, now);
         }
     }
 
@@ -70,13 +79,16 @@ impl Dispatch {
         // a fire.
         let spec = launch::claimed_spec(fire);
         let manual = fire.trigger.is_requested();
+        // The offsets may have passed while there was no leader.
+        let is_inherited =
+            fire.group <= self.inherited && spec.as_ref().is_some_and(|it| it.spread.is_some());
         for run in runs {
             // One record can both create a run and take it from a queue.
             if self.runs.contains_key(&(run.node, run)) {
                 continue;
             }
             let Some(kept) = fire.run(run) else { continue };
-            let left = if state.applied() <= self.held_up {
+            let left = if is_inherited || state.applied() <= self.held_up {
                 launch::late_time_left(state, scheduler, job, run, now.wall)
             } else {
                 let left = |spec| launch::run_time_left(fire, kept, spec, now.wall);

@@ -13,8 +13,8 @@ use super::*;
 use crate::job::{Concurrency, Executor, Processors, Shell, Spec};
 use crate::run::rules::LOST_AFTER;
 use crate::store::{
-    Claim, EndRules, Entry, Facts, FireTrigger, JobPut, Member, MemberState, Operation, Overlap,
-    Record, RunState, StateChange,
+    Claim, EndRules, Entry, Facts, FireTrigger, Inputs, JobPut, Member, MemberState, Operation,
+    Overlap, Record, RunState, StateChange,
 };
 
 /// 2026-06-01T00:00:00Z.
@@ -98,6 +98,7 @@ fn leader(spec: &Spec) -> Leader {
         trigger: FireTrigger::Schedule,
         targets: vec![node],
         parent: None,
+        inputs: Inputs::default(),
     };
     let StateChange::Claimed(_, group) = apply(&mut state, Record::Claim(claim), at(10)) else {
         panic!()
@@ -215,6 +216,7 @@ fn the_number_of_orders_in_a_turn_is_limited() {
             trigger: FireTrigger::Schedule,
             targets: targets.clone(),
             parent: None,
+            inputs: Inputs::default(),
         };
         apply(&mut state, Record::Claim(claim), at(30));
         dispatch.claimed(&state, &Scheduler::default(), job, at(30));
@@ -249,7 +251,16 @@ fn the_number_of_runs_that_wait_for_their_nodes_is_limited() {
         let clock_era = 0;
         let parent = None;
         let targets = nodes.clone();
-        let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
+        let claim = Claim {
+            job,
+            version,
+            due,
+            clock_era,
+            trigger,
+            targets,
+            parent,
+            inputs: Inputs::default(),
+        };
         apply(&mut state, Record::Claim(claim), at(20));
         let room = |dispatch: &Dispatch| dispatch.room(per_node);
         let whole = room(&dispatch);

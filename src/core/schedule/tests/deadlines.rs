@@ -4,7 +4,7 @@ use bellwether_base::ident::RunId;
 
 use super::*;
 use crate::schedule::{RecentRuns, earliest_start, usual_duration};
-use crate::store::{Ending, FinalState, Finished, Reason};
+use crate::store::{Ending, FinalState, Finished, Inputs, Reason};
 
 /// An event in the history of a job: a run, or a skipped due time.
 #[derive(Clone, Copy)]
@@ -57,6 +57,7 @@ fn after(spec: &Spec, keep: u16, past: &[Past]) -> (Office, JobId) {
                 trigger: if is_manual { FireTrigger::Manual } else { FireTrigger::Schedule },
                 targets: vec![NodeId::new(1).unwrap()],
                 parent: None,
+                inputs: Inputs::default(),
             }),
         };
         let change = leader.apply(record, at(due));

@@ -5,7 +5,7 @@ use bellwether_base::ident::comparisons::counted;
 
 use super::*;
 use crate::job::RunOn;
-use crate::store::{Claim, Ending, FinalState, Finished, Reason};
+use crate::store::{Claim, Ending, FinalState, Finished, Inputs, Reason};
 
 fn node(number: u32) -> NodeId {
     NodeId::new(number).unwrap()
@@ -170,6 +170,7 @@ fn succeed(leader: &mut Office, job: JobId, second: i64) {
         trigger: FireTrigger::Manual,
         targets: vec![node(1)],
         parent: None,
+        inputs: Inputs::default(),
     };
     let StateChange::Claimed(_, group) = leader.apply(Record::Claim(claim), at(second)) else {
         panic!("the parent job is not claimed")

@@ -214,8 +214,8 @@ fn details_of(record: &Record) -> AuditDetails {
     let none = AuditDetails::default();
     match record {
         Record::Rollback(rollback) => AuditDetails { rolled_back_to: Some(rollback.to), ..none },
-        Record::Claim(claim) if claim.trigger == FireTrigger::Rerun => {
-            AuditDetails { due: claim.due, ..none }
+        Record::Claim(claim) => {
+            AuditDetails { due: claim.due, params: claim.inputs.params().clone(), ..none }
         }
         Record::Operation(Operation::PauseUntil(_, until)) => {
             AuditDetails { until: Some(*until), ..none }

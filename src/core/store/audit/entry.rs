@@ -6,6 +6,8 @@ use bellwether_base::codec::{fields, variants};
 use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
 
+use crate::job::fields::value::Texts;
+
 /// One change in the audit trail.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuditEntry {
@@ -58,6 +60,8 @@ pub struct AuditDetails {
     pub due: Option<Second>,
     /// The version that a rollback stores again.
     pub rolled_back_to: Option<u64>,
+    /// The values of the parameters of a manual run or a rerun.
+    pub params: Texts,
 }
 
 /// What keeps a job from being started, unless the client forces it.

@@ -12,6 +12,8 @@ use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
 
 use super::Job;
+use super::origins::Origin;
+use crate::job::Feature;
 use crate::store::State;
 use crate::store::record::change::{ChainError, StateChange};
 use crate::store::record::{JobPut, Skip, SkipReason};
@@ -28,6 +30,8 @@ pub(in crate::store) struct Chains {
     /// The pending fires of each job. A fire is identified by the record that ended the parent's
     /// fire.
     owed: BTreeMap<JobId, VecDeque<Index>>,
+    /// What these fires follow, if all servers had `Feature::Inputs` then.
+    origins: BTreeMap<(JobId, Index), Origin>,
 }
 
 /// Checks that the chain of parents of `job` ends at a job without a parent. `parent_of` returns
@@ -87,6 +91,7 @@ impl Chains {
     pub(in crate::store) fn decide(&mut self, id: JobId, end: Index) {
         let Some(owed) = self.owed.get_mut(&id) else { return };
         owed.retain(|&other| other != end);
+        self.origins.remove(&(id, end));
         if owed.is_empty() {
             self.owed.remove(&id);
         }
@@ -94,12 +99,28 @@ impl Chains {
 
     /// Removes all pending fires of the job and returns their number.
     pub(super) fn drop_owed(&mut self, id: JobId) -> usize {
-        self.owed.remove(&id).map_or(0, |owed| owed.len())
+        let owed = self.owed.remove(&id).unwrap_or_default();
+        for &end in &owed {
+            self.origins.remove(&(id, end));
+        }
+        owed.len()
     }
 
     /// All pending fires: the child job, and the record that ended the parent's fire. In order.
     pub(in crate::store) fn owed(&self) -> impl Iterator<Item = (JobId, Index)> + '_ {
         self.owed.iter().flat_map(|(&id, ends)| ends.iter().map(move |&end| (id, end)))
+    }
+
+    /// What the pending fires follow, in order.
+    pub(in crate::store) fn origins(&self) -> impl Iterator<Item = (&(JobId, Index), &Origin)> {
+        self.origins.iter()
+    }
+
+    /// Adds an origin from a snapshot. Returns false if it is out of order or has no pending fire.
+    pub(in crate::store) fn restore_origin(&mut self, key: (JobId, Index), origin: Origin) -> bool {
+        let follows = self.origins.last_key_value().is_none_or(|(last, _)| *last < key);
+        self.origins.insert(key, origin);
+        follows && self.owes(key.0, key.1)
     }
 
     /// Adds a pending fire from a snapshot. Returns false if it is out of order or exceeds
@@ -141,6 +162,11 @@ impl State {
         self.chains.owed.get(&id).unwrap_or(&NONE).iter().copied()
     }
 
+    /// What the pending fire of the job for `end` follows, if that is known.
+    pub fn origin(&self, id: JobId, end: Index) -> Option<&Origin> {
+        self.chains.origins.get(&(id, end))
+    }
+
     /// Whether the job may be stored: its parent, if any, exists and does not run after this job,
     /// and no ephemeral job is a parent.
     pub(super) fn is_linked(&self, put: &JobPut) -> bool {
@@ -167,7 +193,13 @@ impl State {
     /// Adds a pending fire to each child of `parent`, after all targets of a parent's fire have
     /// succeeded. `end` is the record that ended the last of them. Children that are disabled, not
     /// started yet or expired get none. While the cluster is paused, no child gets one.
-    pub(in crate::store) fn follow(&mut self, parent: &str, end: Index, wall: Wall) {
+    pub(in crate::store) fn follow(
+        &mut self,
+        parent: &str,
+        origin: &Origin,
+        end: Index,
+        wall: Wall,
+    ) {
         if self.paused.is_some() {
             return;
         }
@@ -183,6 +215,11 @@ impl State {
             if self.chains.owed.get(&id).is_none_or(|owed| owed.len() < CHAINED_MAX) {
                 self.chains.owed.entry(id).or_default().push_back(end);
                 self.events.followers.push(id);
+                if self.supports(Feature::Inputs) {
+                    let nodes =
+                        if job.runs_on_parent() { origin.nodes.clone() } else { Vec::new() };
+                    self.chains.origins.insert((id, end), Origin { due: origin.due, nodes });
+                }
             } else {
                 self.miss(id, 1, SkipReason::Backlog, end, wall);
             }

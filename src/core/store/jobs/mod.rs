@@ -1,14 +1,15 @@
 //! Jobs, and the records that create, replace and delete them.
 //!
 //! `facts` is what the state knows of a definition, `dependencies` links parents and children,
-//! `revisions` remembers former schedules and `versions` former definitions, `controls` has
-//! `silences` and reruns, `restore` replaces many jobs at once, `sets` finds those of a set, and
-//! `cursor` scans them in steps.
+//! `origins` says what a child follows, `revisions` remembers former schedules and `versions`
+//! former definitions, `controls` has `silences` and reruns, `restore` replaces many jobs at once,
+//! `sets` finds those of a set, and `cursor` scans them in steps.
 
 pub(super) mod controls;
 pub(super) mod cursor;
 pub(super) mod dependencies;
 pub(super) mod facts;
+pub(super) mod origins;
 pub(super) mod restore;
 pub(super) mod revisions;
 pub(super) mod sets;
@@ -20,6 +21,7 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::ops::Bound;
 use std::rc::Rc;
 
+use super::record::inputs::Inputs;
 use super::record::{Ending, FinalState, FireTrigger, JobPut, Reason, Skip};
 use super::runs::fires::{Execution, Fire};
 use super::runs::history::History;
@@ -144,6 +146,11 @@ impl Job {
     /// The run `id`; `None` if it is not in the history.
     pub fn execution(&self, id: RunId) -> Option<Execution> {
         self.past.as_ref()?.history.execution(id).or_else(|| self.lost(id))
+    }
+
+    /// The inputs of the fire that was claimed at `group`; `None` if it has none, or is not kept.
+    pub fn inputs(&self, group: Index) -> Option<&Inputs> {
+        self.past.as_ref()?.history.inputs(group)
     }
 
     /// The run `id`, if it was given up but may still be alive.
@@ -316,7 +323,9 @@ impl JobPast {
         is_strict: bool,
     ) {
         let newest = self.history.newest_ended();
-        if !missed.is_some_and(|skip| self.extend_skip(newest, at, skip, is_strict)) {
+        if missed.is_some_and(|skip| self.extend_skip(newest, at, skip, is_strict)) {
+            self.history.drop_inputs(fire.group);
+        } else {
             self.history.keep_ended(fire);
         }
     }

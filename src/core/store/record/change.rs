@@ -34,6 +34,8 @@ pub enum StateChange {
     Retried(JobId, RunId),
     /// An open run has the second id instead of the first. They are the same if it had to stay.
     Moved(JobId, RunId, RunId),
+    /// A run no longer waits for its offset. It may be open, queued or skipped.
+    Released(JobId, RunId),
     /// An operator asked to end a run, or to stop retrying it.
     Killed(JobId, RunId),
     /// The cluster was paused or resumed.
@@ -73,6 +75,7 @@ impl StateChange {
             | Self::Completed(job, ..)
             | Self::Retried(job, _)
             | Self::Moved(job, ..)
+            | Self::Released(job, _)
             | Self::Killed(job, _)
             | Self::Skipped(job) => Some(job),
             Self::EpochStarted(_)

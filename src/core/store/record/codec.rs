@@ -18,6 +18,7 @@ use bellwether_base::codec::{
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::Wall;
 
+use super::inputs::IfAny;
 use super::{
     Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,
     MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, Rollback,
@@ -73,6 +74,7 @@ variants!(Record "kind" {
     Rollback = 20 "rollback" (rollback as ..),
     Move = 21 "move" { run, node },
     Condition = 22 "condition" { node, condition },
+    Release = 23 "release" (run),
 });
 
 impl State {
@@ -107,6 +109,15 @@ impl Record {
             Self::JobPut(put) => put.schema(),
             Self::RestorePart(part) => part.put.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
+            Self::Claim(claim) if !claim.inputs.is_empty() => Feature::Inputs.schema(),
+            Self::Release(_) => Feature::Spread.schema(),
+            Self::Finished(finished) if finished.ending.reason == Some(Reason::SkipCode) => {
+                Feature::SkipCodes.schema()
+            }
+            Self::Finished(Finished {
+                ending: Ending { reason: Some(Reason::ConditionFalse | Reason::AlreadyActive), .. },
+                ..
+            }) => Feature::Units.schema(),
             Self::Rollback(_)
             | Self::Claim(Claim { trigger: FireTrigger::Rerun, .. })
             | Self::Finished(Finished {
@@ -272,7 +283,8 @@ fields!(Retry { run, node, not_before });
 fields!(Finished { run, ending as .., tail });
 
 fields!(Claim {
-    job as "job_id", version, due, clock_era, trigger, parent, targets
+    job as "job_id", version, due, clock_era, trigger, parent, targets,
+    inputs: IfAny as ..
 } check Claim::check);
 
 /// Schema 1 has truth values as the second and the last byte. So `overlap` begins with 0 or 1 if
@@ -339,6 +351,10 @@ variants!(Reason "reason" {
     Lock = 15 "lock" (miss as "lock"),
     Drained = 16 "drained",
     Unable = 17 "unable" (cause as "unable"),
+    SkipCode = 18 "skip_code",
+    ConditionFalse = 19 "condition_false",
+    AlreadyActive = 20 "already_active",
+    Suspended = 21 "suspended",
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
@@ -496,6 +512,7 @@ impl Codec for RunState {
             Self::Ended(ending) => out.u8(1).put(ending),
             Self::Queued(Queue::Job) => out.u8(2),
             Self::Queued(Queue::Lock) => out.u8(3),
+            Self::Queued(Queue::Offset) => out.u8(4),
         };
     }
 
@@ -505,6 +522,7 @@ impl Codec for RunState {
             1 => input.get().map(Self::Ended),
             2 => Ok(Self::Queued(Queue::Job)),
             3 => Ok(Self::Queued(Queue::Lock)),
+            4 => Ok(Self::Queued(Queue::Offset)),
             _ => Err(DecodeError::Invalid("state of a run")),
         }
     }

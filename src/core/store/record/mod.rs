@@ -7,6 +7,7 @@
 pub(super) mod change;
 pub(super) mod codec;
 pub(super) mod condition;
+pub(super) mod inputs;
 pub(super) mod report;
 
 use bellwether_base::exec::order::AbnormalEnd;
@@ -21,6 +22,7 @@ use super::jobs::facts::{Facts, JobTiming};
 use super::notifications::NotificationChanges;
 use crate::job::Counts;
 use condition::{Condition, Impairment};
+use inputs::Inputs;
 
 /// Maximum number of nodes that one claim targets.
 pub const TARGETS_MAX: usize = 1_024;
@@ -110,6 +112,8 @@ pub enum Record {
         /// The node that takes it.
         node: NodeId,
     },
+    /// The offset of this run has passed, so it is admitted like the run of a new claim.
+    Release(RunId),
     /// The condition of a node has changed.
     Condition {
         /// The node.
@@ -346,6 +350,8 @@ pub struct Claim {
     pub targets: Vec<NodeId>,
     /// The record that ended the successful fire of the parent job, if that caused this fire.
     pub parent: Option<Index>,
+    /// What the runs get beside the definition.
+    pub inputs: Inputs,
 }
 
 impl Claim {
@@ -415,7 +421,7 @@ pub enum FinalState {
     TimedOut,
     /// A node accepted the run, but its result can't be determined.
     Lost,
-    /// The run was deliberately not started.
+    /// The run was deliberately not started, or has had nothing to do.
     Skipped,
     /// The run never started because its deadline passed or no node was available.
     Missed,
@@ -460,6 +466,15 @@ pub enum Reason {
     Drained,
     /// The start deadline passed while the node was unable to start runs.
     Unable(Impairment),
+    /// The process exited with one of the `skip_codes` of its job.
+    SkipCode,
+    /// systemd has not started the unit, because a condition of it is false.
+    ConditionFalse,
+    /// The unit was active already.
+    AlreadyActive,
+    /// The job was disabled, or the cluster paused, while the run waited for its offset. Only the
+    /// state has this reason.
+    Suspended,
 }
 
 /// Why a run did not get its lock.
@@ -553,6 +568,22 @@ impl Ending {
         self.end == FinalState::Killed && self.reason == Some(Reason::Replaced)
     }
 
+    /// Whether the run has found that there is nothing to do. It is skipped, and lacks nothing.
+    pub fn is_idle(&self) -> bool {
+        self.end == FinalState::Skipped
+            && matches!(self.reason, Some(Reason::SkipCode | Reason::ConditionFalse))
+    }
+
+    /// Whether the run has succeeded, or has had nothing to do.
+    pub fn is_done(&self) -> bool {
+        self.end == FinalState::Succeeded || self.is_idle()
+    }
+
+    /// Whether the node of the run may have started it, if only to find nothing to do.
+    pub fn was_tried(&self) -> bool {
+        self.end.may_have_started() || self.is_idle()
+    }
+
     /// Whether a process may have started, and the run counts against its job.
     pub fn is_error(&self) -> bool {
         self.end.may_have_started() && self.end != FinalState::Succeeded && !self.is_replaced()
@@ -594,7 +625,7 @@ impl FinalState {
         self.may_have_started() && self != Self::Lost
     }
 
-    /// Whether the run may have started a process.
+    /// Whether the run may have started its work.
     pub fn may_have_started(self) -> bool {
         match self {
             Self::Succeeded | Self::Failed | Self::Killed | Self::TimedOut | Self::Lost => true,

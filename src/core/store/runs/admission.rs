@@ -6,6 +6,8 @@
 //! has its place then needs a slot of its lock, and keeps the place while it waits for that. A
 //! retry has the place of the failed attempt, and needs a slot again.
 //!
+//! A run with an offset comes here only when that has passed: see `offsets`.
+//!
 //! A queued run starts with the record that ends the run before it: no crash can come between the
 //! two.
 
@@ -14,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
-use super::fires::{Fire, Killed, Queue, RunState};
+use super::fires::{Fire, Killed, Queue, Run, RunState};
 use crate::job::{Feature, Lock, SpecReader};
 use crate::store::jobs::Job;
 use crate::store::jobs::facts::{Facts, Overlap};
-use crate::store::record::{Claim, Ending, FinalState, Finished, FireTrigger, LockMiss, Reason};
+use crate::store::record::{Ending, FinalState, Finished, FireTrigger, LockMiss, Reason};
 use crate::store::{State, rules};
 
 /// Where runs exclude each other: on a node, or with `None` everywhere.
@@ -37,16 +39,18 @@ impl Facts {
 }
 
 impl TakenPlaces {
-    fn of(job: &Job) -> Self {
+    /// Those that the fires of `job` have taken, except the fire `own`.
+    fn of(job: &Job, own: Option<Index>) -> Self {
         let mut places = BTreeMap::new();
         if job.facts.overlap == Overlap::Allow {
             // Such a job may have thousands of open fires.
             return Self { facts: job.facts, places };
         }
-        for fire in job.open_fires() {
+        for fire in job.open_fires().filter(|fire| Some(fire.group) != own) {
             let mut queued = BTreeSet::new();
             // A queued rerun may wait for an earlier one on another node, while its place is free.
-            for run in fire.unfinished().filter(|run| run.has_place() || !fire.is_rerun()) {
+            let counts = |run: &&Run| run.has_place() || !fire.is_rerun() && !run.awaits_offset();
+            for run in fire.unfinished().filter(counts) {
                 let place = job.facts.place(run.node);
                 places.entry(place).or_default();
                 if !run.has_place() {
@@ -102,7 +106,7 @@ impl Job {
             for run in fire.runs_on(searched) {
                 let at = self.facts.place(run.node);
                 if !run.has_place() {
-                    if may_start {
+                    if may_start && !run.awaits_offset() {
                         queued.push((at, fire.run_id(run)));
                     }
                 } else if run.is_open() || fire.owes_retry(run) {
@@ -134,12 +138,17 @@ impl Job {
         may_wait && self.next_runs(None).is_empty()
     }
 
+    /// Whether the job has one place for all nodes, and a run of `fire` has taken it.
+    pub(super) fn has_place_for(&self, fire: &Fire) -> bool {
+        !self.facts.per_node && fire.unfinished().any(Run::has_place)
+    }
+
     /// The oldest run that waits for its lock.
     pub fn lock_waiter(&self) -> Option<RunId> {
         self.open_fires().flat_map(|fire| fire.runs_in(Queue::Lock)).next()
     }
 
-    /// The runs that wait for their place or their lock, in order of claim.
+    /// The runs that wait for their offset, their place or their lock, in order of claim.
     pub fn queued_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         self.open_fires().flat_map(Fire::queued_runs)
     }
@@ -154,7 +163,32 @@ impl State {
         (trigger, targets): (FireTrigger, &[NodeId]),
         wall: Wall,
     ) -> Vec<RunState> {
-        let taken = TakenPlaces::of(job);
+        self.admission_among(&TakenPlaces::of(job, None), job, (trigger, targets), wall)
+    }
+
+    /// The same for the run of `fire` on `node`, whose offset has passed. The runs of one fire may
+    /// overlap.
+    pub(super) fn late_admission(
+        &self,
+        job: &Job,
+        fire: &Fire,
+        node: NodeId,
+        wall: Wall,
+    ) -> RunState {
+        let mut taken = TakenPlaces::of(job, Some(fire.group));
+        if job.has_place_for(fire) {
+            taken.places.clear();
+        }
+        self.admission_among(&taken, job, (fire.trigger, &[node]), wall)[0]
+    }
+
+    fn admission_among(
+        &self,
+        taken: &TakenPlaces,
+        job: &Job,
+        (trigger, targets): (FireTrigger, &[NodeId]),
+        wall: Wall,
+    ) -> Vec<RunState> {
         let is_full = self.is_lock_full(job);
         let follows_rerun = trigger == FireTrigger::Rerun && job.open_reruns().next().is_some();
         let held: BTreeSet<Place> =
@@ -241,9 +275,14 @@ impl State {
         let (fire, at) = self.fire_of(id, run);
         let kept = &mut fire.runs[at];
         debug_assert!(kept.is_queued(), "invariant: only a queued run leaves a queue");
-        let backoff = if kept.is_retry() { kept.not_before } else { None };
+        if kept.awaits_offset() && state == RunState::Open {
+            // Its start deadline counts from its offset, however late this record is.
+            kept.not_before = kept.not_before.min(Some(wall));
+        } else {
+            let backoff = if kept.is_retry() { kept.not_before } else { None };
+            kept.not_before = backoff.max(Some(wall));
+        }
         kept.state = state;
-        kept.not_before = backoff.max(Some(wall));
         if state == RunState::Open {
             self.events.dequeued.push((id, run));
         }
@@ -251,6 +290,9 @@ impl State {
 
     /// Adapts the queue of a job to its new definition, which may start or skip queued runs.
     pub(in crate::store) fn adapt_queue(&mut self, id: JobId, index: Index, wall: Wall) {
+        if self.job(id).is_some_and(|job| job.facts.disabled) {
+            self.cancel_offsets(id, index, wall);
+        }
         if let Some(job) = self.job(id)
             && job.facts.overlap == Overlap::Forbid
         {
@@ -262,16 +304,21 @@ impl State {
         }
     }
 
-    /// If the runs of `claim` replace others, ends those: queued ones at once, the others as
-    /// soon as their nodes have done so.
-    pub(super) fn replace_runs(&mut self, claim: &Claim, index: Index, wall: Wall) {
-        let Some(job) = self.job(claim.job) else { return };
-        if job.facts.overlap != Overlap::Replace || claim.trigger == FireTrigger::Rerun {
+    /// If the runs of the fire `group` on `nodes` replace others, ends those: queued ones at once,
+    /// the others as soon as their nodes have done so.
+    pub(super) fn replace_runs(
+        &mut self,
+        id: JobId,
+        (group, nodes): (Index, &[NodeId]),
+        index: Index,
+        wall: Wall,
+    ) {
+        let Some(job) = self.job(id).filter(|job| job.facts.overlap == Overlap::Replace) else {
             return;
-        }
-        let places: BTreeSet<Place> =
-            claim.targets.iter().map(|&node| job.facts.place(node)).collect();
-        let is_replaced = |run: &RunId| places.contains(&job.facts.place(run.node));
+        };
+        let places: BTreeSet<Place> = nodes.iter().map(|&node| job.facts.place(node)).collect();
+        let is_replaced =
+            |run: &RunId| run.group != group && places.contains(&job.facts.place(run.node));
         // In this order, no run that is to end gets the place of another one.
         let queued = job.skippable_runs(Queue::Job).chain(job.skippable_runs(Queue::Lock));
         let queued = queued.filter(is_replaced).collect();
@@ -280,10 +327,10 @@ impl State {
         self.end_queued(queued, (FinalState::Skipped, Reason::Overlap), index, wall);
         for run in active {
             if self.owed.contains_key(&run) {
-                self.end_retries(claim.job, run, index, wall);
+                self.end_retries(id, run, index, wall);
                 continue;
             }
-            let (fire, at) = self.fire_of(claim.job, run);
+            let (fire, at) = self.fire_of(id, run);
             if fire.runs[at].killed == Killed::No {
                 fire.runs[at].killed = Killed::Replaced;
             }

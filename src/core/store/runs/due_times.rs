@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter::Peekable;
 
-use bellwether_base::ident::{Index, RunId};
+use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
-use super::fires::{Execution, verdict_of};
+use super::fires::{Execution, success_of, verdict_of};
 use super::summary::Summary;
 use crate::job::Status;
 use crate::store::jobs::Job;
@@ -64,9 +64,11 @@ impl<'a> DueTime<'a> {
         self.results().chain(retries.filter_map(|(it, _)| Some((it, it.run.outcome()?))))
     }
 
-    /// The result that says most: a failure, else a run that did not start, else a success.
+    /// The result that says most: a failure, else a run that did not start, else a success, else a
+    /// run that has had nothing to do.
     pub fn worst(&self) -> Option<(&Execution, Ending)> {
-        self.results().max_by_key(|(execution, ending)| (severity(ending), execution.run.attempt))
+        self.results()
+            .max_by_key(|(it, ending)| (severity(ending), !ending.is_idle(), it.run.attempt))
     }
 
     /// The same among the runs that may have had a process.
@@ -88,6 +90,16 @@ impl<'a> DueTime<'a> {
             Some((_, ending)) => Some(ending.end),
             None => self.skip.map(|(.., skip)| skip.reason.outcome()),
         }
+    }
+
+    /// Whether it has ended, and has succeeded or had nothing to do on each node.
+    pub fn is_done(&self) -> bool {
+        self.worst().is_some_and(|(_, ending)| ending.is_done())
+    }
+
+    /// The nodes on which it has succeeded. `None` unless that is its outcome.
+    pub fn success(&self) -> Option<Vec<NodeId>> {
+        success_of(self.results().map(|(execution, ending)| (execution.run.node, Some(ending))))
     }
 
     /// The status that it gives its job; `None` if no process can have started.
@@ -131,7 +143,7 @@ impl<'a> DueTime<'a> {
     /// has missed what the other nodes have done again.
     fn add_rerun(&mut self, mut rerun: FireRuns) {
         let has_started = |execution: &Execution| {
-            execution.run.outcome().is_some_and(|ending| ending.end.may_have_started())
+            execution.run.outcome().is_some_and(|ending| ending.was_tried())
         };
         let has_work = rerun.iter().any(|(it, role)| *role == Role::Result && has_started(it));
         if self.worst().is_some() || self.skip.is_some() && !has_work {
@@ -176,6 +188,7 @@ impl<'a> DueTime<'a> {
 fn severity(ending: &Ending) -> u8 {
     match ending.end {
         FinalState::Succeeded => 0,
+        FinalState::Skipped if ending.is_idle() => 0,
         FinalState::Killed if ending.is_replaced() => 1,
         FinalState::Skipped => 1,
         FinalState::Missed => 2,

@@ -46,8 +46,8 @@ pub struct Run {
     pub record: Index,
     /// Whether the run was retried: another attempt exists.
     pub retried: bool,
-    /// The earliest start of a retry, or when the run last left a queue. Not kept after the fire
-    /// has ended.
+    /// The earliest start of a retry or of a run with an offset, or when the run last left a queue.
+    /// Not kept after the fire has ended.
     pub not_before: Option<Wall>,
     /// Whether the run must end before its time. Not kept after the fire has ended.
     pub killed: Killed,
@@ -85,7 +85,7 @@ pub struct Execution {
 pub enum RunState {
     /// The run is claimed and its end is not known.
     Open,
-    /// The run waits until other runs have ended. No node knows of it yet.
+    /// The run waits for other runs, or for its offset. No node knows of it yet.
     Queued(Queue),
     /// The run has ended. Its final state never changes again.
     Ended(Ending),
@@ -94,6 +94,8 @@ pub enum RunState {
 /// What a queued run waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Queue {
+    /// The offset of its node from the due time. Until then, it hinders no other run.
+    Offset,
     /// Earlier runs of its job.
     Job,
     /// The runs that hold its lock.
@@ -115,14 +117,19 @@ impl Run {
         !matches!(self.state, RunState::Ended(_))
     }
 
-    /// Whether the run waits for other runs.
+    /// Whether the run waits for other runs, or for its offset.
     pub fn is_queued(&self) -> bool {
         matches!(self.state, RunState::Queued(_))
     }
 
-    /// Whether the run does not wait for other runs of its job.
+    /// Whether the run waits for the offset of its node.
+    pub fn awaits_offset(&self) -> bool {
+        self.state == RunState::Queued(Queue::Offset)
+    }
+
+    /// Whether the run waits neither for its offset nor for other runs of its job.
     pub(super) fn has_place(&self) -> bool {
-        self.state != RunState::Queued(Queue::Job)
+        !matches!(self.state, RunState::Queued(Queue::Offset | Queue::Job))
     }
 
     /// Whether the run is a retry after a failed attempt.
@@ -132,7 +139,7 @@ impl Run {
 
     /// Whether the run is a retry that has ended without a process.
     pub fn is_unstarted_retry(&self) -> bool {
-        matches!(self.state, RunState::Ended(it) if self.is_retry() && !it.end.may_have_started())
+        matches!(self.state, RunState::Ended(it) if self.is_retry() && !it.was_tried())
     }
 
     /// Adds the late `report` of a node to a run that was given up. The final state and the
@@ -256,12 +263,11 @@ impl Fire {
             && self.run(next).is_none()
     }
 
-    /// Whether every target has succeeded.
-    pub(super) fn has_succeeded(&self) -> bool {
-        let good =
-            |run: &Run| run.outcome().is_some_and(|ending| ending.end == FinalState::Succeeded);
-        let mut last = self.runs.iter().filter(|run| !run.retried).peekable();
-        last.peek().is_some() && last.all(good)
+    /// The nodes on which it has succeeded. `None` unless there is one, and all other targets have
+    /// had nothing to do.
+    pub(super) fn success(&self) -> Option<Vec<NodeId>> {
+        let last = self.runs.iter().filter(|run| !run.retried);
+        success_of(last.map(|run| (run.node, run.outcome())))
     }
 
     /// Why no run has started, if the nodes or other runs are the reason. `None` if a user
@@ -271,10 +277,10 @@ impl Fire {
             return None;
         }
         let reason = |run: &Run| match run.state {
-            RunState::Ended(Ending { end, reason, .. })
-                if run.killed == Killed::No && !run.is_retry() && !end.may_have_started() =>
+            RunState::Ended(ending)
+                if run.killed == Killed::No && !run.is_retry() && !ending.was_tried() =>
             {
-                reason
+                ending.reason
             }
             RunState::Open | RunState::Queued(_) | RunState::Ended(_) => None,
         };
@@ -284,7 +290,7 @@ impl Fire {
             Reason::Unable(cause) => Some(SkipReason::Unable(*cause)),
             _ => None,
         });
-        if reasons.contains(&Reason::Killed) {
+        if reasons.contains(&Reason::Killed) || reasons.contains(&Reason::Suspended) {
             None
         } else if specific.is_some() {
             specific
@@ -338,6 +344,21 @@ impl Fire {
         let last = self.runs.iter().filter(|run| !run.retried);
         verdict_of(last.filter_map(Run::outcome))
     }
+}
+
+/// See [`Fire::success`].
+pub(super) fn success_of(
+    results: impl Iterator<Item = (NodeId, Option<Ending>)>,
+) -> Option<Vec<NodeId>> {
+    let mut nodes = Vec::new();
+    for (node, ending) in results {
+        if !ending.filter(Ending::is_done)?.is_idle() {
+            nodes.push(node);
+        }
+    }
+    nodes.sort_unstable();
+    nodes.dedup();
+    (!nodes.is_empty()).then_some(nodes)
 }
 
 /// The status that follows from the result on each node; `None` if no run can have started.

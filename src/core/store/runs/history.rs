@@ -10,6 +10,7 @@ use bellwether_base::ident::{Index, RunId};
 
 use super::fires::{Execution, Fire, RunState};
 use super::summary::Summary;
+use crate::store::record::inputs::Inputs;
 use crate::store::record::{Ending, FinalState, FireTrigger};
 use crate::store::rules;
 
@@ -28,6 +29,8 @@ pub(in crate::store) struct History {
     /// The number of fires in `ended`, and of the reruns among them.
     ended_fires: usize,
     ended_reruns: usize,
+    /// The inputs of the open and the ended fires that have any, by claim.
+    inputs: BTreeMap<Index, Inputs>,
 }
 
 impl History {
@@ -110,6 +113,40 @@ impl History {
         if fire.is_over() { self.keep_ended(&fire) } else { self.open.push_back(fire) }
     }
 
+    /// The inputs of the fire of the claim at `group`; `None` if it has none.
+    pub(in crate::store) fn inputs(&self, group: Index) -> Option<&Inputs> {
+        self.inputs.get(&group)
+    }
+
+    /// The inputs of all fires, in order of claim.
+    pub(in crate::store) fn all_inputs(&self) -> impl Iterator<Item = (&Index, &Inputs)> {
+        self.inputs.iter()
+    }
+
+    /// Keeps the inputs of a fire as long as the fire. Returns false if there are none, or if the
+    /// fire is unknown or older than another one with inputs.
+    pub(in crate::store) fn keep_inputs(&mut self, group: Index, mut inputs: Inputs) -> bool {
+        if inputs.is_empty() || !self.has_claim(group) {
+            return false;
+        }
+        match self.inputs.last_key_value() {
+            Some((last, _)) if *last >= group => return false,
+            Some((_, last)) => inputs.share_with(last),
+            None => {}
+        }
+        self.inputs.insert(group, inputs);
+        true
+    }
+
+    /// Forgets the inputs of a fire that is not kept.
+    pub(in crate::store) fn drop_inputs(&mut self, group: Index) {
+        self.inputs.remove(&group);
+    }
+
+    fn has_claim(&self, group: Index) -> bool {
+        self.has_claim_in(&(group..Index(group.0.saturating_add(1))))
+    }
+
     /// The open fire of the claim at `group`.
     pub(in crate::store) fn fire_mut(&mut self, group: Index) -> Option<&mut Fire> {
         let at = self.position(group)?;
@@ -141,7 +178,9 @@ impl History {
 
     /// Drops the ended fires.
     pub(in crate::store) fn clear_ended(&mut self) {
-        *self = Self { open: std::mem::take(&mut self.open), ..Self::default() };
+        let mut inputs = std::mem::take(&mut self.inputs);
+        inputs.retain(|group, _| self.position(*group).is_some());
+        *self = Self { open: std::mem::take(&mut self.open), inputs, ..Self::default() };
     }
 
     /// Marks all open runs to be ended.
@@ -190,6 +229,7 @@ impl History {
             let Some(oldest) = self.ended.front().map(Summary::execution) else { return };
             let runs = self.ended.partition_point(|summary| summary.group() <= oldest.group);
             self.ended.drain(..runs);
+            self.drop_inputs(oldest.group);
             self.ended_fires -= 1;
             self.ended_reruns -= usize::from(oldest.trigger == FireTrigger::Rerun);
         }
@@ -246,6 +286,10 @@ impl History {
             "invariant: an ended fire is not open"
         );
         assert!(!self.exceeds(keep), "invariant: history is trimmed");
+        assert!(
+            self.inputs.keys().all(|&group| self.has_claim(group)),
+            "invariant: inputs belong to a fire"
+        );
     }
 
     /// Adds the summaries of a fire that is over.

@@ -141,7 +141,7 @@ impl Locks {
                 match run.state {
                     RunState::Open => self.add(fire.run_id(run), &lock, true),
                     RunState::Queued(Queue::Lock) => self.add(fire.run_id(run), &lock, false),
-                    RunState::Queued(Queue::Job) | RunState::Ended(_) => {}
+                    RunState::Queued(Queue::Offset | Queue::Job) | RunState::Ended(_) => {}
                 }
             }
         }

@@ -2,8 +2,8 @@
 //!
 //! The `history` of a job holds its open `fires`, and a `summary` of each ended run. `due_times`
 //! reads the outcomes from it, and `verdicts` from those whether the job is failing. `admission`
-//! decides when a run may start, with the table of `locks`. `moves` gives a run another node, and
-//! `lost` keeps the runs whose node could not be reached.
+//! decides when a run may start, with the table of `locks`. `offsets` delays that, `moves` gives a
+//! run another node, and `lost` keeps the runs whose node could not be reached.
 
 mod admission;
 pub(super) mod due_times;
@@ -12,6 +12,7 @@ pub(super) mod history;
 pub(super) mod locks;
 pub(super) mod lost;
 mod moves;
+mod offsets;
 pub(super) mod summary;
 mod verdicts;
 
@@ -20,10 +21,10 @@ use std::rc::Rc;
 use super::jobs::facts::Facts;
 use super::record::{Claim, Ending, FinalState, Finished, FireTrigger};
 use super::record::{Reason, Retry, Skip, SkipReason};
-use super::{DueTime, SkippedTimes, State, StateChange};
+use super::{DueTime, Origin, SkippedTimes, State, StateChange};
 use crate::job::{Feature, Lock};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
-use bellwether_base::time::Wall;
+use bellwether_base::time::{Second, Wall};
 use fires::{Fire, Run, RunState};
 
 impl State {
@@ -35,11 +36,13 @@ impl State {
             self.chains.decide(claim.job, end);
         }
         self.save_before(claim.job);
-        if self.skip_refused(&claim, group, wall) {
-            return StateChange::Skipped(claim.job);
-        }
-        self.replace_runs(&claim, group, wall);
-        let runs = self.first_attempts(&claim, group, wall);
+        let runs = match self.offset_runs(&claim, wall) {
+            Some(runs) => runs,
+            None if self.skip_refused(&claim, group, wall) => {
+                return StateChange::Skipped(claim.job);
+            }
+            None => self.first_attempts(&claim, group, wall),
+        };
         let has_outcomes = self.supports(Feature::Outcomes);
         let was_paused = claim.trigger == FireTrigger::Rerun
             && claim.due.is_some_and(|due| self.former_pause(due).is_some());
@@ -74,12 +77,16 @@ impl State {
         let past = job.past_mut();
         past.count_missed(skipped as u64);
         past.history.push(fire);
+        past.history.keep_inputs(group, claim.inputs);
         past.history.trim(keep, has_outcomes);
         StateChange::Claimed(claim.job, group)
     }
 
     /// Admits the runs of a claim that applies.
     fn first_attempts(&mut self, claim: &Claim, group: Index, wall: Wall) -> Vec<Run> {
+        if claim.trigger != FireTrigger::Rerun {
+            self.replace_runs(claim.job, (group, &claim.targets), group, wall);
+        }
         let Some(job) = self.job(claim.job) else { unreachable!("the claim applies") };
         let states = self.admission(job, (claim.trigger, &claim.targets), wall);
         let lock = Lock::of(&job.spec);
@@ -209,15 +216,19 @@ impl State {
         let jobs = if deleted { &mut self.deleted } else { &mut self.jobs };
         let Some(job) = jobs.get_mut(&id) else { unreachable!("an open run belongs to a job") };
         let keep = usize::from(job.facts.keep);
+        // A skip would not tell a rerun the nodes of the parent job.
+        let may_be_skip = shares_skips && !(trigger == FireTrigger::Parent && job.runs_on_parent());
         let past = job.past_mut();
         if let Some(outcome) = outcome {
             past.count(&outcome, has_outcomes.then_some(wall));
         }
-        let mut has_succeeded = false;
+        let mut origin = None;
         if let Some(fire) = past.history.close(run.group) {
             past.judge(&fire, has_outcomes);
-            has_succeeded = fire.has_succeeded();
-            let reason = if shares_skips { fire.missed() } else { None };
+            let due = past.history.inputs(run.group).and_then(|inputs| inputs.parent_due);
+            let due = due.or(fire.due.map(Second::wall)).unwrap_or(fire.claimed);
+            origin = fire.success().map(|nodes| Origin { due, nodes });
+            let reason = if may_be_skip { fire.missed() } else { None };
             let until = fire.due.unwrap_or(fire.claimed.second());
             let missed = reason.map(|reason| Skip {
                 job: id,
@@ -232,24 +243,24 @@ impl State {
             });
             past.keep(&fire, (index, wall), missed, has_outcomes);
         }
-        if has_succeeded && has_outcomes && trigger == FireTrigger::Rerun {
+        if origin.is_some() && has_outcomes && trigger == FireTrigger::Rerun {
             // A rerun may have left out a node on which its due time has failed.
             let has_run = |due: &DueTime<'_>| due.runs.iter().any(|(it, _)| it.id() == run);
-            let outcome = job.ended_due_times().find(has_run).and_then(|due| due.outcome());
-            has_succeeded = outcome == Some(FinalState::Succeeded);
+            let nodes = job.ended_due_times().find(has_run).and_then(|due| due.success());
+            origin = origin.zip(nodes).map(|(origin, nodes)| Origin { nodes, ..origin });
         }
         job.past_mut().history.trim(keep, has_outcomes);
         if deleted {
             self.drop_if_over(id);
-        } else if has_succeeded && job.facts.ends.is_ephemeral() {
+        } else if origin.is_some() && job.facts.ends.is_ephemeral() {
             let name = Rc::clone(&job.name);
             self.audit_completion(&name);
             self.remove_job(id, wall);
         } else {
             let name = Rc::clone(&job.name);
             self.start_queued(id, (trigger, run.node), wall);
-            if has_succeeded {
-                self.follow(&name, index, wall);
+            if let Some(origin) = origin {
+                self.follow(&name, &origin, index, wall);
             }
         }
     }

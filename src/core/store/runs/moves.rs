@@ -6,7 +6,7 @@
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
-use super::fires::{Execution, Killed, Queue, RunState};
+use super::fires::{Execution, Killed, RunState};
 use crate::job::Lock;
 use crate::store::{Job, State, StateChange};
 
@@ -59,7 +59,7 @@ impl State {
         self.open.remove(&run);
         self.open.insert(moved, id);
         self.locks.release(run);
-        if kept.state != RunState::Queued(Queue::Job) {
+        if kept.has_place() {
             self.request_lock_again(id, moved, wall);
         }
         StateChange::Moved(id, run, moved)

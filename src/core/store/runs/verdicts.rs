@@ -157,7 +157,7 @@ impl<'a, D: Iterator<Item = DueTime<'a>>> Verdicts<'a, D> {
 
 impl DueTime<'_> {
     fn unstarted_nodes(&self) -> BTreeSet<NodeId> {
-        let unstarted = self.results().filter(|(_, ending)| !ending.end.may_have_started());
+        let unstarted = self.results().filter(|(_, ending)| !ending.was_tried());
         unstarted.map(|(execution, _)| execution.run.node).collect()
     }
 
@@ -168,7 +168,7 @@ impl DueTime<'_> {
 
     /// The record that has ended its last run. The clocks of the nodes can't tell the order. That
     /// of a lost run may be a late report.
-    fn last_record(&self) -> Index {
+    pub(in crate::store) fn last_record(&self) -> Index {
         let known = self.last_attempts().filter(|(_, ending)| ending.end != FinalState::Lost);
         known.map(|(execution, _)| execution.run.record).max().unwrap_or(Index(0))
     }

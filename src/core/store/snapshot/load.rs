@@ -10,11 +10,10 @@ use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Second, Wall};
 
 use super::{
-    AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INTERRUPTION, JOB,
-    NOTIFICATIONS, OPEN_FIRE, PAUSE, PLANNED_SILENCES, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED,
-    SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
+    AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INPUTS,
+    INTERRUPTION, JOB, NOTIFICATIONS, OPEN_FIRE, ORIGIN, PAUSE, PLANNED_SILENCES, RESPONSE,
+    RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
 };
-use crate::store::State;
 use crate::store::audit::AuditCounts;
 use crate::store::audit::entry::AuditEntry;
 use crate::store::idempotency::{RESPONSES_MAX, StoredResponse};
@@ -32,6 +31,7 @@ use crate::store::record::{RestorePart, Skip};
 use crate::store::runs::fires::{Fire, Queue};
 use crate::store::runs::lost::LOST_MAX;
 use crate::store::runs::summary::Summary;
+use crate::store::{Inputs, Origin, State};
 
 /// Why the chunks of a snapshot are not a valid state.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,7 +71,7 @@ pub struct SnapshotLoader {
     jobs: Vec<(JobId, Box<Job>)>,
 }
 
-/// The order of the entries. The entries from `Job` to `Results` repeat for each job.
+/// The order of the entries. The entries from `Job` to `Inputs` repeat for each job.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 enum LoadPosition {
     #[default]
@@ -79,6 +79,7 @@ enum LoadPosition {
     Header,
     Interruptions,
     Notifications,
+    Origins,
     Job,
     OpenFires,
     Summaries,
@@ -86,6 +87,7 @@ enum LoadPosition {
     Revisions,
     Controls,
     Results,
+    Inputs,
     StoredResponses,
     Staged,
     Audit,
@@ -118,6 +120,7 @@ impl SnapshotLoader {
                 FORMER_NAME => self.add_name((input.get()?, input.get()?), input.get()?)?,
                 INTERRUPTION => self.add_interruption(input.get()?)?,
                 NOTIFICATIONS => self.add_notification(input.get()?)?,
+                ORIGIN => self.add_origin(input.get()?, input.get()?)?,
                 JOB => self.open_job(&mut input)?,
                 OPEN_FIRE => self.add_open_fire(input.get()?)?,
                 SUMMARIES => self.add_summaries(&mut input)?,
@@ -126,6 +129,7 @@ impl SnapshotLoader {
                 CONTROLS => self.add_controls(input.get()?)?,
                 PLANNED_SILENCES => self.add_planned_silences(input.get()?)?,
                 RESULTS => self.add_results(input.get()?, input.get()?)?,
+                INPUTS => self.add_inputs(input.get()?, input.get()?)?,
                 RESPONSE => {
                     self.begin_last(LoadPosition::StoredResponses)?;
                     self.add_response(input.get()?, input.get()?)?;
@@ -231,7 +235,7 @@ impl SnapshotLoader {
         if !deleted {
             job.timing = self.state.timings.take(job.timing);
         }
-        if self.position > LoadPosition::Results || before.is_some_and(|before| before >= job.id) {
+        if self.position > LoadPosition::Inputs || before.is_some_and(|before| before >= job.id) {
             return Err(SnapshotError::Order("jobs out of order"));
         }
         if job.id.0 > self.state.applied.0 {
@@ -355,6 +359,24 @@ impl SnapshotLoader {
             Ok(())
         } else {
             Err(SnapshotError::Order("the versions of runs out of order"))
+        }
+    }
+
+    fn add_inputs(&mut self, group: Index, inputs: Inputs) -> Result<(), SnapshotError> {
+        if self.past(LoadPosition::Inputs)?.history.keep_inputs(group, inputs) {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("inputs out of order, or without a fire"))
+        }
+    }
+
+    fn add_origin(&mut self, key: (JobId, Index), origin: Origin) -> Result<(), SnapshotError> {
+        let is_first = self.position <= LoadPosition::Origins;
+        self.position = LoadPosition::Origins;
+        if is_first && self.state.chains.restore_origin(key, origin) {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("origins out of order, or without a pending fire"))
         }
     }
 

@@ -2,13 +2,13 @@
 //!
 //! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
 //! pause; the times of drains; the former names of nodes; the interruptions; the notifications;
-//! each job in order of id, followed by its open fires, the summaries of its ended fires, its
-//! skips, its former schedules, its controls, and what its results need beside the summaries; the
-//! stored responses; the staged jobs of a restore; the audit trail; the former versions of jobs. A
-//! chunk ends with the entry that reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks
-//! on every node, however many calls it takes to create them. If a job changes before the cursor
-//! reaches it, the old version is encoded at once, so the snapshot shows the state as it was at the
-//! start.
+//! what pending fires follow; each job in order of id, followed by its open fires, the summaries of
+//! its ended fires, its skips, its former schedules, its controls, what its results need beside the
+//! summaries, and the inputs of its fires; the stored responses; the staged jobs of a restore; the
+//! audit trail; the former versions of jobs. A chunk ends with the entry that reaches
+//! [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however many calls it
+//! takes to create them. If a job changes before the cursor reaches it, the old version is encoded
+//! at once, so the snapshot shows the state as it was at the start.
 //!
 //! `walk` visits the jobs as they were at the start, and `load` reads a snapshot back.
 
@@ -57,6 +57,8 @@ pub(super) const RESULTS: u8 = 17;
 pub(super) const PLANNED_SILENCES: u8 = 18;
 pub(super) const DRAIN_TIME: u8 = 19;
 pub(super) const CONDITION: u8 = 20;
+pub(super) const ORIGIN: u8 = 21;
+pub(super) const INPUTS: u8 = 22;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -350,7 +352,10 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
         .conditions()
         .map(|(node, it)| Encoder::new().u8(CONDITION).put(&node).put(&it).take());
     let of_nodes = drains.chain(conditions).chain(names);
-    header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions).chain(notifications)
+    let origins = state.chains.origins();
+    let origins = origins.map(|(key, it)| Encoder::new().u8(ORIGIN).put(key).put(it).take());
+    let of_cluster = header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions);
+    of_cluster.chain(notifications).chain(origins)
 }
 
 /// The entries of one job, in order.
@@ -390,6 +395,9 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     }
     if past.judged_due != Second::default() || !past.run_versions.is_empty() {
         emit(out.u8(RESULTS).put(&past.judged_due).put(&past.run_versions.to_vec()).take());
+    }
+    for (group, inputs) in past.history.all_inputs() {
+        emit(out.u8(INPUTS).put(group).put(inputs).take());
     }
 }
 

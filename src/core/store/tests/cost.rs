@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use crate::store::Inputs;
 use bellwether_base::ident::comparisons::counted;
 
 use super::*;
@@ -27,7 +28,16 @@ fn comparisons(facts: Facts, ended: usize, open: usize, oldest_first: bool) -> u
         let due = None;
         let trigger = FireTrigger::Manual;
         let targets = vec![target];
-        Record::Claim(Claim { job, version: 1, due, clock_era: 0, trigger, targets, parent: None })
+        Record::Claim(Claim {
+            job,
+            version: 1,
+            due,
+            clock_era: 0,
+            trigger,
+            targets,
+            parent: None,
+            inputs: Inputs::default(),
+        })
     };
     let mut groups: VecDeque<Index> = (0..open).map(|_| apply(claim(node(1)))).collect();
     let target = node(if facts.per_node { 2 } else { 1 });

@@ -1,6 +1,7 @@
 //! The encoding of records.
 
 use super::*;
+use crate::store::Inputs;
 
 pub(super) fn decode(
     kind: u8,
@@ -95,6 +96,7 @@ fn targets_must_be_sorted_unique_and_within_the_limit() {
             trigger,
             targets: none,
             parent: None,
+            inputs: Inputs::default(),
         };
         let mut payload = Record::Claim(claim).encode(Wall(0), "");
         payload.truncate(payload.len() - 4);
@@ -110,7 +112,16 @@ fn encoding_an_invalid_claim_panics() {
     let job = JobId(1);
     let trigger = FireTrigger::Manual;
     let targets = vec![node(2), node(1)];
-    let claim = Claim { job, version: 1, due: None, clock_era: 0, trigger, targets, parent: None };
+    let claim = Claim {
+        job,
+        version: 1,
+        due: None,
+        clock_era: 0,
+        trigger,
+        targets,
+        parent: None,
+        inputs: Inputs::default(),
+    };
     Record::Claim(claim).encode(Wall(0), "");
 }
 

@@ -1,5 +1,6 @@
 //! Runs that wait until earlier runs of their job have ended, or replace them.
 
+use crate::store::Inputs;
 use bellwether_base::ident::comparisons::counted;
 
 use super::*;
@@ -325,7 +326,16 @@ fn the_work_for_a_run_does_not_depend_on_the_number_of_other_nodes() {
                 let parent = None;
                 let trigger = FireTrigger::Manual;
                 let targets = targets.clone();
-                let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
+                let claim = Claim {
+                    job,
+                    version,
+                    due,
+                    clock_era,
+                    trigger,
+                    targets,
+                    parent,
+                    inputs: Inputs::default(),
+                };
                 apply(&mut state, Record::Claim(claim));
             }
             let (_, looks) = counted(|| {

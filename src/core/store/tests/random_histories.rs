@@ -1,6 +1,7 @@
 //! Random records that mostly fit the state to which they are applied.
 
 use super::*;
+use crate::store::Inputs;
 use crate::store::tests::random_records::any_condition;
 
 /// A record that a leader might write next, or one that is slightly outdated.
@@ -131,6 +132,7 @@ fn claim_of(rng: &mut Rng, state: &State, job: Option<&Job>) -> Record {
         trigger: any(rng, &[FireTrigger::Schedule, FireTrigger::Catchup, FireTrigger::Manual]),
         targets: some_nodes(rng),
         parent,
+        inputs: Inputs::default(),
     };
     let rerun =
         Claim { trigger: FireTrigger::Rerun, due: Some(mark), parent: None, ..claim.clone() };

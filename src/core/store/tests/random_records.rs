@@ -1,6 +1,7 @@
 //! Random records of every kind, which need not fit any state.
 
 use super::*;
+use crate::store::Inputs;
 
 pub(super) fn any_text(rng: &mut Rng, longest: u64) -> String {
     let length = rng.below(longest + 1);
@@ -133,6 +134,7 @@ pub(super) fn any_record(rng: &mut Rng, kind: u8) -> Record {
             ),
             targets: any_nodes(rng),
             parent: maybe(rng, |rng| Index(any_number(rng))),
+            inputs: Inputs::default(),
         }),
         7 => Record::Finished(Finished {
             run: RunId {

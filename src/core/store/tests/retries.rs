@@ -1,6 +1,7 @@
 //! Which runs are retried, how often and where.
 
 use super::*;
+use crate::store::Inputs;
 
 #[test]
 fn a_target_is_retried_until_success_or_the_last_attempt() {
@@ -200,7 +201,16 @@ fn the_only_fire_is_kept_even_if_it_exceeds_the_run_limit() {
     let targets = (1..=TARGETS_MAX as u32).map(node).collect();
     let job = JobId(1);
     let trigger = FireTrigger::Manual;
-    let claim = Claim { job, version: 1, due: None, clock_era: 0, trigger, targets, parent: None };
+    let claim = Claim {
+        job,
+        version: 1,
+        due: None,
+        clock_era: 0,
+        trigger,
+        targets,
+        parent: None,
+        inputs: Inputs::default(),
+    };
     let put = |state: &mut State, record| {
         let index = Index(state.applied().0 + 1);
         let epoch = Epoch(1);

@@ -1,6 +1,7 @@
 //! Scripts of records: each line is a command and its expected result.
 
 use super::*;
+use crate::store::Inputs;
 
 /// A state under test. The record at index i has the wall time of second 100 + i.
 #[derive(Default)]
@@ -26,6 +27,7 @@ impl World {
             "open" => return runs(self.state.open_runs()),
             "lost" => return runs(self.state.lost_runs()),
             "locks" => return self.locks(),
+            "origins" => return self.origins(),
             _ => {}
         }
         let record = self.record(&words);
@@ -45,6 +47,9 @@ impl World {
             StateChange::Moved(_, from, to) if from == to => "stays".into(),
             StateChange::Moved(job, _, run) => {
                 format!("moved {job} {}.{}", run.group, run.node.get())
+            }
+            StateChange::Released(job, run) => {
+                format!("released {job} {}.{}", run.group, run.node.get())
             }
             StateChange::Killed(job, run) => {
                 format!("killed {job} {}.{}", run.group, run.node.get())
@@ -155,6 +160,7 @@ impl World {
                 },
                 targets: nodes(value("on").unwrap_or("1")),
                 parent: number("for").map(|end| Index(end as u64)),
+                inputs: Inputs::default(),
             }),
             "end" => Record::Finished(Finished {
                 run: run_id(words[1]),
@@ -163,6 +169,7 @@ impl World {
                         Some("away") => Some(Reason::Unreachable),
                         Some("late") => Some(Reason::DeadlinePassed),
                         Some("lock") => Some(Reason::Lock(LockMiss::Timeout)),
+                        Some("idle") => Some(Reason::SkipCode),
                         Some("asked") => Some(Reason::Killed),
                         _ => None,
                     },
@@ -175,6 +182,7 @@ impl World {
                 node: node(number("on").unwrap() as u32),
                 not_before: Second(900).wall(),
             }),
+            "release" => Record::Release(run_id(words[1])),
             "move" => Record::Move { run: run_id(words[1]), node: nodes(words[2])[0] },
             "skip" => Record::Skip(Skip {
                 job: job(),
@@ -194,6 +202,16 @@ impl World {
             "back" => Record::ClockCorrected { to: Second(words[1].parse().unwrap()) },
             other => panic!("no such step: {other}"),
         }
+    }
+
+    /// The due time and the nodes that each pending fire follows.
+    fn origins(&self) -> String {
+        let shown = |(job, end)| {
+            let Origin { due, nodes } = self.state.origin(job, end)?;
+            let nodes: Vec<u32> = nodes.iter().map(|node| node.get()).collect();
+            Some(format!("{job}: {} on {nodes:?}", due.second().0))
+        };
+        self.state.chained().filter_map(shown).collect::<Vec<_>>().join(", ")
     }
 
     /// The holders of each lock, and the number of its waiters.
@@ -230,6 +248,7 @@ impl World {
             }
             let state = match run.state {
                 RunState::Open => "open",
+                RunState::Queued(Queue::Offset) => "waits",
                 RunState::Queued(_) => "queued",
                 RunState::Ended(ending) => ending.end.name(),
             };

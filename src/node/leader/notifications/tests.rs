@@ -11,8 +11,8 @@ use bellwether_core::job::fields::notify::RULES_MAX;
 use bellwether_core::job::{NotificationKind, NotificationRule, Spec};
 use bellwether_core::run::session::RunReport;
 use bellwether_core::store::{
-    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, Operation,
-    Reason, SCHEMA, Skip, SkipReason,
+    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Inputs, JobPut, Member,
+    Operation, Reason, SCHEMA, Skip, SkipReason,
 };
 use bellwether_http::Method;
 
@@ -229,6 +229,7 @@ impl Office {
             // A node without a session, so that no process starts.
             targets: vec![NodeId::new(99).expect("not 0")],
             parent: None,
+            inputs: Inputs::default(),
         });
         let group = self.node.append(claim, "test");
         RunId { group, node: NodeId::new(99).expect("not 0"), attempt: 1 }
@@ -640,7 +641,16 @@ fn a_job_on_all_nodes_that_misses_a_dead_one_is_told_once_with_its_blocked_child
         let clock_era = 0;
         let trigger = FireTrigger::Manual;
         let parent = None;
-        let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
+        let claim = Claim {
+            job,
+            version,
+            due,
+            clock_era,
+            trigger,
+            targets,
+            parent,
+            inputs: Inputs::default(),
+        };
         let group = office.node.append(Record::Claim(claim), "test");
         office.turn();
         office.end(RunId { group, node: worker(1), attempt: 1 }, FinalState::Succeeded);

@@ -3,7 +3,7 @@ use bellwether_base::ident::{Boot, Index, RunId, StoreId};
 use bellwether_base::time::{Now, Wall};
 use bellwether_core::job::Spec;
 use bellwether_core::store::{
-    Claim, Ending, FinalState, Finished, FireTrigger, Member, Record, SCHEMA,
+    Claim, Ending, FinalState, Finished, FireTrigger, Inputs, Member, Record, SCHEMA,
 };
 use bellwether_http::{Headers, Method, Request};
 
@@ -64,6 +64,7 @@ fn leader(of: NodeId, schema: u16) -> Node {
         trigger: FireTrigger::Manual,
         targets: vec![of],
         parent: None,
+        inputs: Inputs::default(),
     }));
     let mut node = node_after(records, 0);
     sync(&mut node);

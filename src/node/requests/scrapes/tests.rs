@@ -5,7 +5,8 @@ use bellwether_base::time::Wall;
 use bellwether_core::job::Spec;
 use bellwether_core::metrics::SystemMeasures;
 use bellwether_core::store::{
-    Claim, Ending, FinalState, Finished, FireTrigger, JobPut, Reason, Record, Skip, SkipReason,
+    Claim, Ending, FinalState, Finished, FireTrigger, Inputs, JobPut, Reason, Record, Skip,
+    SkipReason,
 };
 use bellwether_http::{Body, Method, Response};
 
@@ -87,6 +88,7 @@ fn claim_of(job: JobId, due: Option<i64>) -> Record {
         trigger: if due.is_some() { FireTrigger::Schedule } else { FireTrigger::Manual },
         targets: vec![node_id()],
         parent: None,
+        inputs: Inputs::default(),
     })
 }
 

@@ -69,6 +69,7 @@ impl World {
                     skip.reason
                 )
             }
+            Record::Release(run) => format!("{run} is released"),
             Record::Move { run, node } => format!("{run} moves to {node}"),
             Record::Condition { node, condition: Some(it) } => {
                 format!("{node} {}", it.cause.predicate())

@@ -13,9 +13,9 @@ use bellwether::journal::{
 };
 use bellwether::run::runs_log;
 use bellwether::store::{
-    self, Claim, Ending, Facts, FinalState, Finished, FireTrigger, JobPut, JobTiming, KeyedRecord,
-    Member, MemberState, Operation, Overlap, Reason, Replay, RequestKey, SCHEMA, Skip, SkipReason,
-    SnapshotLoader, State,
+    self, Claim, Ending, Facts, FinalState, Finished, FireTrigger, Inputs, JobPut, JobTiming,
+    KeyedRecord, Member, MemberState, Operation, Overlap, Reason, Replay, RequestKey, SCHEMA, Skip,
+    SkipReason, SnapshotLoader, State,
 };
 use bellwether::time::{Second, Wall};
 
@@ -188,6 +188,7 @@ fn records(node: NodeId, run: RunId) -> Vec<store::Record> {
         trigger: FireTrigger::Schedule,
         targets: vec![node],
         parent: None,
+        inputs: Inputs::default(),
     };
     let member = Member {
         id: node,

@@ -72,6 +72,54 @@ const LONG_NAME: &str =
     r#""env":{"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx":{}}"#;
 
 #[test]
+fn units_offsets_skip_codes_and_parameters_are_checked() {
+    let many: Map<String, Value> =
+        (0..33).map(|number| (format!("P{number}"), serde_json::json!({}))).collect();
+    let many = format!(r#""params":{}"#, Value::from(many));
+    for (keys, field) in [
+        (r#""unit":"a.service","command":"""#, None),
+        (r#""unit":"a.service""#, Some("command")),
+        (r#""unit":"a.service","command":"","run_as_user":"root""#, Some("run_as_user")),
+        (r#""unit":"a.service","command":"","env":{"A":"1"}"#, Some("env")),
+        (r#""unit":"a.timer","command":"""#, Some("unit")),
+        (r#""unit":"-a.service","command":"""#, Some("unit")),
+        (r#""unit":"a*.service","command":"""#, Some("unit")),
+        (r#""unit":"a@.service","command":"""#, Some("unit")),
+        (r#""spread":"1h""#, None),
+        (r#""spread":"1h1s""#, Some("spread")),
+        (r#""spread":"5m","schedule":"*/7 * * * *""#, Some("spread")),
+        (r#""spread":"24h","schedule":"@daily","timezone":"Europe/Paris""#, None),
+        (r#""skip_codes":[]"#, None),
+        (r#""skip_codes":[0]"#, Some("skip_codes")),
+        (r#""skip_codes":0,"success_codes":1"#, None),
+        (r#""run_on":"parent""#, Some("run_on")),
+        (r#""run_on":"parent","parent_job":"b","tags":{"a":"b:1"}"#, Some("run_on")),
+        (r#""params":{"A":{"default":""}}"#, None),
+        (r#""params":{"A":{}}"#, Some("params.A.default")),
+        (r#""params":{"A":{}},"schedule":"@manually""#, None),
+        (r#""params":{"A":{}},"schedule":"@manually","parent_job":"b""#, Some("params.A.default")),
+        (r#""params":{"A":{"default":"-x"}}"#, Some("params.A.default")),
+        (r#""params":{"A":{"default":"ab","pattern":"a|b"}}"#, Some("params.A.default")),
+        (r#""params":{"A":{"default":"a\n","pattern":"(?m)a$"}}"#, Some("params.A.default")),
+        (r#""params":{"A":{"default":"a","pattern":"a)|(b"}}"#, Some("params.A.pattern")),
+        (r#""params":{"A":{"type":"int"}}"#, Some("params.A.type")),
+        (r#""params":{"A":"1"}"#, Some("params.A")),
+        (r#""params":{"A-B":{}}"#, Some("params.A-B")),
+        (&many, Some("params")),
+    ] {
+        let mut job =
+            json::read_object(br#"{"name":"a","schedule":"@hourly","command":"x"}"#).unwrap();
+        job.extend(json::read_object(format!("{{{keys}}}").as_bytes()).unwrap());
+        let checked = Draft::of(job).finish(None, Mode::Replace, None, &context());
+        assert_eq!(
+            checked.err().map(|error| error.field),
+            field.map(|it| Some(it.into())),
+            "{keys}"
+        );
+    }
+}
+
+#[test]
 fn invalid_texts_numbers_and_keywords_get_an_error_message() {
     for (key, message) in [
         (r#""owner":5"#, "owner: must be a string of at most 256 bytes, not 5"),
@@ -159,10 +207,19 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
             "concurrency: must be \"allow\", \"forbid\", \"queue\" or \"replace\", not \"no\"",
         ),
         (r#""queue_max":101"#, "queue_max: must be an integer 0-100, not 101"),
-        (r#""run_on":0"#, "run_on: must be \"all\", \"any\" or a number 1-1024, not 0"),
-        (r#""run_on":1025"#, "run_on: must be \"all\", \"any\" or a number 1-1024, not 1025"),
-        (r#""run_on":"one""#, "run_on: must be \"all\", \"any\" or a number 1-1024, not \"one\""),
-        (r#""run_on":[]"#, "run_on: must be \"all\", \"any\" or a number 1-1024, not an array"),
+        (r#""run_on":0"#, "run_on: must be \"all\", \"any\", \"parent\" or a number 1-1024, not 0"),
+        (
+            r#""run_on":1025"#,
+            "run_on: must be \"all\", \"any\", \"parent\" or a number 1-1024, not 1025",
+        ),
+        (
+            r#""run_on":"one""#,
+            "run_on: must be \"all\", \"any\", \"parent\" or a number 1-1024, not \"one\"",
+        ),
+        (
+            r#""run_on":[]"#,
+            "run_on: must be \"all\", \"any\", \"parent\" or a number 1-1024, not an array",
+        ),
     ] {
         refused(&job(key), message);
     }

@@ -1,6 +1,7 @@
 //! When a leader orders runs that were queued, and what it does for those that replace others.
 
 use super::*;
+use crate::store::Inputs;
 
 impl Leader {
     /// Applies a record at this second, and returns the tasks of the leader.
@@ -20,6 +21,7 @@ impl Leader {
             trigger: FireTrigger::Schedule,
             targets: vec![self.run.node],
             parent: None,
+            inputs: Inputs::default(),
         };
         assert_eq!(self.take(Record::Claim(claim), due), says);
         RunId { group: self.state.applied(), ..self.run }

@@ -1,5 +1,6 @@
 //! How a leader retries failed runs.
 
+use crate::store::Inputs;
 use bellwether_base::ident::comparisons::counted;
 
 use super::*;
@@ -236,6 +237,7 @@ impl Leader {
             trigger: FireTrigger::Manual,
             targets: vec![self.run.node],
             parent: None,
+            inputs: Inputs::default(),
         }));
         RunId { group: self.state.applied(), ..self.run }
     }

@@ -2,6 +2,7 @@
 
 use super::*;
 use FinalState::{Failed, Lost, Missed, Succeeded};
+use bellwether_core::store::Inputs;
 
 impl Office {
     /// A fire of the job `a` on two nodes ends so.
@@ -16,6 +17,7 @@ impl Office {
             trigger: FireTrigger::Manual,
             targets: targets.clone(),
             parent: None,
+            inputs: Inputs::default(),
         };
         let group = self.node.append(Record::Claim(claim), "test");
         self.turn();

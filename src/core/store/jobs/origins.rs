@@ -1,0 +1,53 @@
+//! The success of a parent job that a fire of its child follows.
+
+use bellwether_base::codec::fields;
+use bellwether_base::ident::NodeId;
+use bellwether_base::time::Wall;
+
+use super::Job;
+use crate::job::{RunOn, SpecReader};
+use crate::store::record::inputs::Inputs;
+use crate::store::runs::due_times::{DueTime, SkipEntry};
+
+/// A due time of a parent job that has succeeded.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Origin {
+    /// The due time. A parent that runs after another job has none, and passes on that job's.
+    pub due: Wall,
+    /// The nodes on which it has succeeded, in order.
+    pub nodes: Vec<NodeId>,
+}
+
+fields!(Origin { due, nodes } check Origin::check);
+
+impl Origin {
+    fn check(&self) -> Result<(), &'static str> {
+        if self.nodes.is_sorted_by(|a, b| a < b) { Ok(()) } else { Err("list of nodes") }
+    }
+}
+
+impl Job {
+    /// Whether the job runs on the nodes on which its parent has succeeded.
+    pub fn runs_on_parent(&self) -> bool {
+        SpecReader::new(&self.spec).run_on().get() == RunOn::Parent
+    }
+
+    /// The newest success in the history, or the newest one before `skip` of a child.
+    pub fn last_origin(&self, skip: Option<&SkipEntry>) -> Option<Origin> {
+        let is_before = |due: &DueTime<'_>| {
+            let Some(&(index, wall, _)) = skip else { return true };
+            due.last_record() <= index || due.finished() <= Some(wall)
+        };
+        self.ended_due_times().filter(is_before).find_map(|due| {
+            let nodes = due.success()?;
+            let (last, _) = due.results().last()?;
+            let passed_on = self.inputs(last.group).and_then(|inputs| inputs.parent_due);
+            Some(Origin { due: passed_on.unwrap_or(last.scheduled_for()), nodes })
+        })
+    }
+
+    /// The inputs of the newest fire of `due` that has any.
+    pub fn inputs_of(&self, due: &DueTime<'_>) -> Option<&Inputs> {
+        due.runs.iter().rev().find_map(|(execution, _)| self.inputs(execution.group))
+    }
+}

@@ -1,0 +1,91 @@
+//! Runs that wait for the offset of their node, because their job has `spread`.
+//!
+//! Such a run is claimed at its due time, and hinders no other run until the leader releases it. It
+//! then passes the admission like the run of a new claim. So each node has the due times of a job
+//! without `spread`, only later.
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::{Second, Wall};
+
+use super::fires::{Queue, Run, RunState};
+use crate::job::{Lock, Spread};
+use crate::store::record::{Claim, Ending, FinalState, Finished, Reason};
+use crate::store::{Job, State, StateChange};
+
+impl State {
+    /// When `node` is to start the run of `job` for the due time `due`.
+    pub fn offset_start(&self, job: &Job, spread: Spread, node: NodeId, due: Second) -> Wall {
+        let node = self.member(node).map_or("", |member| &member.name);
+        due.wall() + spread.offset(&job.name, node)
+    }
+
+    /// The runs of a claim that applies, if they wait for their offsets.
+    pub(super) fn offset_runs(&self, claim: &Claim, wall: Wall) -> Option<Vec<Run>> {
+        let due = claim.decides()?;
+        let job = self.job(claim.job)?;
+        let spread = Spread::of(&job.spec)?;
+        let mut runs = Vec::new();
+        for &node in &claim.targets {
+            let not_before = Some(self.offset_start(job, spread, node, due).max(wall));
+            runs.push(Run { not_before, ..Run::new(node, 1, RunState::Queued(Queue::Offset)) });
+        }
+        Some(runs)
+    }
+
+    pub(in crate::store) fn release(
+        &mut self,
+        run: RunId,
+        index: Index,
+        wall: Wall,
+    ) -> StateChange {
+        let Some(id) = self.open_run(run).filter(|_| self.queue_of(run) == Some(Queue::Offset))
+        else {
+            return StateChange::Void(None);
+        };
+        self.save_before(id);
+        match self.admit_released(id, run, index, wall) {
+            RunState::Ended(ending) => {
+                self.finish(Finished { run, ending, tail: Vec::new() }, index, wall);
+            }
+            RunState::Open => {
+                let lock = Lock::of(&self.fire_of(id, run).0.spec);
+                let state = self.admit(id, run, lock.as_ref());
+                self.dequeue(id, run, state, wall);
+            }
+            state @ RunState::Queued(_) => self.dequeue(id, run, state, wall),
+        }
+        StateChange::Released(id, run)
+    }
+
+    /// The state of a run whose offset has passed, before its lock is requested.
+    fn admit_released(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) -> RunState {
+        // A due time from before a pause may be claimed after it has begun.
+        if self.paused().is_some() {
+            return RunState::Ended(Ending::decided(FinalState::Skipped, Reason::Suspended, wall));
+        }
+        let has_place = |job: &Job| job.fire(run.group).is_some_and(|it| job.has_place_for(it));
+        if !self.job(id).is_some_and(has_place) && !self.is_drained(run.node) {
+            self.replace_runs(id, (run.group, &[run.node]), index, wall);
+        }
+        let found = self.job(id).and_then(|job| Some((job, job.fire(run.group)?)));
+        let Some((job, fire)) = found else { unreachable!("a deleted job has no queue") };
+        self.late_admission(job, fire, run.node, wall)
+    }
+
+    /// Skips the runs of the job that wait for their offset, because an operator has suspended it.
+    pub(super) fn cancel_offsets(&mut self, id: JobId, index: Index, wall: Wall) {
+        let Some(job) = self.job(id) else { return };
+        let runs = job.open_fires().flat_map(|fire| fire.runs_in(Queue::Offset)).collect();
+        self.end_queued(runs, (FinalState::Skipped, Reason::Suspended), index, wall);
+    }
+
+    /// The same for all jobs.
+    pub(in crate::store) fn cancel_all_offsets(&mut self, index: Index, wall: Wall) {
+        let mut jobs: Vec<JobId> = self.open.values().copied().collect();
+        jobs.sort_unstable();
+        jobs.dedup();
+        for id in jobs {
+            self.cancel_offsets(id, index, wall);
+        }
+    }
+}
