@@ -71,6 +71,7 @@ SEEDS        ?= 100000
 # stable one that is told to be one.
 fuzz:
 	CRON_ORACLE_ALL=1 $(CARGO) test --locked --release --test parsers cron_oracle:: -- --nocapture
+	TIMER_SEEDS=30 $(CARGO) test --locked --release --test parsers timer_oracle:: -- --nocapture
 	BELLWETHER_FUZZ_SEEDS=$(SEEDS) $(CARGO) test --locked --release --test parsers fuzz::
 	@if $(CARGO) fuzz --version >/dev/null 2>&1; then set -e; for target in $(FUZZ_TARGETS); do \
 		mkdir -p fuzz/corpus/$$target; \

@@ -42,7 +42,7 @@
 //!   `launcher`, `sys` and `base`, which have a common limit on their size.
 //!
 //! # The crates, lowest layer first
-//! Each is a directory below `src`. This package adds the last six modules, and the two programs.
+//! Each is a directory below `src`. This package adds the last seven modules, and the two programs.
 //!
 //! | crate | modules | what it knows |
 //! |---|---|---|
@@ -80,6 +80,9 @@ pub mod crontab;
 
 // Checks the files that define jobs.
 pub mod job_files;
+
+// Turns timers of systemd into jobs.
+pub mod timers;
 
 // Connects a node to sockets, disks and the launcher.
 pub mod agent;

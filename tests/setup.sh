@@ -78,6 +78,7 @@ need chromium "a browser" command -v chromium
 need prometheus "promtool" command -v promtool
 need prometheus-alertmanager "Alertmanager" command -v prometheus-alertmanager
 need faketime "faketime" command -v faketime
+need systemd "systemd-analyze" command -v systemd-analyze
 need shellcheck "shellcheck" command -v shellcheck
 need eslint "eslint" command -v eslint
 has_axe || install_axe

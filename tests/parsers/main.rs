@@ -5,3 +5,4 @@
 mod cron_oracle;
 mod cron_tables;
 mod fuzz;
+mod timer_oracle;

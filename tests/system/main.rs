@@ -25,6 +25,7 @@ mod files;
 mod golden;
 mod harness;
 mod import;
+mod import_timer;
 mod journal_tools;
 mod metrics;
 mod next;

@@ -8,7 +8,7 @@ use crate::{Complaint, complain};
 const ORDERS: [&[&str]; 3] = [
     &["journal", "cluster", "mesh"],
     &["cron", "json", "job", "store", "audit", "schedule", "run", "metrics", "settings"],
-    &["tls", "crontab", "job_files", "agent", "config", "cli"],
+    &["tls", "crontab", "job_files", "timers", "agent", "config", "cli"],
 ];
 
 /// Nouns that must not appear in the names of a module.

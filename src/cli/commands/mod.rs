@@ -1,7 +1,8 @@
 //! The commands, one file for each or for a few related ones.
 //!
 //! Those that send requests to an agent are [`Handler`]s in the table of commands. `check_config`,
-//! `keygen`, `next` and `reload` send none. The commands about crontabs are in [`crontab`].
+//! `import_timer`, `keygen`, `next` and `reload` send none. The commands about crontabs are in
+//! [`crontab`].
 
 pub(super) mod api;
 pub(super) mod apply;
@@ -12,6 +13,7 @@ pub(super) mod check_config;
 pub(super) mod cluster;
 pub(super) mod edit;
 pub(super) mod follow;
+pub(super) mod import_timer;
 pub(super) mod jobs;
 pub mod keygen;
 pub(super) mod leftovers;

@@ -9,6 +9,7 @@ mod audit;
 mod cluster;
 mod jobs;
 mod setup;
+mod timers;
 
 use super::Invocation;
 use super::command::{Command, CommandLine, Effect, FORMATS, Kind, Opt};
@@ -32,10 +33,11 @@ pub(super) enum Action {
 }
 
 /// The headings of the help and the manual, each with its commands.
-pub(super) static GROUPS: [(&str, &[Row]); 10] = [
+pub(super) static GROUPS: [(&str, &[Row]); 11] = [
     ("Inspect jobs and runs", jobs::INSPECT),
     ("Start and stop runs", jobs::CONTROL),
     ("Define jobs", jobs::DEFINE),
+    ("Take over systemd timers", timers::TIMERS),
     ("Audit", audit::AUDIT),
     ("Create a cluster", setup::SETUP),
     ("Manage the cluster", admin::CLUSTER),
@@ -81,6 +83,11 @@ const fn serves(name: &'static str, summary: &'static str) -> Command {
 impl Command {
     const fn remote(self, handler: Handler) -> Row {
         Row { command: Self { is_remote: true, ..self }, action: Action::Remote(handler) }
+    }
+
+    /// For a handler that sends no request, so that the command has no options about the agent.
+    const fn offline(self, handler: Handler) -> Row {
+        Row { command: self, action: Action::Remote(handler) }
     }
 
     const fn local(self, interpret: fn(&CommandLine) -> Result<Invocation, String>) -> Row {

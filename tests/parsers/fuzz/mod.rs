@@ -12,7 +12,7 @@ use std::panic::{RefUnwindSafe, catch_unwind};
 use std::path::Path;
 use targets::{
     client, config, cron, crontab, gossip, http, job, journal, launcher, notification, restore,
-    seal, secrets, time, tls, wire,
+    seal, secrets, time, timer, tls, wire,
 };
 
 /// The default number of seeds.
@@ -107,6 +107,11 @@ fn each_crontab_is_imported_as_a_job_file() {
 }
 
 #[test]
+fn each_timer_is_imported_as_a_job_file_or_left_out() {
+    fuzz("timer_import", SEEDS, &WORDS_OF_TIMERS, timer::timer_import);
+}
+
+#[test]
 fn a_token_file_with_an_error_never_grants_more() {
     fuzz("tokens_read", SEEDS, &WORDS_OF_SETTINGS, secrets::tokens_read);
 }
@@ -160,6 +165,31 @@ fn each_directory_of_inputs_has_a_cargo_fuzz_program() {
 
 const WORDS_OF_SETTINGS: [&str; 12] =
     ["\n", "\r", "\t", " = ", "=", ",", " #", ":", "--", "\u{1b}[2J", "\u{9b}", "\u{feff}"];
+
+const WORDS_OF_TIMERS: [&str; 22] = [
+    "\n",
+    "\\\n",
+    "\nOnCalendar=",
+    "\nUnit=",
+    "\nRandomizedDelaySec=",
+    "*",
+    "..",
+    ",",
+    "/",
+    "~",
+    "-",
+    ":",
+    " ",
+    ".5",
+    "0",
+    "29",
+    "Sun",
+    " UTC",
+    "%i",
+    "infinity",
+    "18446744073709",
+    "\u{1b}[2J",
+];
 
 const WORDS_OF_PEM: [&str; 12] = [
     "\n",

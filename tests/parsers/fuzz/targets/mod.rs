@@ -16,6 +16,7 @@ pub(crate) mod restore;
 pub(crate) mod seal;
 pub(crate) mod secrets;
 pub(crate) mod time;
+pub(crate) mod timer;
 pub(crate) mod tls;
 pub(crate) mod wire;
 pub(crate) mod zones;
