@@ -41,7 +41,7 @@ run_cluster() {
 
 [ $# -gt 0 ] ||
     set -- vm-inside.sh vm-boot.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh \
-        vm-login.sh vm-ansible.sh
+        vm-login.sh vm-ansible.sh vm-units.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
         build_released 035225a
@@ -53,6 +53,8 @@ for script; do
         MACHINE_PACKAGES=cron bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-ansible.sh ]; then
         MACHINE_PACKAGES=ansible-core,cron bash packaging/vm-machine.sh "$work/test" "$script"
+    elif [ "$script" = vm-units.sh ]; then
+        MACHINE_PACKAGES=logrotate,jq bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-mail.sh ]; then
         MACHINE_PACKAGES=postfix,jq bash packaging/vm-machine.sh "$work/test" "$script"
     else

@@ -7,7 +7,11 @@ use bellwether::cli::{self, Invocation, Stream};
 use bellwether::config::World;
 
 fn main() -> ExitCode {
-    match cli::try_parse_from(std::env::args_os().skip(1)) {
+    let args: Vec<_> = std::env::args_os().skip(1).collect();
+    if let Some(code) = bellwether_launcher::supervise(&args) {
+        return code;
+    }
+    match cli::try_parse_from(args) {
         // The launcher may run as root, so its process does not even collect a `World`.
         Ok(Invocation::Launcher(settings, policy)) => cli::run_launcher(&settings, policy),
         Ok(action) => {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
+use bellwether_base::exec::unit;
 use bellwether_core::job::Spec;
 
 /// The code in `/ready` of a node that cannot read the stored definition of a job.
@@ -61,8 +62,12 @@ impl HostStatus {
         self.policy.as_ref()?.refusal(user)
     }
 
-    /// Why the launcher of this node would refuse the user or a secret of a job, if that is known.
+    /// Why the launcher of this node would refuse the unit, the user or a secret of a job, if that
+    /// is known.
     pub fn refusal_of_job(&self, spec: &Spec) -> Option<String> {
+        if !spec.unit.is_empty() {
+            return self.policy.as_ref()?.unit_refusal(&spec.unit);
+        }
         self.refusal_of(&spec.run_as_user).or_else(|| self.secret_refusal(spec))
     }
 
@@ -85,6 +90,13 @@ impl HostStatus {
             "secrets.{name}: the policy of this node does not grant it to the user {user:?}; add \
              \"secret = {name} FILE {user}\" to {path}"
         ))
+    }
+
+    /// A warning if a timer of this node starts the unit of a job, too.
+    pub fn timer_warning(&self, spec: &Spec) -> Option<String> {
+        let timers = &self.policy.as_ref()?.units.timers;
+        let (unit, timer) = timers.iter().find(|(unit, _)| *unit == spec.unit)?;
+        Some(unit::timer_warning(unit, timer))
     }
 
     /// The state of the launcher's policy, if it is known.

@@ -24,6 +24,7 @@ use bellwether_sys::{clock, file, limits, signal};
 
 use super::mounts;
 use super::policy::Policy;
+use super::programs::LAUNCHER_PROGRAM;
 use super::rights::FileRights;
 use super::secrets::RunSecrets;
 use super::users::JobUser;
@@ -138,10 +139,6 @@ impl Surroundings {
             Ok((output, writer, input.map_err(at(StartStage::Descriptors))?))
         });
         let (output, writer, input) = made.map_err(at(StartStage::User))??;
-        let refused = |error| {
-            let (stage, errno) = stage_of(error);
-            (stage, errno, String::new())
-        };
         let file = order.variable(OUTPUT_FILE);
         // Nothing is masked in this file.
         let mode = if order.extras.secrets.is_empty() { 0o666 } else { 0o600 };
@@ -160,6 +157,35 @@ impl Surroundings {
             .as_root(|| spawn::spawn_contained(image, input.as_fd(), writer.as_fd(), containment));
         let Spawned { pid, report } = started.map_err(refused)?;
         Ok(Some(Child { run: order.run, pid, output: Some(output), report: Some(report), copier }))
+    }
+
+    /// Starts this program as root with `args`, as the supervisor for `run`. It does not miss a
+    /// SIGTERM that comes at once.
+    pub(super) fn start_supervisor(
+        &self,
+        run: RunId,
+        args: [&str; 2],
+    ) -> Result<Child, SpawnError> {
+        let failed = |error: io::Error| (StartStage::Pipe, 0, error.to_string());
+        let (output, writer) = file::pipe().map_err(failed)?;
+        let image = Image {
+            paths: vec![c"/proc/self/exe".into()],
+            words: texts([LAUNCHER_PROGRAM].into_iter().chain(args)).map_err(failed)?,
+            env: texts([format!("PATH={DEFAULT_PATH}")]).map_err(failed)?,
+            directory: c"/".into(),
+            or_root: OrRoot::Never,
+            umask: 0o077,
+            descriptors: self.descriptors,
+            limits: Vec::new(),
+            nice: None,
+            user: None,
+            new_file: None,
+            signals: self.signals.blocking_sigterm(),
+        };
+        let started =
+            self.policy.rights().as_root(|| spawn::spawn(image, self.null.as_fd(), writer.as_fd()));
+        let Spawned { pid, report } = started.map_err(refused)?;
+        Ok(Child { run, pid, output: Some(output), report: Some(report), copier: None })
     }
 
     /// Starts a process of the job's user that writes all output into the new `file` and passes it
@@ -221,6 +247,11 @@ fn candidates(program: &str, path: &str) -> Vec<String> {
 
 fn texts<T: Into<Vec<u8>>>(list: impl IntoIterator<Item = T>) -> io::Result<Vec<CString>> {
     Ok(list.into_iter().map(CString::new).collect::<Result<_, _>>()?)
+}
+
+fn refused(error: StartError) -> SpawnError {
+    let (stage, errno) = stage_of(error);
+    (stage, errno, String::new())
 }
 
 /// The stage and errno of a failed start, in the form that the launcher reports to the agent.

@@ -42,6 +42,9 @@ enum Command {
 
 /// Carries out the arguments after the name of the program, and returns the exit code.
 pub fn main(args: &[OsString]) -> ExitCode {
+    if let Some(code) = crate::supervise(args) {
+        return code;
+    }
     match parse(args) {
         Ok(Command::Run(settings, policy)) => {
             logger::start(LevelFilter::Info, false);

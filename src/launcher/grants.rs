@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::io::Read;
 
-use bellwether_base::codec::{Codec, fields};
+use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields};
 use bellwether_base::exec::policy::GROUP_PREFIX;
 use bellwether_sys::file::{Access, Dir};
 
@@ -32,9 +32,11 @@ pub struct Grants {
     pub spool_dir: Option<String>,
     /// The secrets that jobs may get.
     pub secrets: Vec<SecretGrant>,
+    /// The names and patterns of the units that jobs may start.
+    pub units: Vec<String>,
 }
 
-fields!(Grants { default_user, users, any_writer, spool_dir, secrets });
+fields!(Grants { default_user, users, any_writer, spool_dir, secrets, units: IfAny });
 
 impl Grants {
     /// All users and groups that jobs may run as.
@@ -52,6 +54,7 @@ impl Grants {
     pub fn within(mut self, limit: &Self) -> Self {
         self.users = self.names().intersection(&limit.names()).map(|&name| name.clone()).collect();
         self.any_writer.retain(|name| limit.any_writer.contains(name));
+        self.units.retain(|pattern| limit.units.contains(pattern));
         self.default_user.take_if(|name| Some(&*name) != limit.default_user.as_ref());
         self.spool_dir.take_if(|path| Some(&*path) != limit.spool_dir.as_ref());
         for secret in &mut self.secrets {
@@ -81,5 +84,24 @@ impl Grants {
     /// Like [`Grants::names`], with repetitions.
     pub(super) fn all(&self) -> impl Iterator<Item = &String> {
         self.default_user.iter().chain(&self.users).chain(&self.any_writer)
+    }
+}
+
+/// A list at the end of a structure. An empty one has no bytes.
+pub(super) enum IfAny {}
+
+impl IfAny {
+    pub(super) fn encode<T: Codec>(list: &[T], out: &mut Encoder) {
+        if !list.is_empty() {
+            out.list(list.iter(), |out, item| item.encode(out));
+        }
+    }
+
+    pub(super) fn decode<T: Codec>(input: &mut Decoder<'_>) -> Decoded<Vec<T>> {
+        if input.remaining() == 0 {
+            return Ok(Vec::new());
+        }
+        let list: Vec<T> = input.get()?;
+        if list.is_empty() { Err(DecodeError::Invalid("last list")) } else { Ok(list) }
     }
 }

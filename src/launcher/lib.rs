@@ -37,6 +37,7 @@ mod table;
 mod testing;
 mod tracker;
 mod tree;
+mod unit;
 mod upgrade_state;
 mod users;
 
@@ -46,6 +47,7 @@ pub use reload::ReloadReport;
 pub use secret_source::SecretGrant;
 pub use spool::SpoolLimits;
 pub use spool::directories::choose_spool;
+pub use unit::{decode_reply, supervise};
 pub use upgrade_state::UpgradeState;
 
 use std::ffi::CString;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use bellwether_base::codec::Codec;
 use bellwether_base::exec::is_delivery;
 use bellwether_base::exec::order::SpawnOrder;
-use bellwether_base::exec::policy::{PolicyStatus, UserState, may_be_in_group};
+use bellwether_base::exec::policy::{PolicyStatus, UnitGrants, UserState, may_be_in_group};
 use bellwether_base::time::Mono;
 use bellwether_sys::file::{Dir, FileVersion};
 use bellwether_sys::process::Pid;
@@ -25,6 +25,7 @@ use super::grants::Grants;
 use super::policy_file::{ParsedPolicy, PolicyFile, invalid};
 use super::rights::FileRights;
 use super::spool::directories::prepare_of_root;
+use super::unit::timers::Timers;
 use super::users::{JobUser, Lookup, Users};
 
 /// After a change of these files, all users are looked up before their next run.
@@ -69,6 +70,7 @@ pub(super) struct WatchedPolicy {
     last_valid: Grants,
     spool_error: Option<String>,
     users: Users,
+    timers: Timers,
     /// The users that may be members of a group, and when an order has last named each.
     ordered: BTreeMap<String, Mono>,
 }
@@ -103,6 +105,7 @@ impl Policy {
             current: ParsedPolicy::default(),
             spool_error: None,
             users: Users::new(rights),
+            timers: Timers::default(),
             ordered: BTreeMap::new(),
         };
         policy.refresh();
@@ -133,6 +136,7 @@ impl Policy {
                 policy.track_names();
             }
             policy.users.step(now);
+            policy.rights.as_root(|| policy.timers.step(&policy.current.grants.units, now));
             policy.check_at = now + CHECK_INTERVAL;
         }
         is_due
@@ -146,7 +150,7 @@ impl Policy {
     /// Notes the end of a child that belongs to no run.
     pub(super) fn child_ended(&mut self, pid: Pid, now: Mono) {
         if let Self::File(policy) = self
-            && policy.users.child_ended(pid, now)
+            && (policy.users.child_ended(pid, now) || policy.timers.child_ended(pid))
         {
             policy.check_at = now;
         }
@@ -317,6 +321,7 @@ impl WatchedPolicy {
             self.last_valid = parsed.grants.clone();
         }
         self.current = parsed;
+        self.timers.due = Mono(0);
         self.track_names();
     }
 
@@ -412,7 +417,16 @@ impl WatchedPolicy {
         let secrets = Some(secrets.collect::<Vec<_>>());
         let secrets = secrets.filter(|it| it.to_bytes().len() <= REPORTED_SECRETS_MAX_BYTES);
         let default_user = grants.default_user.clone();
-        PolicyStatus { path: Some(path), errors, default_user, users: users.collect(), secrets }
+        let units =
+            UnitGrants { patterns: grants.units.clone(), timers: self.timers.active.clone() };
+        PolicyStatus {
+            path: Some(path),
+            errors,
+            default_user,
+            users: users.collect(),
+            secrets,
+            units,
+        }
     }
 }
 

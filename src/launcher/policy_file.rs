@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use bellwether_base::english::did_you_mean;
 use bellwether_base::exec::policy::GROUP_PREFIX;
+use bellwether_base::exec::unit::check_pattern;
 use bellwether_base::key_value::{self, Entry, Key};
 use bellwether_base::text::{escape_control, nearest, quoted};
 use bellwether_sys::file::read_of_root;
@@ -19,6 +20,8 @@ use super::secret_source::SecretGrant;
 const NAME_MAX_BYTES: usize = 256;
 /// Maximum number of users that one key names.
 const USERS_MAX: usize = 256;
+/// Maximum number of names and patterns of units.
+const UNITS_MAX: usize = 512;
 /// Maximum number of lines with the key `secret`.
 const SECRET_LINES_MAX: usize = 1_024;
 
@@ -50,6 +53,14 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         help: "Users that jobs may also name, and for which the role write is enough. \
                Other users need the role admin. For group:NAME, that role is enough for the \
                members that getent(1) lists.",
+    },
+    PolicyKey {
+        name: "units",
+        placeholder: "UNIT",
+        values_max: UNITS_MAX,
+        help: "The services of systemd that jobs may start with their key unit, such as \
+               backup.service. * stands for any characters, also for the instance of a template. \
+               A unit runs as the user that its file names, which need not be in users.",
     },
     PolicyKey {
         name: "secret",
@@ -182,7 +193,23 @@ pub fn parse_policy(name: &str, bytes: &[u8]) -> ParsedPolicy {
         errors.push(format!("{name}: secret: has more than {SECRET_LINES_MAX} lines"));
         secrets.truncate(SECRET_LINES_MAX);
     }
-    let grants = Grants { default_user, users, any_writer, spool_dir, secrets };
+    let mut units = Vec::new();
+    for Entry { value, line, column, .. } in entries.iter().filter(|it| it.key.name == "units") {
+        for pattern in value.split(',').map(str::trim).filter(|it| !it.is_empty()) {
+            match check_pattern(pattern) {
+                Ok(()) => units.push(pattern.to_owned()),
+                Err(why) => {
+                    errors
+                        .push(format!("{name}:{line}:{column}: units: {} {why}", quoted(pattern)));
+                }
+            }
+        }
+    }
+    if units.len() > UNITS_MAX {
+        errors.push(format!("{name}: units: has more than {UNITS_MAX} units"));
+        units.truncate(UNITS_MAX);
+    }
+    let grants = Grants { default_user, users, any_writer, spool_dir, secrets, units };
     ParsedPolicy { agent_user, grants, errors }
 }
 
@@ -230,6 +257,7 @@ mod tests {
             default_user: Some("nobody".into()),
             users: names(&["a", "b", "c"]),
             any_writer: Vec::new(),
+            units: names(&["a.service", "b-*"]),
             spool_dir: Some("/var/spool/x, y".into()),
             secrets: vec![SecretGrant {
                 name: "db".into(),
@@ -238,7 +266,7 @@ mod tests {
             }],
         };
         let wanted = ParsedPolicy { agent_user: Some("bellwether".into()), grants, errors: vec![] };
-        assert_eq!(parse_policy("f", good.as_bytes()), wanted);
+        assert_eq!(parse_policy("f", format!("{good}units = a.service, b-*").as_bytes()), wanted);
         let many = format!("{good}any-writer = {}", "x,".repeat(257));
         for (text, wanted) in [
             ("default-user = a", "f: agent-user: is missing; write agent-user = USER"),
@@ -255,6 +283,11 @@ mod tests {
             (
                 &format!("{good}users = {}", "x".repeat(257)),
                 "f: users: a name is longer than 256 bytes",
+            ),
+            (&format!("{good}units = {}", "x*,".repeat(513)), "f: units: has more than 512 units"),
+            (
+                &format!("{good}units = c"),
+                "f:7:9: units: \"c\" is not the name of a service, such as backup.service",
             ),
             (&many, "f: any-writer: has 257 users, at most 256"),
             (

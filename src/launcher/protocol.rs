@@ -15,7 +15,7 @@ use bellwether_base::exec::leftover::Leftover;
 use bellwether_base::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder,
 };
-use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::exec::policy::{PolicyStatus, UnitGrants};
 use bellwether_base::ident::{Instance, NodeId, RunId};
 use bellwether_base::time::Mono;
 
@@ -34,7 +34,8 @@ use super::spool::SpoolLimits;
 /// neither [`LauncherReply::Tracking`] nor [`LauncherReply::OrphanEnded`], and does not report a
 /// lack of memory. An agent neither gives an order with secrets or limits of the whole run nor says
 /// [`LauncherCommand::KillOrphan`]. In version 5, nothing is said about leftover processes, and
-/// there are neither beats nor deadlines. An order has no user ID, and a policy no secrets.
+/// there are neither beats nor deadlines. An order has no user ID and no unit, and a policy has
+/// neither secrets nor units.
 pub const VERSION: u32 = 6;
 /// The first version whose launchers find all processes of a run.
 pub const TRACKING_VERSION: u32 = 5;
@@ -185,9 +186,11 @@ impl LauncherReply {
             Self::Resists(..) if version == 1 => None,
             Self::AnyWriter(_) if version < 3 => None,
             Self::Policy(_) if version < 4 => None,
-            Self::Policy(status) if version < 6 => {
-                Some(Self::Policy(PolicyStatus { secrets: None, ..status }))
-            }
+            Self::Policy(status) if version < 6 => Some(Self::Policy(PolicyStatus {
+                secrets: None,
+                units: UnitGrants::default(),
+                ..status
+            })),
             Self::OrphanEnded(_) | Self::Tracking(_) if version < TRACKING_VERSION => None,
             Self::Beat(_) if version < 6 => None,
             Self::Listed(run, entry) => Some(Self::Listed(run, plain(entry))),

@@ -9,6 +9,7 @@ mod orphans;
 mod renew;
 mod start;
 mod track;
+mod units;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -43,6 +44,7 @@ use super::slot::LeaderExit;
 use super::spool::Spool;
 use super::table::{LauncherEffect, Table};
 use super::tracker::Tracker;
+use super::unit::record::{Origin, UnitRuns};
 use super::upgrade_state::UpgradeState;
 use super::{IDLE_EXIT, LauncherSettings, PID, SOCKET, ends, take_lock};
 
@@ -89,6 +91,7 @@ pub(super) struct Service {
     children: Children,
     spool: Spool,
     secrets: RunSecrets,
+    units: UnitRuns,
     /// Children whose output the last turn has not read completely.
     chatty: VecDeque<usize>,
     cgroups: Cgroups,
@@ -147,8 +150,10 @@ impl Service {
         let signal_fd = signals.as_fd().as_raw_fd();
         poll.registry().register(&mut SourceFd(&signal_fd), SIGNALS, Interest::READABLE)?;
         let secrets = upgrade_state.as_ref().and_then(|left| left.secrets);
+        let (units, origins) = UnitRuns::open(&settings.dir, policy.rights())?;
         let mut service = Self {
             poll,
+            units,
             secrets: RunSecrets::open(&settings.dir, policy.rights(), secrets)?,
             spool: Spool::open(dir.try_clone()?, policy.rights(), policy.spool_dir()),
             dir,
@@ -185,9 +190,15 @@ impl Service {
             Some(upgrade_state) => service.resume(upgrade_state)?,
             None => service.take_earlier_ends(),
         }
-        service.cgroups.adopt_others(&service.table.open_runs(), clock::mono());
-        service.leftovers.adopt(&service.cgroups);
+        service.adopt(origins);
         Ok(Some(service))
+    }
+
+    /// Takes over the cgroups and the runs of units that earlier launchers have left.
+    fn adopt(&mut self, origins: Vec<Origin>) {
+        self.cgroups.adopt_others(&self.table.open_runs(), clock::mono());
+        self.leftovers.adopt(&self.cgroups);
+        self.resume_units(origins);
     }
 
     fn take_earlier_ends(&mut self) {

@@ -12,12 +12,16 @@ use bellwether_base::exec::order::{
     WORDS_MAX,
 };
 use bellwether_base::exec::secret::{SECRETS_MAX, SecretRequest};
+use bellwether_base::exec::unit::check_name;
 use bellwether_base::time::{Mono, Now, Wall};
 
 /// Longest working directory, in bytes, with its final NUL: PATH_MAX of Linux.
 const PATH_MAX_BYTES: usize = 4_096;
 /// Longest argument or variable, in bytes, with its final NUL: 32 pages, a limit of Linux.
 const STRING_MAX_BYTES: usize = 128 * 1024;
+/// The grace period of a supervisor, in milliseconds. systemd decides when to kill a unit, and the
+/// run must stay open until then.
+const UNIT_GRACE_MS: u64 = 24 * 3_600_000;
 
 /// A run.
 #[derive(Clone, Debug)]
@@ -90,6 +94,8 @@ pub(super) enum SlotState {
 impl RunSlot {
     /// A run that is ordered at `now`.
     pub(super) fn new(order: &SpawnOrder, now: Now) -> Self {
+        let grace_ms =
+            if order.extras.unit.is_empty() { order.kill_grace_ms } else { UNIT_GRACE_MS };
         Self {
             state: SlotState::Starting,
             started: now,
@@ -98,7 +104,7 @@ impl RunSlot {
             failure: None,
             has_writer: true,
             timeout: order.timeout(),
-            kill_grace: Duration::from_millis(order.kill_grace_ms),
+            kill_grace: Duration::from_millis(grace_ms),
             deadline: None,
             tail: TailBuffer::new(order.tail_max_bytes as usize),
             output_limit: order.extras.output_limit.unwrap_or(OUTPUT_KEPT_BYTES),
@@ -278,6 +284,7 @@ fields!(TailBuffer { bytes, limit, total });
 pub(super) fn is_allowed(order: &SpawnOrder) -> bool {
     let fits = |text: &str, limit: usize| !text.contains('\0') && text.len() < limit;
     let has_program = match &order.program {
+        _ if !order.extras.unit.is_empty() => check_name(&order.extras.unit).is_ok(),
         Program::Words(words) => {
             words.first().is_some_and(|program| !program.is_empty())
                 && words.len() <= WORDS_MAX
@@ -396,6 +403,13 @@ mod tests {
         ] {
             let secret = SecretRequest { name: name.into(), variable: variable.map(str::to_owned) };
             assert_eq!(fine(&|order| order.extras.secrets = vec![secret.clone(); count]), wanted);
+        }
+        for (unit, wanted) in [("a.service", true), ("../a.service", false), ("*.service", false)] {
+            let start_unit = |order: &mut SpawnOrder| {
+                order.program = words(0);
+                order.extras.unit = unit.into();
+            };
+            assert_eq!(fine(&start_unit), wanted, "{unit}");
         }
         let tail = TAIL_MAX_BYTES as u32;
         assert!(fine(&|order| order.tail_max_bytes = tail));

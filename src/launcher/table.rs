@@ -219,9 +219,20 @@ impl Table {
         }
     }
 
-    /// Notes that the run has lacked memory, unless it is being ended anyway. At its own limit, all
-    /// its processes are killed.
-    pub(super) fn lacks_memory(&mut self, run: RunId, how: AbnormalEnd, now: Now) {
+    /// Notes that nobody knows the result of the run, unless it is being ended anyway. To an agent
+    /// that has seen it running, a failed start means that the run is lost.
+    pub(super) fn loses(&mut self, run: RunId, now: Now) {
+        if let Some(slot) = self.slots.get_mut(&run)
+            && matches!(slot.state, SlotState::Starting | SlotState::Running)
+        {
+            let failure = StartFailure { stage: StartStage::Refused, errno: 0, at: now.wall };
+            slot.failure.get_or_insert(Failure::Start(failure));
+        }
+    }
+
+    /// Notes that the run has lacked memory or was skipped, unless it is being ended anyway. At its
+    /// own limit on memory, all its processes are killed.
+    pub(super) fn ends_abnormally(&mut self, run: RunId, how: AbnormalEnd, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         if !matches!(slot.state, SlotState::Starting | SlotState::Running) {
             return;
@@ -476,7 +487,9 @@ impl Table {
             return;
         }
         slot.state = match slot.failure {
-            Some(Failure::Start(failure)) if !slot.is_reported => {
+            Some(Failure::Start(failure))
+                if !slot.is_reported || failure.stage == StartStage::Refused =>
+            {
                 SlotState::Failed(failure, slot.tail.take())
             }
             failure => {

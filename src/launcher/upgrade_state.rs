@@ -14,6 +14,7 @@ use bellwether_base::ident::{Instance, RunId};
 use bellwether_sys::{file, process};
 
 use super::child::HeldChild;
+use super::grants::IfAny;
 use super::leftovers::KeptRun;
 use super::slot::RunSlot;
 use super::spool::SpoolLimits;
@@ -86,25 +87,6 @@ impl Codec for Head {
             }
             _ => Err(DecodeError::Invalid("number of its format")),
         }
-    }
-}
-
-/// A list at the end of the state. An empty one has no bytes.
-enum IfAny {}
-
-impl IfAny {
-    fn encode<T: Codec>(list: &[T], out: &mut Encoder) {
-        if !list.is_empty() {
-            out.list(list.iter(), |out, item| item.encode(out));
-        }
-    }
-
-    fn decode<T: Codec>(input: &mut Decoder<'_>) -> Decoded<Vec<T>> {
-        if input.remaining() == 0 {
-            return Ok(Vec::new());
-        }
-        let list: Vec<T> = input.get()?;
-        if list.is_empty() { Err(DecodeError::Invalid("list of runs")) } else { Ok(list) }
     }
 }
 

@@ -467,6 +467,16 @@ pub fn wait_readable(fd: BorrowedFd<'_>, limit: Duration) -> io::Result<bool> {
     poll(fd, PollFlags::IN, limit).map(|found| !found.is_empty())
 }
 
+/// Like [`wait_readable`], for the first of several descriptors.
+///
+/// # Errors
+/// Those of poll(2).
+pub fn wait_for_any(fds: &[BorrowedFd<'_>], limit: Duration) -> io::Result<()> {
+    let limit = Timespec::try_from(limit).map_err(|_| invalid("nobody waits so long"))?;
+    let mut polled = Vec::from_iter(fds.iter().map(|fd| PollFd::new(fd, PollFlags::IN)));
+    Ok(retry_on_intr(|| rustix::event::poll(&mut polled, Some(&limit))).map(drop)?)
+}
+
 /// Whether a write of at most `PIPE_BUF` (4,096) bytes would not wait now.
 ///
 /// # Errors

@@ -161,6 +161,8 @@ pub struct Changed {
     numbers: u128,
     /// Size of a set of signals in the kernel, in bytes.
     set_bytes: usize,
+    /// The signals that a child keeps blocked, as a set of the kernel.
+    blocked: [u64; 2],
 }
 
 impl Changed {
@@ -178,14 +180,23 @@ impl Changed {
         };
         let last = libc::SIGRTMAX().min(127);
         let numbers = (1..=last).filter(is_changed).fold(0, |bits, number| bits | 1 << number);
-        Self { numbers, set_bytes: usize::try_from(last).unwrap_or(64).div_ceil(8) }
+        Self {
+            numbers,
+            set_bytes: usize::try_from(last).unwrap_or(64).div_ceil(8),
+            blocked: [0; 2],
+        }
+    }
+
+    /// The same for a child in which SIGTERM must wait until it has a [`SignalPipe`].
+    #[must_use]
+    pub fn blocking_sigterm(self) -> Self {
+        Self { blocked: [1 << (libc::SIGTERM - 1), 0], ..self }
     }
 
     /// Restores the default actions of these signals and unblocks all signals, as a new program
     /// expects. For a child before its execve(2): allocates no memory and does not use errno(3).
     pub(super) fn set_defaults(self) -> Result<(), i32> {
-        // This is larger than a sigaction or a signal set on any system. Zero means the default
-        // action, and an empty set.
+        // This is larger than a sigaction on any system. Zero means the default action.
         let zero = [0_u64; 16];
         for number in (0..128_usize).filter(|number| self.numbers >> number & 1 == 1) {
             let args = [number, zero.as_ptr().expose_provenance(), 0, self.set_bytes, 0];
@@ -193,9 +204,9 @@ impl Changed {
             // handler.
             unsafe { direct::call(libc::SYS_rt_sigaction, args) }?;
         }
-        let args =
-            [libc::SIG_SETMASK as usize, zero.as_ptr().expose_provenance(), 0, self.set_bytes, 0];
-        // SAFETY: the kernel reads one set of signals from `zero`.
+        let blocked = self.blocked.as_ptr().expose_provenance();
+        let args = [libc::SIG_SETMASK as usize, blocked, 0, self.set_bytes, 0];
+        // SAFETY: the kernel reads one set of signals, of at most 128 bits, from `blocked`.
         unsafe { direct::call(libc::SYS_rt_sigprocmask, args) }.map(drop)
     }
 }

@@ -111,13 +111,16 @@ pub(super) fn known_body(call: &Call<'_>, known: &[Param]) -> Result<Map<String,
     }
 }
 
-/// A warning if `spec` may run on a node whose launcher would refuse it. The policies of other
-/// nodes are not known.
+/// A warning if `spec` may run on a node whose launcher would refuse it, or where a timer starts
+/// its unit. The policies and timers of other nodes are not known.
 pub(crate) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
-    if let Some(refusal) = view.host.refusal_of_job(spec)
-        && view.state.member(view.me).is_some_and(|me| is_node_of(me, spec))
-    {
-        return Some(format!("the job would fail on {}: {refusal}", view.node_name));
+    if view.state.member(view.me).is_some_and(|me| is_node_of(me, spec)) {
+        if let Some(refusal) = view.host.refusal_of_job(spec) {
+            return Some(format!("the job would fail on {}: {refusal}", view.node_name));
+        }
+        if let Some(warning) = view.host.timer_warning(spec) {
+            return Some(format!("on {}, {warning}", view.node_name));
+        }
     }
     let key = spec.limits.run.needs_cgroup()?;
     let targets = view.state.members().filter(|node| is_node_of(node, spec));

@@ -5,10 +5,13 @@
 
 use std::io;
 
-use crate::codec::{Decoded, Decoder, Encoder, fields, variants};
+use super::unit::is_listed;
+use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 
 /// How the name of a group begins in a list of users.
 pub const GROUP_PREFIX: &str = "group:";
+const NO_POLICY: &str = "the launcher of this node has no policy file; start it as root with \
+                         --policy, see bellwether(8)";
 
 /// The name of each secret, and the users and groups that get it.
 pub type GrantedSecrets = Vec<(String, Vec<String>)>;
@@ -26,6 +29,17 @@ pub struct PolicyStatus {
     pub users: Vec<(String, UserState)>,
     /// `None` without a policy, before version 6 of the protocol, and if there are too many.
     pub secrets: Option<GrantedSecrets>,
+    /// Empty before version 6 of the protocol.
+    pub units: UnitGrants,
+}
+
+/// The units that jobs may start.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct UnitGrants {
+    /// Their names and patterns.
+    pub patterns: Vec<String>,
+    /// Those that an active timer starts, each with that timer.
+    pub timers: Vec<(String, String)>,
 }
 
 /// The result of the last lookup of a user.
@@ -59,10 +73,8 @@ impl PolicyStatus {
     /// reason is known.
     pub fn refusal(&self, name: &str) -> Option<String> {
         let Some(path) = &self.path else {
-            let message = "run_as_user: the launcher of this node has no policy file; start it as \
-                           root with --policy, see bellwether(8)";
             let is_own = name.is_empty() || self.users.iter().any(|(own, _)| own == name);
-            return (!is_own).then(|| message.to_owned());
+            return (!is_own).then(|| format!("run_as_user: {NO_POLICY}"));
         };
         let user = if name.is_empty() { self.default_user.as_deref() } else { Some(name) };
         let listed = self.users.iter().find(|(listed, _)| Some(listed.as_str()) == user);
@@ -80,6 +92,23 @@ impl PolicyStatus {
                  in {path}"
             )),
         }
+    }
+
+    /// Why a job cannot start `unit`; `None` if it can.
+    pub fn unit_refusal(&self, unit: &str) -> Option<String> {
+        let why = match (&self.path, self.errors.first()) {
+            (None, _) => NO_POLICY.to_owned(),
+            _ if is_listed(unit, &self.units.patterns) => return None,
+            (_, Some(error)) => {
+                format!("{unit} is not allowed while the policy has an error: {error}")
+            }
+            (Some(path), None) => {
+                format!(
+                    "the policy file of this node does not list {unit}; add it to units in {path}"
+                )
+            }
+        };
+        Some(format!("unit: {why}"))
     }
 
     /// Why no job can run as the default user that the policy grants.
@@ -143,23 +172,31 @@ fn account(name: &str) -> String {
     name.strip_prefix(GROUP_PREFIX).map_or(format!("user {name:?}"), |it| format!("group {it:?}"))
 }
 
-// The status is always the last part of a message.
-fields!(PolicyStatus { path, errors, default_user, users, secrets: IfKnown });
-
-/// Encodes nothing for `None`.
-enum IfKnown {}
-
-impl IfKnown {
-    fn encode(secrets: &Option<GrantedSecrets>, out: &mut Encoder) {
-        if let Some(secrets) = secrets {
-            out.put(secrets);
+/// The status is always the last part of a message. It ends after the users if it has nothing that
+/// version 6 of the protocol has added.
+impl Codec for PolicyStatus {
+    fn encode(&self, out: &mut Encoder) {
+        out.put(&self.path).put(&self.errors).put(&self.default_user).put(&self.users);
+        if self.secrets.is_some() || self.units != UnitGrants::default() {
+            out.put(&self.secrets).put(&self.units);
         }
     }
 
-    fn decode(input: &mut Decoder<'_>) -> Decoded<Option<GrantedSecrets>> {
-        (input.remaining() > 0).then(|| input.get()).transpose()
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (path, errors, default_user) = input.get()?;
+        let mut status =
+            Self { path, errors, default_user, users: input.get()?, ..Self::default() };
+        if input.remaining() > 0 {
+            (status.secrets, status.units) = input.get()?;
+            if status.secrets.is_none() && status.units == UnitGrants::default() {
+                return Err(DecodeError::Invalid("end of a policy"));
+            }
+        }
+        Ok(status)
     }
 }
+
+fields!(UnitGrants { patterns, timers });
 
 variants!(UserState "state of a user" {
     Pending = 0,

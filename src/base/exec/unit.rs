@@ -22,3 +22,59 @@ pub fn check_name(name: &str) -> Result<(), &'static str> {
         Ok(())
     }
 }
+
+/// Checks an entry of `units` in a policy: a name, in which each `*` stands for any characters.
+///
+/// # Errors
+/// Those of [`check_name`].
+pub fn check_pattern(pattern: &str) -> Result<(), &'static str> {
+    let is_open = pattern.ends_with('*');
+    let example = pattern.replace('*', "x");
+    check_name(&if is_open { example + ".service" } else { example })
+}
+
+/// Whether one of `patterns` matches the whole `name`.
+pub fn is_listed(name: &str, patterns: &[String]) -> bool {
+    patterns.iter().any(|pattern| {
+        let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
+        let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
+        let inner = name.strip_prefix(first).and_then(|name| name.strip_suffix(last));
+        let skip = |left, part| Some(str::split_once(left, part)?.1);
+        inner.and_then(|inner| middle.split('*').try_fold(inner, skip)).is_some()
+    })
+}
+
+/// The warning about a job whose `unit` is also started by the active `timer`.
+pub fn timer_warning(unit: &str, timer: &str) -> String {
+    format!("{timer} is active and also starts {unit}; run systemctl disable --now {timer}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_is_a_name_with_stars_and_matches_whole_names() {
+        for (pattern, name, wanted) in [
+            ("a.service", "a.service", true),
+            ("a.service", "aa.service", false),
+            ("shop-*", "shop-a@b.service", true),
+            ("shop-*", "my-shop-a.service", false),
+            ("a@*.service", "a@b.service", true),
+            ("a@*.service", "ab@b.service", false),
+            ("*a*b*", "xaxbx.service", true),
+            ("*a*b*", "xbxax.service", false),
+            ("a.s*.service", "a.service", false),
+        ] {
+            assert_eq!(check_pattern(pattern), Ok(()));
+            assert_eq!(
+                is_listed(name, &["x*y".into(), pattern.into()]),
+                wanted,
+                "{pattern} {name}"
+            );
+        }
+        for pattern in ["a", "a.timer", "*.timer", "a@.service", "a?.service", "a b*", "-*"] {
+            assert!(check_pattern(pattern).is_err(), "{pattern}");
+        }
+    }
+}

@@ -282,7 +282,9 @@ fn only_an_agent_of_version_6_gets_beats() {
     for version in VERSION_MIN..=VERSION {
         assert_eq!(LauncherReply::Beat(Mono(1)).in_version(version).is_some(), version >= 6);
         let secrets = Some(vec![("a".into(), vec!["b".into()])]);
-        let policy = LauncherReply::Policy(PolicyStatus { secrets, ..PolicyStatus::default() });
+        let units = UnitGrants { patterns: vec!["c*".into()], timers: Vec::new() };
+        let policy =
+            LauncherReply::Policy(PolicyStatus { secrets, units, ..PolicyStatus::default() });
         assert_eq!(LauncherReply::from_bytes(&policy.to_bytes()).as_ref(), Ok(&policy));
         if let Some(older) = policy.in_version(version) {
             assert_eq!(older.to_bytes() == [73, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0], version < 6);

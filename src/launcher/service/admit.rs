@@ -36,6 +36,12 @@ impl Service {
                 self.leftovers.ask(question, now.mono);
                 self.tracker.request_sweep();
             }
+            LauncherCommand::Ack(run) => {
+                self.table.command(command, now);
+                if !self.table.has(run) {
+                    self.units.remove(run);
+                }
+            }
             command => self.table.command(command, now),
         }
     }

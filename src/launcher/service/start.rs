@@ -35,6 +35,9 @@ impl Service {
     }
 
     fn start(&mut self, order: &SpawnOrder) -> Result<Option<Child>, SpawnError> {
+        if !order.extras.unit.is_empty() {
+            return self.start_unit(order);
+        }
         let run = order.run;
         let limits = order.extras.run_limits;
         let cgroup =

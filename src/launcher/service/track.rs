@@ -55,6 +55,7 @@ impl Service {
 
     /// Passes the end of the first process of `run` to the table.
     pub(super) fn leader_reaped(&mut self, run: RunId, end: LeaderExit) {
+        let end = if self.units.has(run) { self.unit_ended(run, end) } else { end };
         let is_limited = self.tracker.get(run).is_some_and(|it| it.memory_limit.is_some());
         let may_lack_memory = is_limited || end.status != ExitStatus::Code(0);
         let cgroup = if may_lack_memory { self.cgroup_of(run) } else { None };
@@ -64,7 +65,7 @@ impl Service {
             Some(_) => Some(AbnormalEnd::OutOfMemory),
         };
         if let Some(how) = lack {
-            self.table.lacks_memory(run, how, clock::now());
+            self.table.ends_abnormally(run, how, clock::now());
         }
         self.table.reaped(run, end.with(self.usage_of(run)), clock::now());
         // The run waits for its output first, and the number of its session may be reused by then.
@@ -177,7 +178,7 @@ impl Service {
             };
             tracked.max_rss_bytes = tracked.max_rss_bytes.max(bytes);
             if tracked.is_polled() && tracked.memory_limit < Some(bytes) {
-                self.table.lacks_memory(run, AbnormalEnd::MemoryLimit, clock::now());
+                self.table.ends_abnormally(run, AbnormalEnd::MemoryLimit, clock::now());
             }
         }
     }

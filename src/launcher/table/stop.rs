@@ -77,11 +77,7 @@ impl Table {
             let Some(slot) = self.slots.get_mut(&run) else { continue };
             slot.kill_grace = slot.kill_grace.min(STOP_GRACE_MAX);
             match slot.state {
-                SlotState::Starting | SlotState::Running => {
-                    let stopped = Failure::End(AbnormalEnd::LauncherStopped, now.wall);
-                    slot.failure.get_or_insert(stopped);
-                    self.terminate(run, EndCause::Killed, now.mono);
-                }
+                SlotState::Starting | SlotState::Running => self.stop_run(run, now),
                 SlotState::Terminating(_) | SlotState::Lingering(..)
                     if slot.deadline.is_some_and(|at| at > latest) =>
                 {
@@ -94,6 +90,16 @@ impl Table {
                 | SlotState::Ended(..)
                 | SlotState::Failed(..) => {}
             }
+        }
+    }
+
+    /// Ends one run as [`Table::stop`] does, unless it is being ended anyway.
+    pub(crate) fn stop_run(&mut self, run: RunId, now: Now) {
+        if let Some(slot) = self.slots.get_mut(&run)
+            && matches!(slot.state, SlotState::Starting | SlotState::Running)
+        {
+            slot.failure.get_or_insert(Failure::End(AbnormalEnd::LauncherStopped, now.wall));
+            self.terminate(run, EndCause::Killed, now.mono);
         }
     }
 

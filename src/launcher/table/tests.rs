@@ -286,7 +286,7 @@ fn a_run_at_its_memory_limit_is_killed_whole_and_one_that_is_being_ended_keeps_i
         if is_killed {
             bench.kill(1);
         }
-        bench.table.lacks_memory(run(1), stage, at(0));
+        bench.table.ends_abnormally(run(1), stage, at(0));
         bench.reap(1, false);
         assert_eq!(bench.effects(), effects);
         let reply = bench.reply().unwrap();

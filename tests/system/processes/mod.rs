@@ -15,6 +15,7 @@ mod secrets;
 mod success_codes;
 mod surroundings;
 mod suspended;
+mod units;
 mod upgrades;
 pub(crate) mod users;
 

@@ -28,7 +28,8 @@ pub(crate) fn start(args: &[&str]) -> Option<(TempDir, Agent)> {
     start_with(args, &|_| {})
 }
 
-/// Like [`start`], after `prepare` has changed the files in the directory.
+/// Like [`start`], after `prepare` has changed the files in the directory. The shell that starts
+/// the launcher runs the file `setup` first.
 pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(TempDir, Agent)> {
     if !has_root_for("jobs of several users") {
         return None;
@@ -43,6 +44,7 @@ pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(Temp
     }
     fs::write(at("nsswitch"), "passwd: files\ngroup: files\n").expect("written");
     fs::write(at("shadow"), "").expect("written");
+    fs::write(at("setup"), "").expect("written");
     prepare(home.path());
     // The agent has had a launcher of its own before.
     for name in ["data", "data/spool"] {
@@ -52,7 +54,7 @@ pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(Temp
     }
     let through = format!(
         "exec unshare -m sh -c 'cd {} && mount --bind passwd /etc/passwd && \
-         mount --bind shadow /etc/shadow && \
+         mount --bind shadow /etc/shadow && . ./setup && \
          mount --bind nsswitch /etc/nsswitch.conf && export LD_LIBRARY_PATH=$PWD && \
          mount --bind group /etc/group && {{ SECRET=1 CREDENTIALS_DIRECTORY=$PWD/credentials \
          \"$1\" launcher --data-dir \"$6\" --policy policy & }} \

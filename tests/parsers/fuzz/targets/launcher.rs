@@ -8,7 +8,7 @@ use bellwether::launcher::protocol::{
     VERSION_MIN,
 };
 use bellwether::launcher::{
-    Grants, ParsedPolicy, ReloadReport, SecretGrant, UpgradeState, parse_policy,
+    Grants, ParsedPolicy, ReloadReport, SecretGrant, UpgradeState, decode_reply, parse_policy,
 };
 
 /// The length and the kind of a frame.
@@ -74,6 +74,17 @@ pub(crate) fn launcher_reply(bytes: &[u8]) {
         rest = after;
     }
     decode_canonical::<ReloadReport>(bytes);
+    // As the header and the body of a reply on the system bus, whose types the input chooses.
+    let (types, body) = split_once(bytes, 0);
+    let types = &types[..types.len().min(255)];
+    let mut message = b"l\x02\0\x01\0\0\0\0\x01\0\0\0".to_vec();
+    message.extend((14 + types.len() as u32).to_le_bytes());
+    message.extend(b"\x05\x01u\0\x01\0\0\0\x08\x01g\0");
+    message.extend([&[types.len() as u8], types, &[0]].concat());
+    message.resize(message.len().next_multiple_of(8), 0);
+    message.extend(body);
+    let values = decode_reply(&message, 1).and_then(Result::ok).unwrap_or_default();
+    assert!(values.len() <= body.len());
 }
 
 /// The input is a policy file, a NUL and a grants file, which the agent can write. The policy is
@@ -149,6 +160,7 @@ fn format_policy(ParsedPolicy { agent_user, grants, .. }: &ParsedPolicy) -> Stri
         lines("default-user", grants.default_user.as_slice()),
         lines("users", &grants.users),
         lines("any-writer", &grants.any_writer),
+        lines("units", &grants.units),
         grants.secrets.iter().map(secret).collect(),
         grants.spool_dir.iter().map(|path| format!("spool-dir={path}")).collect(),
     ]
@@ -158,6 +170,7 @@ fn format_policy(ParsedPolicy { agent_user, grants, .. }: &ParsedPolicy) -> Stri
 fn check_subset(grants: &Grants, limit: &Grants) {
     assert!(grants.names().is_subset(&limit.names()), "{grants:?} exceeds {limit:?}");
     assert!(grants.any_writer.iter().all(|name| limit.any_writer.contains(name)));
+    assert!(grants.units.iter().all(|pattern| limit.units.contains(pattern)));
     for SecretGrant { name, source, users } in &grants.secrets {
         let same = limit.secrets.iter().filter(|it| it.name == *name && it.source == *source);
         assert!(users.iter().all(|user| same.clone().any(|it| it.users.contains(user))));

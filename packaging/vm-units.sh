@@ -1,0 +1,276 @@
+#!/bin/bash
+# Jobs start units of a real systemd. Runs in the machine of vm-machine.sh, whose argument is the
+# number of reboots so far. The directory has old.deb and new.deb.
+set -euo pipefail
+# shellcheck source=packaging/vm-common.sh
+. ./vm-common.sh
+export BELLWETHER_ADDR=/run/bellwether/api.sock
+units=/etc/systemd/system
+
+# service NAME LINE...: the unit t-NAME.service, whose section [Service] has these lines.
+service() { printf '%s\n' '[Service]' "${@:2}" >"$units/t-$1.service"; }
+
+# define NAME [UNIT [KEYS]]
+define() {
+    check "the job $1" bellwether api /v1/jobs \
+        -d "{\"name\": \"$1\", \"schedule\": \"@manually\", \"unit\": \"${2:-t-$1.service}\"${3:+, $3}}"
+}
+
+start() { check "start $1" bellwether api POST "/v1/jobs/$1/run"; }
+last() { runs "$1" | jq -r ".[-1] | $2"; }
+is() { last "$1" . && test "$(last "$1" "$2")" = "$3"; }
+is_idle() { property "$1" ActiveState | grep -x -e inactive -e failed; }
+is_down() { is_idle "t-$1"; }
+
+# ends NAME STATE EXIT_CODE TEXT: how the newest run ends, and what its output has.
+ends() {
+    until_true 60 "$1 is $2" is "$1" .state "$2"
+    check "the exit code of $1" is "$1" .exit_code "$3"
+    check "the output of $1" prints "$4" last "$1" .output
+}
+
+# outcome NAME STATE EXIT_CODE TEXT LINE...: the end of a run of a new unit.
+outcome() {
+    [ $# -lt 5 ] || service "$1" "${@:5}"
+    systemctl daemon-reload
+    define "$1"
+    start "$1"
+    ends "${@:1:4}"
+}
+
+# begin NAME [KEYS]: starts a unit that ends with the code in /run/go-NAME, and counts its starts.
+begin() {
+    service "$1" "ExecStart=/opt/wait $1"
+    define "$1" "t-$1.service" "${2:-}"
+    start "$1"
+    until_true 30 "the output of $1 is live" prints before bellwether output "$1"
+}
+
+# finish NAME CODE STATE
+finish() {
+    echo "$2" >"/run/go-$1"
+    ends "$1" "$3" "$2" after
+    check "each line once" test "$(last "$1" .output | head -n 2 | xargs)" = 'before after'
+    check "one start" test "$(wc -l <"/var/tmp/starts-$1")" = 1
+}
+
+crash() {
+    local old
+    old=$(property bellwether-launcher MainPID)
+    "${@:-kill}" -9 "$old"
+    until_true 20 "systemd starts the next launcher" is_new "$old"
+    until_true 20 "the agent is ready" bellwether status --quiet
+}
+
+is_new() { systemctl is-active bellwether-launcher && test "$(property bellwether-launcher MainPID)" != "$1"; }
+kill_all() { systemctl kill -s KILL bellwether-launcher; }
+
+debian() {
+    step "units of Debian run, with a warning while their timers are active"
+    local name warning
+    for name in logrotate man-db; do
+        systemctl start $name.timer
+        until_true 120 "$name is idle" is_idle $name
+        warning="$name.timer is active and also starts $name.service"
+        until_true 30 "the job warns" prints "$warning" bellwether api /v1/jobs \
+            -d "{\"name\": \"$name\", \"schedule\": \"@manually\", \"unit\": \"$name.service\"}"
+        start $name
+        until_true 300 "$name succeeds" is $name .state succeeded
+        check "the run warns" prints "$warning" last $name .output
+        systemctl disable --quiet --now $name.timer
+    done
+    printf '/var/log/t.log {\n size 1\n rotate 1\n}\n' >/etc/logrotate.d/t
+    echo text >/var/log/t.log
+    check "run" bellwether run -f logrotate
+    check "the log is rotated" test -s /var/log/t.log.1
+    check "no warning" is logrotate '.output // ""' ''
+    printf '/var/log/none.log {\n}\n' >/etc/logrotate.d/t
+    start logrotate
+    ends logrotate failed 1 'error: '
+}
+
+results() {
+    step "a run has the result and the output of its unit"
+    outcome sandbox succeeded 0 'Read-only file system' Type=oneshot DynamicUser=yes \
+        PrivateNetwork=yes 'ExecStart=sh -c "touch /etc/x; printenv USER"'
+    check "its user" prints t-sandbox last sandbox .output
+    outcome simple succeeded 0 late 'ExecStart=sh -c "sleep 2; echo late"'
+    outcome forking succeeded 0 late Type=forking 'ExecStart=sh -c "(sleep 2; echo late) &"'
+    outcome quiet failed 3 'result exit-code' Type=oneshot LogLevelMax=err 'ExecStart=sh -c "exit 3"' \
+        '[Unit]' CollectMode=inactive-or-failed
+    outcome allowed succeeded 0 three SuccessExitStatus=3 'ExecStart=sh -c "echo three; exit 3"'
+    outcome signal failed null 'result signal' Type=oneshot 'ExecStart=sh -c "kill -9 $$$$"'
+    check "the signal" is signal .signal 9
+    outcome pre failed 125 'Control process exited' ExecStartPre=false ExecStart=true
+    outcome slow failed null 'result timeout' Type=oneshot TimeoutStartSec=1 'ExecStart=sleep 60'
+    outcome needy failed 125 'Dependency failed' ExecStart=true '[Unit]' {Requires,After}=t-signal.service
+    outcome broken failed 125 't-none.service not found' ExecStart=true '[Unit]' Requires=t-none.service
+    outcome assert failed 125 'assertion' ExecStart=true '[Unit]' AssertPathExists=/none
+    outcome if skipped null ConditionPathExists=/none ExecStart=true '[Unit]' ConditionPathExists=/none
+    outcome exec-if skipped null ExecCondition Type=oneshot ExecCondition=false ExecStart=true
+    outcome space succeeded 0 elsewhere Type=oneshot LogNamespace=t 'ExecStart=echo elsewhere'
+    outcome long succeeded 0 3000 Type=oneshot 'ExecStart=sh -c "seq 1500; sleep 2; seq 1501 3000"'
+    check "each line once" cmp <(seq 3000) <(bellwether output long)
+    service 'echo@' Type=oneshot 'ExecStart=echo %I' '[Unit]' StartLimitIntervalSec=0
+    define echo 't-echo@a\\x2db.service'
+    for _ in $(seq 20); do
+        check "run" bellwether run -f echo
+        check "the only line of a short run" is echo '.output | @json' '"a-b\n"'
+    done
+}
+
+refusals() {
+    step "a unit that is unsuitable or not in the policy is not started"
+    local witness='ExecStart=touch /run/started'
+    outcome missing failed 125 'does not exist'
+    ln -s /dev/null $units/t-masked.service
+    outcome masked failed 125 'systemctl unmask'
+    outcome invalid failed 125 'bad-setting' Type=simple
+    outcome remains failed 125 RemainAfterExit=no "$witness" RemainAfterExit=yes
+    outcome restarts failed 125 Restart=no "$witness" Restart=on-failure
+    outcome refuses failed 125 RefuseManualStart=no "$witness" '[Unit]' RefuseManualStart=yes
+    printf '%s\n' '[Service]' "$witness" >$units/other.service
+    ln -s other.service $units/t-alias.service
+    outcome alias failed 125 'is an alias'
+    define other other.service
+    start other
+    ends other failed null 'add it to units'
+    check "none has started" test ! -e /run/started
+}
+
+stops() {
+    step "an active unit is skipped, and kill and timeout stop a unit"
+    service busy 'ExecStart=sleep 600'
+    systemctl start t-busy
+    outcome busy skipped null 'already active'
+    check "it goes on" systemctl is-active t-busy
+    systemctl stop t-busy
+    begin kill
+    check "kill" bellwether kill kill
+    ends kill killed null before
+    check "it has stopped" is_down kill
+    service deaf Type=oneshot TimeoutStopSec=4 'ExecStart=sh -c "trap \"\" TERM; sleep 600"' \
+        'ExecStopPost=echo cleaned'
+    define deaf t-deaf.service '"timeout": "2s"'
+    start deaf
+    ends deaf timed_out null cleaned
+    check "it has stopped" is_down deaf
+    begin outside
+    systemctl stop t-outside
+    ends outside failed null 'was stopped'
+}
+
+faults() {
+    step "a run goes on through an upgrade, a crash of the launcher, and new starts of systemd"
+    begin upgrade
+    check "upgrade" dpkg -i new.deb
+    until_true 20 "the agent is ready" bellwether status --quiet
+    finish upgrade 3 failed
+    begin crash
+    crash
+    crash
+    finish crash 0 succeeded
+    begin both
+    crash kill_all
+    finish both 0 succeeded
+    begin away
+    echo 0 >/run/go-away
+    crash
+    finish away 0 succeeded
+    begin orphan
+    begin late '"timeout": "15s"'
+    crash
+    check "kill" bellwether kill orphan
+    ends orphan killed null before
+    ends late timed_out null before
+    check "they have stopped" is_down orphan
+    check "they have stopped" is_down late
+    begin reexec
+    systemctl daemon-reload
+    systemctl daemon-reexec
+    sleep 2
+    finish reexec 0 succeeded
+    begin bus
+    systemctl restart dbus
+    sleep 5
+    finish bus 4 failed
+    begin stop
+    systemctl restart bellwether-launcher
+    ends stop killed null before
+    check "it has stopped" is_down stop
+    until_true 10 "no file of a run is left" fails ls -d /run/bellwether-units.*/*/
+}
+
+# delay COMMAND...: sets $ms to the time from the command to the first instruction of the unit, and
+# $began to the time of that instruction.
+delay() {
+    local before=${EPOCHREALTIME/./}
+    "$@" >/dev/null
+    sleep 1
+    until_true 10 "the run has ended" is time .state succeeded
+    began=$(</run/time)
+    ms=$((began - before / 1000))
+    rm /run/time
+}
+
+# The machine starts programs many times more slowly than real hardware, so this only prints times.
+measure() {
+    local began ms plain name
+    service time Type=oneshot 'ExecStart=date +%%s%%3N' StandardOutput=file:/run/time \
+        '[Unit]' StartLimitIntervalSec=0
+    define time
+    delay bellwether run time
+    for _ in $(seq 21); do
+        delay systemctl start t-time
+        plain=$ms
+        delay bellwether run time
+        echo "$plain" >>/tmp/systemctl
+        echo $((ms - plain)) >>/tmp/run-minus-systemctl
+        echo $((began - $(date -d "$(last time .scheduled_for)" +%s%3N) - plain)) >>/tmp/due-minus-systemctl
+    done
+    for name in systemctl run-minus-systemctl due-minus-systemctl; do
+        step "ms until the unit runs, $name: minimum, quartiles, maximum" \
+            "$(sort -n /tmp/$name | sed -n '1p; 6p; 11p; 16p; 21p' | xargs)"
+    done
+}
+
+if [ "$1" = 1 ]; then
+    until_true 60 "the agent is ready" bellwether status --quiet
+    for name in reboot polite; do
+        ends $name killed null before
+        check "as any other run" is $name .reason "$(last plain .reason)"
+    done
+    check "one start" test "$(wc -l </var/tmp/starts-reboot)" = 1
+    step "passed"
+    exit
+fi
+
+cat >/opt/wait <<'SCRIPT'
+#!/bin/sh
+[ "$1" != polite ] || trap 'exit 0' TERM
+echo >>"/var/tmp/starts-$1"
+echo before
+until [ -s "/run/go-$1" ]; do sleep 0.5; done
+echo after
+exit "$(cat "/run/go-$1")"
+SCRIPT
+chmod 755 /opt/wait
+check "install" dpkg -i old.deb
+echo 'units = logrotate.service, man-db.service, t-*' >>/etc/bellwether/launcher.conf
+check "the policy is valid" bellwether check-config
+check "start" systemctl start bellwether
+until_true 20 "the agent is ready" bellwether status --quiet
+results
+refusals
+stops
+debian
+measure
+faults
+step "a reboot ends the run of a unit like that of a command"
+begin reboot
+begin polite
+job plain '"schedule": "@manually", "command": "sleep 600"'
+start plain
+until_true 10 "plain runs" is plain .state running
+systemctl reboot
+sleep 600

@@ -1,0 +1,68 @@
+//! How a launcher starts the supervisor of a unit, finds its run again, and takes its result.
+
+use std::time::Duration;
+
+use bellwether_base::exec::order::{ExitStatus, LauncherCommand, SpawnOrder, StartStage};
+use bellwether_base::ident::RunId;
+use bellwether_sys::clock;
+
+use super::super::child::{Child, SpawnError};
+use super::super::slot::LeaderExit;
+use super::super::tracker::TrackedRun;
+use super::super::unit::record::{Origin, UnitEnd};
+use super::super::unit::supervisor::{RESUME, START};
+use super::Service;
+
+impl Service {
+    /// Starts the supervisor for `order`. It needs no cgroup, because the unit has its own.
+    pub(super) fn start_unit(&mut self, order: &SpawnOrder) -> Result<Option<Child>, SpawnError> {
+        let run = order.run;
+        let is_new = !self.units.has(run);
+        if is_new {
+            let refused = |why| (StartStage::Refused, 0, why);
+            if let Some(why) = self.surroundings.policy.status().unit_refusal(&order.extras.unit) {
+                return Err(refused(why));
+            }
+            let added = self.units.add(&Origin { started: clock::now(), order: order.clone() });
+            added.map_err(|why| refused(format!("unit: cannot write to /run: {why}")))?;
+        }
+        let mode = if is_new { START } else { RESUME };
+        let dir = self.units.dir_of(run);
+        let child = self.surroundings.start_supervisor(run, [mode, &dir.to_string_lossy()])?;
+        self.tracker.insert(run, TrackedRun::new(run, child.pid, false, None), clock::mono());
+        Ok(Some(child))
+    }
+
+    /// Continues the runs of units that a launcher has left when it crashed.
+    pub(super) fn resume_units(&mut self, origins: Vec<Origin>) {
+        for Origin { started, mut order } in origins {
+            if self.table.has(order.run) {
+                continue;
+            }
+            let deadline = started.mono + Duration::from_millis(order.timeout_ms);
+            if self.units.outcome(order.run).is_some_and(|outcome| outcome.at.mono < deadline) {
+                order.timeout_ms = 0;
+            }
+            order.instance = self.table.instance();
+            self.table.command(LauncherCommand::Spawn(order), started);
+            self.carry_out();
+        }
+    }
+
+    /// The end of the unit of `run`, whose supervisor has ended with `end`.
+    pub(super) fn unit_ended(&mut self, run: RunId, end: LeaderExit) -> LeaderExit {
+        let now = clock::now();
+        let outcome = self.units.outcome(run);
+        let mut status = ExitStatus::Code(0);
+        match outcome.as_ref().map_or(UnitEnd::Unknown, |outcome| outcome.end) {
+            UnitEnd::Exited(own) => status = own,
+            UnitEnd::Skipped(why) => self.table.ends_abnormally(run, why, now),
+            UnitEnd::Shutdown => self.table.stop_run(run, now),
+            UnitEnd::Unknown => {
+                status = end.status;
+                self.table.loses(run, now);
+            }
+        }
+        LeaderExit { status, cpu_ms: outcome.map_or(0, |it| it.cpu_ms), max_rss_bytes: 0 }
+    }
+}

@@ -1,0 +1,17 @@
+//! Runs that start a service of systemd instead of a program.
+//!
+//! The process of such a run is a *supervisor*: this program again, as root, with nothing from the
+//! order but the name of the unit. So the table treats the run like any other. The supervisor
+//! starts the unit, stops it on SIGTERM, prints its output, and leaves the result in a `record`.
+//! After a crash, the next launcher finds the record and starts another supervisor, which starts
+//! nothing. `verdict` decides, `bus` talks to systemd, and `journal` runs journalctl(1).
+
+mod bus;
+mod journal;
+pub(super) mod record;
+pub(super) mod supervisor;
+pub(super) mod timers;
+mod verdict;
+
+pub use bus::decode_reply;
+pub use supervisor::supervise;

@@ -1,0 +1,151 @@
+//! The files in which a launcher and its supervisors keep what they know about the run of a unit.
+//!
+//! Each run has a directory in `/run` that only root can enter, so it outlives the launcher but not
+//! the boot. Each file is replaced as a whole. Its writer may be older than its reader.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use bellwether_base::codec::{Codec, fields, variants};
+use bellwether_base::exec::order::{AbnormalEnd, ExitStatus, SpawnOrder};
+use bellwether_base::ident::RunId;
+use bellwether_base::time::{Now, Wall};
+use bellwether_sys::file::Dir;
+
+use crate::rights::FileRights;
+
+/// The content of one of the files.
+pub(crate) trait Record: Codec {
+    /// The name of the file.
+    const FILE: &str;
+
+    /// Reads the file in the directory of a run; `None` if there is none.
+    fn read(dir: &Path) -> Option<Self> {
+        Self::from_bytes(&fs::read(dir.join(Self::FILE)).ok()?).ok()
+    }
+
+    /// Replaces the file.
+    fn write(&self, dir: &Path) -> io::Result<()> {
+        Dir::open(dir)?.replace(Self::FILE, &self.to_bytes())
+    }
+}
+
+/// What the launcher writes before it starts the first supervisor.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    pub(crate) started: Now,
+    pub(crate) order: SpawnOrder,
+}
+
+/// What a supervisor writes before it starts the unit, and again when that has an invocation.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Attempt {
+    pub(super) since: Wall,
+    /// The namespace of the unit's journal; usually empty.
+    pub(super) namespace: String,
+    /// The unit's `InvocationID` before the start.
+    pub(super) old_invocation: String,
+    /// Its `ConditionTimestampMonotonic` before the start.
+    pub(super) old_check: String,
+    /// The `InvocationID` of this run; empty until it was seen.
+    pub(super) invocation: String,
+    /// The lines that come before the output of the unit.
+    pub(super) warnings: String,
+}
+
+/// What a supervisor writes at the end.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Outcome {
+    pub(crate) end: UnitEnd,
+    /// What comes after the output of the unit; empty after a success.
+    pub(super) message: String,
+    pub(crate) cpu_ms: u64,
+    /// When the journal had all output.
+    pub(crate) at: Now,
+}
+
+/// How the run of a unit has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum UnitEnd {
+    /// Like a process with this status.
+    Exited(ExitStatus),
+    /// The unit has not run, for this reason.
+    Skipped(AbnormalEnd),
+    /// The system is shutting down.
+    Shutdown,
+    /// Nobody knows.
+    Unknown,
+}
+
+fields!(Origin { started, order });
+fields!(Attempt { since, namespace, old_invocation, old_check, invocation, warnings });
+fields!(Outcome { end, message, cpu_ms, at });
+variants!(UnitEnd "end" { Exited = 0 (status), Skipped = 1 (why), Shutdown = 2, Unknown = 3 });
+
+impl Record for Origin {
+    const FILE: &str = "origin";
+}
+
+impl Record for Attempt {
+    const FILE: &str = "attempt";
+}
+
+impl Record for Outcome {
+    const FILE: &str = "outcome";
+}
+
+/// The runs of units whose ends no agent has acknowledged.
+#[derive(Debug)]
+pub(crate) struct UnitRuns {
+    rights: FileRights,
+    /// Has the directories of the runs, and a file to lock for each unit.
+    dir: PathBuf,
+    runs: BTreeSet<RunId>,
+}
+
+impl UnitRuns {
+    /// The runs of the launcher of `data_dir`, and the origins of those that exist already.
+    pub(crate) fn open(data_dir: &Path, rights: FileRights) -> io::Result<(Self, Vec<Origin>)> {
+        let data = fs::metadata(data_dir)?;
+        let dir = PathBuf::from(format!("/run/bellwether-units.{:x}-{:x}", data.dev(), data.ino()));
+        let origins: Vec<Origin> = rights.as_root(|| {
+            let entries = fs::read_dir(&dir).into_iter().flatten().flatten();
+            entries.filter_map(|entry| Origin::read(&entry.path())).collect()
+        });
+        let runs = origins.iter().map(|origin| origin.order.run).collect();
+        Ok((Self { rights, dir, runs }, origins))
+    }
+
+    /// Whether `run` is one of them.
+    pub(crate) fn has(&self, run: RunId) -> bool {
+        self.runs.contains(&run)
+    }
+
+    /// The directory of `run`.
+    pub(crate) fn dir_of(&self, run: RunId) -> PathBuf {
+        self.dir.join(run.to_string())
+    }
+
+    /// Adds a run.
+    pub(crate) fn add(&mut self, origin: &Origin) -> io::Result<()> {
+        let dir = self.dir_of(origin.order.run);
+        self.runs.insert(origin.order.run);
+        self.rights.as_root(|| Dir::create(&dir).and_then(|_| origin.write(&dir)))
+    }
+
+    /// The outcome of `run`, if a supervisor has written it.
+    pub(crate) fn outcome(&self, run: RunId) -> Option<Outcome> {
+        self.rights.as_root(|| Outcome::read(&self.dir_of(run)))
+    }
+
+    /// Forgets `run`, if it is one of them.
+    pub(crate) fn remove(&mut self, run: RunId) {
+        if self.runs.remove(&run)
+            && let Err(why) = self.rights.as_root(|| fs::remove_dir_all(self.dir_of(run)))
+        {
+            log::warn!(run:%, why:%; "cannot remove the files of a run");
+        }
+    }
+}

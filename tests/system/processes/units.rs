@@ -1,0 +1,346 @@
+//! Jobs that start a unit. A thread plays systemd on the system bus, and a script journalctl, so
+//! these tests show the launcher's part. `packaging/vm-units.sh` has the real systemd.
+
+use super::demands::run_with;
+use super::upgrades::{install, make_pipe, release, wait_for_program};
+use super::users::{POLICY, start_with};
+use super::{executions, text, wait_for_state};
+use crate::common::{Agent, DEADLINE, Pid, alive, send, wait_until, write_program};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, Read, Write};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread;
+use tempfile::TempDir;
+
+const IDLE: &str = "Id=a.service,LoadState=loaded,ActiveState=inactive,Job=0 /,Restart=no,\
+    RemainAfterExit=0,RefuseManualStart=0,RefuseManualStop=0,InvocationID=,Result=success,\
+    ConditionTimestampMonotonic=0,ExecMainCode=0,ExecMainStatus=0,TriggeredBy=a.timer";
+const RUNNING: &str = "InvocationID=1,ActiveState=active";
+const STOPPED: &str = "ActiveState=inactive,ExecMainCode=2,ExecMainStatus=15";
+const EXIT_3: &str = "ActiveState=failed,Result=exit-code,ExecMainCode=1,ExecMainStatus=3";
+/// The next launcher starts when the test writes to `again`.
+const SETUP: &str = r#"mount --bind run /run && mount --bind bin /usr/local/sbin &&
+    { (read -r line <again; exec "$1" launcher --data-dir "$6" --policy policy) & }"#;
+/// The cursor is the number of lines that were printed.
+const JOURNALCTL: &str = r#"#!/bin/sh
+env >/run/env
+case $* in *--sync*) cat /run/late >>/run/journal; exit ;; *_PID=1*) exit ;; esac
+until [ "$1" = --cursor-file ]; do shift; done
+all=$(wc -l </run/journal)
+head -n "$all" /run/journal | tail -n "+$(($(cat "$2" 2>/dev/null) + 1))" && echo "$all" >"$2"
+"#;
+
+/// The state of `a.service`.
+#[derive(Default)]
+struct Systemd {
+    unit: BTreeMap<String, String>,
+    /// What `StartUnit` and `StopUnit` change.
+    at_start: String,
+    at_stop: String,
+    is_timer_active: bool,
+    starts: usize,
+    stops: usize,
+    /// The connections that hold the unit.
+    holders: usize,
+}
+
+impl Systemd {
+    fn change(&mut self, changes: &str) {
+        for (name, value) in changes.split(',').filter_map(|it| it.split_once('=')) {
+            self.unit.insert(name.into(), value.into());
+        }
+        if self.holders == 0 && self.unit["ActiveState"] == "inactive" {
+            self.unit.insert("InvocationID".into(), String::new());
+        }
+    }
+
+    /// The signature and the body of the reply to `call`.
+    fn respond(&mut self, call: &str) -> (&str, Vec<u8>) {
+        let mut body = vec![0; 8];
+        if call.contains("StartUnit") {
+            self.starts += 1;
+            self.change(&self.at_start.clone());
+        } else if call.contains("StopUnit") {
+            self.stops += 1;
+            self.change(&self.at_stop.clone());
+        } else if call.contains("ListUnitsByPatterns") && self.is_timer_active {
+            return ("s", b"\x07\0\0\0a.timer\0".to_vec());
+        } else if call.contains("GetAll") {
+            let is_active = self.is_timer_active && call.contains("timer");
+            let state = if is_active { "active" } else { "inactive" };
+            let other = [("ActiveState", state), ("Job", "0 /"), ("Unit", "a.service")];
+            let other = other.map(|(name, value)| (name.into(), value.into())).into();
+            for (name, value) in if call.contains("a_2eservice") { &self.unit } else { &other } {
+                body.resize(body.len().next_multiple_of(8), 0);
+                put_text(&mut body, name);
+                body.extend(b"\x01s\0");
+                put_text(&mut body, value);
+            }
+            let length = body.len() as u32 - 8;
+            body[..4].copy_from_slice(&length.to_le_bytes());
+        }
+        ("a{sv}", body)
+    }
+}
+
+fn put_text(out: &mut Vec<u8>, text: &str) {
+    out.resize(out.len().next_multiple_of(4), 0);
+    out.extend((text.len() as u32).to_le_bytes());
+    out.extend(text.bytes().chain([0]));
+}
+
+/// Responds until the connection ends. Sets `holds` when it has a reference to the unit.
+fn serve(mut stream: UnixStream, systemd: &Mutex<Systemd>, holds: &mut bool) -> io::Result<()> {
+    stream.read_exact(&mut [0; b"\0AUTH EXTERNAL 30\r\nBEGIN\r\n".len()])?;
+    stream.write_all(format!("OK {:032}\r\n", 0).as_bytes())?;
+    loop {
+        let mut head = [0; 16];
+        stream.read_exact(&mut head)?;
+        let number = |at: usize| usize::from(u16::from_le_bytes([head[at], head[at + 1]]));
+        let mut call = vec![0; number(12).next_multiple_of(8) + number(4)];
+        stream.read_exact(&mut call)?;
+        let call = String::from_utf8_lossy(&call);
+        let mut systemd = systemd.lock().expect("no panic");
+        if call.contains("\0Ref\0") {
+            *holds = true;
+            systemd.holders += 1;
+        }
+        let (types, body) = systemd.respond(&call);
+        let length = [types.len() as u8];
+        let fields =
+            [b"\x05\x01u\0", &head[8..12], b"\x08\x01g\0", &length, types.as_bytes(), b"\0"];
+        let mut fields = fields.concat();
+        let numbers = [body.len() as u32, 1, fields.len() as u32].map(u32::to_le_bytes).concat();
+        fields.resize(fields.len().next_multiple_of(8), 0);
+        stream.write_all(&[b"l\x02\0\x01", &*numbers, &fields, &body].concat())?;
+    }
+}
+
+struct Node {
+    agent: Agent,
+    home: TempDir,
+    systemd: Arc<Mutex<Systemd>>,
+}
+
+impl Node {
+    fn start() -> Option<Self> {
+        let systemd = Arc::new(Mutex::new(Systemd::default()));
+        let (home, agent) = start_with(&[], &|home| prepare(home, Arc::clone(&systemd)))?;
+        let node = Self { agent, home, systemd };
+        node.reset("", RUNNING);
+        Some(node)
+    }
+
+    fn systemd(&self) -> MutexGuard<'_, Systemd> {
+        self.systemd.lock().expect("no panic")
+    }
+
+    fn reset(&self, before: &str, at_start: &str) {
+        self.write("run/journal", "early\n");
+        self.write("run/late", "late\n");
+        let mut systemd = self.systemd();
+        systemd.change(&format!("{IDLE},{before}"));
+        systemd.at_start = at_start.into();
+        systemd.at_stop = STOPPED.into();
+        systemd.starts = 0;
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.home.path().join(file), text).expect("written");
+    }
+
+    /// Starts a run of the job `a`, and waits for its first output.
+    fn start_run(&self, timeout: &str) {
+        let job =
+            json!({"name": "a", "schedule": "@manually", "unit": "a.service", "timeout": timeout});
+        self.agent.post("/v1/jobs", job).expect(201);
+        self.agent.post("/v1/jobs/a/run", "").expect(200);
+        let id = text(&wait_for_state(&self.agent, "a", "running"), "id").to_owned();
+        wait_until(DEADLINE, "the output is live", || {
+            let output = self.agent.get(&format!("/v1/jobs/a/executions/{id}/output")).text();
+            (output == "early\n").then_some(())
+        });
+    }
+
+    fn supervisors(&self) -> Vec<Pid> {
+        let line =
+            |pid: &Pid| fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        self.agent.others().into_iter().filter(|pid| line(pid).contains("\0job-unit")).collect()
+    }
+
+    /// Checks the only run of `a`, and that nothing of it is left.
+    #[track_caller]
+    fn check_end(&self, state: &str) -> Value {
+        let run = wait_for_state(&self.agent, "a", state);
+        assert_eq!((executions(&self.agent, "a").len(), self.systemd().starts), (1, 1));
+        wait_until(DEADLINE, "nothing is left", || {
+            let all = fs::read_dir(self.home.path().join("run")).expect("it exists").flatten();
+            let mut files = all.flat_map(|it| fs::read_dir(it.path())).flatten().flatten();
+            (!files.any(|it| it.path().is_dir()) && self.supervisors().is_empty()).then_some(())
+        });
+        run
+    }
+}
+
+fn prepare(home: &Path, systemd: Arc<Mutex<Systemd>>) {
+    for dir in ["run/dbus", "bin"] {
+        fs::create_dir_all(home.join(dir)).expect("a directory");
+    }
+    let policy = POLICY.replace("alice, root", "alice") + "units = a.service, shop-*\n";
+    fs::write(home.join("policy"), policy).expect("written");
+    fs::write(home.join("setup"), SETUP).expect("written");
+    write_program(&home.join("bin/journalctl"), JOURNALCTL);
+    make_pipe(&home.join("again"));
+    let listener = UnixListener::bind(home.join("run/dbus/system_bus_socket")).expect("a socket");
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let systemd = Arc::clone(&systemd);
+            thread::spawn(move || {
+                let mut holds = false;
+                let _ = serve(stream, &systemd, &mut holds);
+                if holds {
+                    let mut systemd = systemd.lock().expect("no panic");
+                    systemd.holders -= 1;
+                    systemd.change("");
+                }
+            });
+        }
+    });
+}
+
+#[test]
+fn a_run_has_the_result_and_the_output_of_its_unit() {
+    let Some(node) = Node::start() else { return };
+    let failed = format!("InvocationID=1,{EXIT_3}");
+    let stopped = format!("InvocationID=1,{STOPPED}");
+    let unmet = "ConditionTimestampMonotonic=1,ConditionResult=0";
+    for (before, at_start, state, code, output, starts) in [
+        ("", "InvocationID=1", "succeeded", json!(0), "early\nlate\n", 1),
+        ("", &failed, "failed", json!(3), "late\nbellwether: a.service has failed with", 1),
+        ("", &stopped, "failed", json!(null), "a.service was stopped", 1),
+        ("", unmet, "skipped", json!(null), "a condition that is false", 1),
+        ("", "", "failed", json!(125), "a dependency has failed", 1),
+        (RUNNING, "", "skipped", json!(null), "already active", 0),
+        ("LoadState=masked", "", "failed", json!(125), "systemctl unmask a.service", 0),
+        ("Id=ssh.service", "", "failed", json!(125), "is an alias", 0),
+    ] {
+        node.reset(before, at_start);
+        let run = run_with(&node.agent, &json!({"unit": "a.service"}));
+        assert_eq!((text(&run, "state"), &run["exit_code"]), (state, &code), "{run}");
+        assert!(text(&run, "output").contains(output), "{run}");
+        assert_eq!(node.systemd().starts, starts, "{run}");
+    }
+    let env = fs::read_to_string(node.home.path().join("run/env")).expect("it has run");
+    assert!(!env.contains("BELLWETHER") && !env.contains("SECRET"), "{env}");
+    fs::remove_file(node.home.path().join("run/dbus/system_bus_socket")).expect("it exists");
+    let run = run_with(&node.agent, &json!({"unit": "a.service"}));
+    assert!(text(&run, "output").contains("needs systemd and the system bus"), "{run}");
+}
+
+#[test]
+fn a_job_is_warned_and_fails_unless_the_policy_lists_its_unit() {
+    let check = |agent: &Agent, unit: &str, wanted: &str| {
+        let job = json!({"name": "b", "schedule": "@manually", "unit": unit});
+        let stored = agent.post("/v1/jobs", job).expect(201).text();
+        assert!(stored.contains(wanted), "{stored}");
+        let run = run_with(agent, &json!({"unit": unit}));
+        assert!(text(&run, "state") == "failed" && text(&run, "output").contains(wanted), "{run}");
+    };
+    check(&Agent::start(), "a.service", "unit: the launcher of this node has no policy file");
+    let Some(node) = Node::start() else { return };
+    check(&node.agent, "b.service", "does not list b.service; add it to units in");
+    check(&node.agent, "my-shop-a.service", "does not list my-shop-a.service");
+    // A policy with an error grants nothing new.
+    node.write("policy", &format!("{POLICY}units = b.service, c\n"));
+    node.agent.get("/v1/jobs").expect(200);
+    let run = run_with(&node.agent, &json!({"unit": "b.service"}));
+    assert!(text(&run, "output").contains("while the policy has an error"), "{run}");
+    assert_eq!(node.systemd().starts, 0);
+}
+
+#[test]
+fn a_job_and_its_runs_warn_while_the_timer_of_its_unit_is_active() {
+    let Some(node) = Node::start() else { return };
+    let warning = "a.timer is active and also starts a.service";
+    for is_active in [true, false] {
+        node.reset("", "InvocationID=1");
+        node.systemd().is_timer_active = is_active;
+        // The launcher asks again at once when its policy changes.
+        node.write("policy", &format!("{POLICY}units = a.service # {is_active}\n"));
+        wait_until(DEADLINE, "the warning follows the timer", || {
+            let job = json!({"name": "b", "schedule": "@manually", "unit": "a.service"});
+            (node.agent.post("/v1/jobs", job).text().contains(warning) == is_active).then_some(())
+        });
+        let run = run_with(&node.agent, &json!({"unit": "a.service"}));
+        assert_eq!(text(&run, "output").contains(warning), is_active, "{run}");
+    }
+}
+
+#[test]
+fn a_killed_run_stays_open_until_its_unit_has_stopped() {
+    let Some(node) = Node::start() else { return };
+    node.systemd().at_stop = "ActiveState=deactivating".into();
+    node.start_run("1h");
+    let other = run_with(&node.agent, &json!({"unit": "a.service"}));
+    assert_eq!(text(&other, "state"), "skipped");
+    let id = text(&executions(&node.agent, "a")[0], "id").to_owned();
+    node.agent.post(&format!("/v1/jobs/a/executions/{id}/kill"), "");
+    wait_until(DEADLINE, "it is stopped", || (node.systemd().stops == 1).then_some(()));
+    assert!(!super::has_ended(&executions(&node.agent, "a")[0]));
+    node.systemd().change(STOPPED);
+    assert!(text(&node.check_end("killed"), "output").starts_with("early\nlate\n"));
+}
+
+#[test]
+fn a_run_goes_on_through_an_upgrade_of_the_launcher() {
+    let Some(node) = Node::start() else { return };
+    node.start_run("1h");
+    let program = node.home.path().join("bellwether-launcher");
+    install(&program);
+    send(node.agent.launcher_pid(), libc::SIGHUP).expect("it runs");
+    wait_for_program(node.agent.launcher_pid(), &program);
+    assert_eq!(node.supervisors().len(), 1);
+    node.systemd().change(EXIT_3);
+    assert_eq!(node.check_end("failed")["exit_code"], 3);
+}
+
+#[test]
+fn a_run_is_found_again_after_a_crash_of_the_launcher() {
+    let done = "ActiveState=inactive";
+    for (timeout, kills_supervisor, meanwhile, later, state) in [
+        ("1h", false, "", done, "succeeded"),
+        ("1h", false, done, "", "succeeded"),
+        ("1h", true, "", done, "succeeded"),
+        ("1h", true, EXIT_3, "", "failed"),
+        ("1h", true, done, "", "lost"),
+        ("5s", false, "", "", "timed_out"),
+    ] {
+        let Some(node) = Node::start() else { return };
+        node.start_run(timeout);
+        let mut victims = vec![node.agent.launcher_pid()];
+        if kills_supervisor {
+            victims.extend(node.supervisors());
+        }
+        for pid in victims {
+            send(pid, libc::SIGKILL).expect("it runs");
+            wait_until(DEADLINE, "it is gone", || (!alive(pid)).then_some(()));
+        }
+        node.systemd().change(meanwhile);
+        let holders = usize::from(!kills_supervisor && meanwhile.is_empty());
+        let is_held_by = |count| (node.systemd().holders == count).then_some(());
+        wait_until(DEADLINE, "the old supervisor has noticed", || is_held_by(holders));
+        let _pipe = release(&node.home.path().join("again"), 1);
+        if !later.is_empty() {
+            wait_until(DEADLINE, "the new supervisor holds the unit", || is_held_by(holders + 1));
+            node.systemd().change(later);
+        }
+        let run = node.check_end(state);
+        if state != "lost" {
+            assert!(text(&run, "output").starts_with("early\nlate\n"), "{run}");
+        }
+    }
+}
