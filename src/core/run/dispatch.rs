@@ -201,7 +201,7 @@ impl Dispatch {
             }
             StateChange::Retried(job, run) => self.retried(state, scheduler, *job, *run, now),
             StateChange::Moved(job, from, to) => self.moved(state, *job, *from, *to, now),
-            StateChange::Released(job, run) => self.replace(state, *job, [*run], now),
+            StateChange::Released(job, run) => self.released(state, scheduler, *job, *run, now),
             StateChange::Members => self.forget_removed_nodes(state),
             StateChange::Killed(_, run) => {
                 self.retries.forget(*run);

@@ -13,20 +13,44 @@ use crate::run::{launch, rules};
 use crate::schedule::Scheduler;
 use crate::store::{FinalState, Fire, Overlap, Queue, Reason, RunState, State};
 
+/// Whether runs have been queued behind other runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Waited {
+    No,
+    ForOthers,
+}
+
 impl Dispatch {
     /// Orders the open runs of the fire that the last applied record has claimed.
     pub(super) fn claimed(&mut self, state: &State, scheduler: &Scheduler, job: JobId, now: Now) {
         let Some(fire) = state.fire(job, state.applied()) else { return };
         let runs = fire.started_runs().take(rules::targets_ordered()).collect();
-        self.start(state, scheduler, job, fire, runs, now);
+        self.start(state, scheduler, (job, fire), runs, Waited::No, now);
         for run in fire.runs_in(Queue::Offset) {
             self.limit_wait(state, job, run, now);
         }
         self.replace(state, job, fire.runs_in(Queue::Job), now);
     }
 
+    /// Orders `run`, whose offset has passed, unless it must wait for others.
+    pub(super) fn released(
+        &mut self,
+        state: &State,
+        scheduler: &Scheduler,
+        job: JobId,
+        run: RunId,
+        now: Now,
+    ) {
+        if let Some(fire) = state.fire(job, run.group)
+            && fire.run(run).is_some_and(|run| run.state == RunState::Open)
+        {
+            self.start(state, scheduler, (job, fire), vec![run], Waited::No, now);
+        }
+        self.replace(state, job, [run], now);
+    }
+
     /// Ends the runs of `job` that its newly `admitted` runs replace, if they do.
-    pub(super) fn replace(
+    fn replace(
         &mut self,
         state: &State,
         job: JobId,
@@ -67,9 +91,9 @@ impl Dispatch {
         &mut self,
         state: &State,
         scheduler: &Scheduler,
-        job: JobId,
-        fire: &Fire,
+        (job, fire): (JobId, &Fire),
         runs: Vec<RunId>,
+        waited: Waited,
         now: Now,
     ) {
         if runs.is_empty() {
@@ -95,7 +119,7 @@ impl Dispatch {
                 spec.as_ref().map_or(Duration::ZERO, left)
             };
             let has_waited_for_lock =
-                kept.not_before.is_some() && spec.as_ref().is_some_and(|it| !it.lock.is_empty());
+                waited == Waited::ForOthers && spec.as_ref().is_some_and(|it| !it.lock.is_empty());
             let not_before = now.mono + launch::wait_left(kept, now.wall);
             let mut tracked = Tracked::new(RunContact::Unsent, manual, not_before, now.mono + left);
             // Each waiter on a failed or unable node would otherwise keep the lock for its start
@@ -131,7 +155,8 @@ impl Dispatch {
             let runs = of_fire.iter().map(|&(_, run)| run);
             let is_started =
                 |run: &RunId| fire.run(*run).is_some_and(|run| run.state == RunState::Open);
-            self.start(state, scheduler, job, fire, runs.filter(is_started).collect(), now);
+            let runs = runs.filter(is_started).collect();
+            self.start(state, scheduler, (job, fire), runs, Waited::ForOthers, now);
         }
     }
 }

@@ -138,11 +138,6 @@ impl Job {
         may_wait && self.next_runs(None).is_empty()
     }
 
-    /// Whether the job has one place for all nodes, and a run of `fire` has taken it.
-    pub(super) fn has_place_for(&self, fire: &Fire) -> bool {
-        !self.facts.per_node && fire.unfinished().any(Run::has_place)
-    }
-
     /// The oldest run that waits for its lock.
     pub fn lock_waiter(&self) -> Option<RunId> {
         self.open_fires().flat_map(|fire| fire.runs_in(Queue::Lock)).next()
@@ -166,20 +161,16 @@ impl State {
         self.admission_among(&TakenPlaces::of(job, None), job, (trigger, targets), wall)
     }
 
-    /// The same for the run of `fire` on `node`, whose offset has passed. The runs of one fire may
-    /// overlap.
-    pub(super) fn late_admission(
-        &self,
-        job: &Job,
-        fire: &Fire,
-        node: NodeId,
-        wall: Wall,
-    ) -> RunState {
+    /// The same for `run` of the job `id`, whose offset has passed. The runs of one fire may
+    /// overlap, so it has the place that another one of them has taken for all nodes.
+    pub(super) fn late_admission(&self, id: JobId, run: RunId, wall: Wall) -> RunState {
+        let found = self.job(id).and_then(|job| Some((job, job.fire(run.group)?)));
+        let Some((job, fire)) = found else { unreachable!("a deleted job has no queue") };
         let mut taken = TakenPlaces::of(job, Some(fire.group));
-        if job.has_place_for(fire) {
+        if !job.facts.per_node && fire.unfinished().any(Run::has_place) {
             taken.places.clear();
         }
-        self.admission_among(&taken, job, (fire.trigger, &[node]), wall)[0]
+        self.admission_among(&taken, job, (fire.trigger, &[run.node]), wall)[0]
     }
 
     fn admission_among(

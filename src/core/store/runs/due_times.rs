@@ -99,7 +99,8 @@ impl<'a> DueTime<'a> {
 
     /// The nodes on which it has succeeded. `None` unless that is its outcome.
     pub fn success(&self) -> Option<Vec<NodeId>> {
-        success_of(self.results().map(|(execution, ending)| (execution.run.node, Some(ending))))
+        let results = self.results().map(|(execution, ending)| (execution.run.node, Some(ending)));
+        success_of(results).filter(|nodes| !nodes.is_empty())
     }
 
     /// The status that it gives its job; `None` if no process can have started.

@@ -263,8 +263,7 @@ impl Fire {
             && self.run(next).is_none()
     }
 
-    /// The nodes on which it has succeeded. `None` unless there is one, and all other targets have
-    /// had nothing to do.
+    /// The nodes on which it has succeeded. `None` unless all other targets have had nothing to do.
     pub(super) fn success(&self) -> Option<Vec<NodeId>> {
         let last = self.runs.iter().filter(|run| !run.retried);
         success_of(last.map(|run| (run.node, run.outcome())))
@@ -358,7 +357,7 @@ pub(super) fn success_of(
     }
     nodes.sort_unstable();
     nodes.dedup();
-    (!nodes.is_empty()).then_some(nodes)
+    Some(nodes)
 }
 
 /// The status that follows from the result on each node; `None` if no run can have started.

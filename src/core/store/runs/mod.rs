@@ -249,6 +249,7 @@ impl State {
             let nodes = job.ended_due_times().find(has_run).and_then(|due| due.success());
             origin = origin.zip(nodes).map(|(origin, nodes)| Origin { nodes, ..origin });
         }
+        origin.take_if(|origin| origin.nodes.is_empty());
         job.past_mut().history.trim(keep, has_outcomes);
         if deleted {
             self.drop_if_over(id);

@@ -63,13 +63,12 @@ impl State {
         if self.paused().is_some() {
             return RunState::Ended(Ending::decided(FinalState::Skipped, Reason::Suspended, wall));
         }
-        let has_place = |job: &Job| job.fire(run.group).is_some_and(|it| job.has_place_for(it));
-        if !self.job(id).is_some_and(has_place) && !self.is_drained(run.node) {
-            self.replace_runs(id, (run.group, &[run.node]), index, wall);
+        let state = self.late_admission(id, run, wall);
+        if state != RunState::Queued(Queue::Job) {
+            return state;
         }
-        let found = self.job(id).and_then(|job| Some((job, job.fire(run.group)?)));
-        let Some((job, fire)) = found else { unreachable!("a deleted job has no queue") };
-        self.late_admission(job, fire, run.node, wall)
+        self.replace_runs(id, (run.group, &[run.node]), index, wall);
+        self.late_admission(id, run, wall)
     }
 
     /// Skips the runs of the job that wait for their offset, because an operator has suspended it.
