@@ -38,37 +38,55 @@ const SEEDS: u64 = 40;
 
 #[test]
 fn a_cluster_keeps_its_promises_whatever_dies() {
+    if let Some(seen) = simulate(SEEDS, with_recipient) {
+        seen.assert_enough();
+    }
+}
+
+#[test]
+fn a_cluster_keeps_its_promises_whatever_dies_with_offsets_and_bound_children() {
+    let Some(Seen { counts, .. }) = simulate(SEEDS / 2, with_starts) else { return };
+    for (what, count, minimum) in [
+        ("released runs", counts.released, 200),
+        ("cancelled offsets", counts.cancelled, 5),
+        ("runs with nothing to do", counts.idle, 10),
+        ("fires on the nodes of a parent", counts.on_parent, 3),
+    ] {
+        assert!(count >= minimum, "only {count} {what}, and {minimum} are expected");
+    }
+}
+
+/// Runs the first `usual` seeds, or those in the variables. Returns the counts of the usual ones.
+fn simulate(usual: u64, world_of: fn(u64) -> World) -> Option<Seen> {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seeds = match number("CLUSTER_SEED") {
         Some(seed) => seed..seed + 1,
         None => {
             let first = number("CLUSTER_FROM").unwrap_or(0);
-            first..first + number("CLUSTER_SEEDS").unwrap_or(SEEDS)
+            first..first + number("CLUSTER_SEEDS").unwrap_or(usual)
         }
     };
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
     let wrong = wrong.map(|name| injected_faults::named(&name).expect("a mistake of that name"));
     let _making = Injection::new(wrong);
-    let has_usual_seeds = seeds.start == 0 && seeds.end >= SEEDS;
+    let has_usual_seeds = seeds.start == 0 && seeds.end >= usual;
     let mut seen = Seen::default();
     for seed in seeds {
-        let mut world = with_recipient(seed);
+        let mut world = world_of(seed);
         world.told = std::env::var_os("CLUSTER_TELL").is_some();
         world.watch.told = world.told;
         world.words = std::env::var("CLUSTER_TELL").is_ok_and(|what| what == "words");
         if let Err(panic) = live(&mut world) {
             println!("CLUSTER_SEED={seed} fails at step {}, {} ns", world.step, world.t);
             if std::env::var_os("CLUSTER_LESS").is_some() {
-                println!("enough for it: {:#?}", less(seed));
+                println!("enough for it: {:#?}", less(seed, world_of));
             }
             resume_unwind(panic);
         }
         seen.add(&world);
     }
     println!("{seen:?}");
-    if has_usual_seeds {
-        seen.assert_enough();
-    }
+    has_usual_seeds.then_some(seen)
 }
 
 #[test]
@@ -91,6 +109,12 @@ fn with_recipient(seed: u64) -> World {
     world
 }
 
+fn with_starts(seed: u64) -> World {
+    let mut world = with_recipient(seed);
+    world.clients.uses_starts = true;
+    world
+}
+
 fn live(world: &mut World) -> std::thread::Result<()> {
     catch_unwind(AssertUnwindSafe(|| {
         world.live();
@@ -99,14 +123,14 @@ fn live(world: &mut World) -> std::thread::Result<()> {
 }
 
 /// The plan of a failing seed, reduced to the faults that are needed for the failure.
-fn less(seed: u64) -> Vec<(u64, plan::Fault)> {
+fn less(seed: u64, world_of: fn(u64) -> World) -> Vec<(u64, plan::Fault)> {
     let mut plan = World::new(seed).plan;
     let mut at = plan.items.len();
     while at > 0 {
         at -= 1;
         let mut fewer = plan.clone();
         fewer.items.remove(at);
-        let mut world = with_recipient(seed);
+        let mut world = world_of(seed);
         world.plan = fewer.clone();
         if live(&mut world).is_err() {
             plan = fewer;

@@ -10,6 +10,7 @@ mod counts;
 mod due_times;
 mod ends;
 mod follow_ups;
+mod starts;
 
 pub(super) use counts::Counts;
 
@@ -23,6 +24,7 @@ use bellwether_core::store::{
     Ending, Entry, FinalState, Job, Member, Operation, Reason, Record, State, StateChange,
 };
 
+use self::starts::Starts;
 use super::launcher::Launchers;
 use super::slots::Slots;
 use super::turns::Turns;
@@ -57,6 +59,7 @@ pub(super) struct Oracle {
     /// Runs that a user wants to end.
     killed: BTreeSet<RunId>,
     turns: Turns,
+    starts: Starts,
     pub(super) slots: Slots,
     pub(super) counts: Counts,
 }
@@ -81,6 +84,7 @@ impl Oracle {
             schedules: BTreeMap::new(),
             killed: BTreeSet::new(),
             turns: Turns::default(),
+            starts: Starts::default(),
             slots: Slots::default(),
             counts: Counts::default(),
         }
@@ -153,6 +157,7 @@ impl Oracle {
         | Record::Finished(_)
         | Record::Retry(_)
         | Record::Move { .. }
+        | Record::Release(_)
         | Record::Condition { .. }
         | Record::Operation(
             Operation::Kill(_) | Operation::Remove(_) | Operation::Drain(..) | Operation::Pause(_),
@@ -183,8 +188,12 @@ impl Oracle {
                 self.fires.insert(index, (job.id, claim.targets.clone()));
                 self.note_due_time(claim, (index, wall));
                 self.claim(claim, &job, wall);
-                self.admit(claim, (index, wall));
+                self.check_origin(claim, (index, wall));
+                if !self.await_offsets(claim, (index, wall)) {
+                    self.admit(claim, (index, wall));
+                }
             }
+            (Record::Release(run), _) => self.release(*run, wall),
             (Record::Retry(retry), _) => self.retry(*retry, wall),
             (Record::Skip(skip), Some(job)) => self.skip(skip, &job, wall),
             (Record::JobPut(put), stored) => self.put(put, stored.as_ref(), wall),
@@ -198,7 +207,7 @@ impl Oracle {
                 } else {
                     self.finished(finished, launchers);
                     self.owe((job, run), finished.ending.end, wall);
-                    let has_succeeded = self.has_succeeded(finished.run.group);
+                    let has_succeeded = self.has_succeeded(finished.run.group, index, &change);
                     let is_completed = has_succeeded && is_ephemeral;
                     let what = "an ephemeral job is deleted when it succeeds, and no other one";
                     let is_deleted = matches!(change, StateChange::Completed(..));
@@ -225,6 +234,7 @@ impl Oracle {
             let is_over = gone == Some(run.node) && claimed[&run.group].runs_on_each();
             self.state.job(*job).is_some() && !is_over
         });
+        self.check_offsets(&record, wall);
         self.take_turns(&change, wall);
         self.chained.retain(|(id, _), _| {
             let job = self.state.job(*id);

@@ -62,7 +62,11 @@ impl Turns {
         if nodes.iter().all(is_held) && !is_rerun && claim.trigger != FireTrigger::Manual {
             return Admission { skipped: nodes.len(), ..admission };
         }
-        for other in targets.clone() {
+        // Runs with offsets come one by one. Those of one fire may overlap.
+        let is_holder = |it: &Target| it.run.group == group && !it.is_queued;
+        let has_place = !spec.runs_on_each() && targets.iter().any(is_holder);
+        let is_rival = |other: &Target| other.run.group != group && !has_place;
+        for other in targets.clone().into_iter().filter(is_rival) {
             let meets =
                 |&node: &NodeId| overlap(spec, RunId { group, node, attempt: 1 }, other.run);
             let replaces = spec.concurrency == Concurrency::Replace && !is_rerun;
@@ -83,7 +87,7 @@ impl Turns {
         let first_rerun = targets.iter().find(|other| other.is_rerun).map(|other| other.run.group);
         for &node in nodes.iter().filter(|node| !is_held(node)) {
             let run = RunId { group, node, attempt: 1 };
-            let others = targets.iter().filter(|other| overlap(spec, run, other.run));
+            let others = targets.iter().filter(|it| is_rival(it) && overlap(spec, run, it.run));
             let others =
                 others.filter(|other| !other.is_rerun || Some(other.run.group) == first_rerun);
             let mut queued: Vec<Index> = others
@@ -106,6 +110,7 @@ impl Turns {
         }
         admission.skipped = nodes.len() - new.len();
         targets.extend(new);
+        targets.sort_by_key(|target| target.run.group);
         admission
     }
 

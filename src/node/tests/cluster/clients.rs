@@ -59,6 +59,8 @@ pub(super) struct Clients {
     pub(super) operator_at: u64,
     /// Whether the clients also use locks, reruns, rollbacks and suspensions.
     pub(super) uses_controls: bool,
+    /// Whether their jobs have `spread`, `skip_codes` and `run_on = parent`.
+    pub(super) uses_starts: bool,
     /// Whether short answers are kept too, like those that come in pieces.
     pub(super) keeps_bodies: bool,
 }
@@ -74,6 +76,7 @@ impl Clients {
             operator,
             operator_at,
             uses_controls: false,
+            uses_starts: false,
             keeps_bodies: false,
             rng,
             asked: BTreeMap::new(),
@@ -98,10 +101,14 @@ impl Clients {
         let name = NAMES[rng.below(5) as usize];
         let path = format!("/v1/jobs/{name}");
         let (method, path, body) = match rng.below(16) {
-            0..=5 if self.uses_controls => {
-                (Method::Post, "/v1/jobs".into(), controls::job_with_lock(rng, name, wall))
+            0..=5 => {
+                let job = if self.uses_controls { controls::job_with_lock } else { random_job };
+                let mut body = job(rng, name, wall);
+                if self.uses_starts {
+                    body = controls::with_starts(rng, &body);
+                }
+                (Method::Post, "/v1/jobs".into(), body)
             }
-            0..=5 => (Method::Post, "/v1/jobs".into(), random_job(rng, name, wall)),
             6 => (Method::Patch, path, format!(r#"{{"keep":{}}}"#, rng.below(4))),
             7 if rng.chance(1, 2) => (Method::Delete, path, String::new()),
             7..=10 => (Method::Post, format!("{path}/run"), String::new()),

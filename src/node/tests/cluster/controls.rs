@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use serde_json::{Map, Value};
+
 use bellwether_base::rng::Rng;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::store::State;
@@ -42,4 +44,21 @@ pub(super) fn request(rng: &mut Rng, name: &str, state: &State) -> (String, Stri
         14 => (format!("{job}/silence"), span),
         _ => ("/v1/pause".into(), span),
     }
+}
+
+/// Adds `spread`, `skip_codes` or `run_on = parent` to the body of a request with a job.
+pub(super) fn with_starts(rng: &mut Rng, body: &str) -> String {
+    let mut job: Map<String, Value> = serde_json::from_str(body).unwrap();
+    if job.contains_key("parent_job") && rng.chance(2, 3) {
+        job.remove("tags");
+        job.insert("run_on".into(), "parent".into());
+    } else if rng.chance(2, 3) {
+        let interval = 2 + rng.below(12);
+        job.insert("schedule".into(), format!("@every {interval}s").into());
+        job.insert("spread".into(), (1 + rng.below(interval)).into());
+    }
+    if rng.chance(1, 2) {
+        job.insert("skip_codes".into(), (2..200).collect());
+    }
+    Value::from(job).to_string()
 }

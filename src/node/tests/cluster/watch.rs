@@ -373,7 +373,9 @@ impl Watch {
         self.started.insert(run);
         self.is_alone(machines, run);
         self.has_slot(machines, run);
-        if let Some(&(_, not_before)) = self.retries.get(&run).filter(|_| !self.steps) {
+        let retry = self.retries.get(&run).map(|&(_, not_before)| not_before);
+        let offset = self.oracle.offset_start(run);
+        if let Some(not_before) = retry.or(offset).filter(|_| !self.steps) {
             let machine = machines.iter().find(|machine| machine.id == run.node).unwrap();
             let early = not_before.ms_since(machine.clock.read(t).wall);
             assert!(early <= SKEW_MS, "{run} is started {early} ms early");
@@ -382,7 +384,9 @@ impl Watch {
             return;
         };
         let running = machines.iter().flat_map(|machine| machine.launcher.running());
-        for other in running.filter(|other| other.group < run.group) {
+        let is_before =
+            |other: &RunId| other.group < run.group || other.group > run.group && offset.is_some();
+        for other in running.filter(is_before) {
             let same = self.claims[&other.group].job == claimed.job;
             if same && (!claimed.per_node || other.node == run.node) {
                 let ending = self.oracle.ending(other);

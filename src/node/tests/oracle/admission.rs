@@ -10,32 +10,54 @@ use crate::tests::launcher::Launchers;
 use crate::tests::turns::Admission;
 
 impl Oracle {
-    /// Whether `run` waited for its place or its lock before this record.
+    /// Whether `run` waited for its offset, its place or its lock before this record.
     pub(super) fn was_queued(&self, run: RunId) -> bool {
-        self.turns.is_queued(run) || self.slots.was_waiting(run)
+        self.turns.is_queued(run)
+            || self.slots.was_waiting(run)
+            || self.starts.waiting.contains_key(&run)
     }
 
     /// Whether `run` may start: it is the first attempt of its target or follows a failed one, and
     /// it is not queued.
     pub(crate) fn has_begun(&self, run: RunId) -> bool {
         let is_first = run.attempt == 1 || self.retried.values().any(|&next| next == run);
-        is_first && !self.turns.is_queued(run) && !self.slots.is_waiting(run)
+        is_first
+            && !self.starts.waiting.contains_key(&run)
+            && !self.turns.is_queued(run)
+            && !self.slots.is_waiting(run)
     }
 
     /// When a run that was queued could start.
     pub(crate) fn left_queue(&self, run: RunId) -> Option<Wall> {
-        self.slots.granted(run).or(self.turns.started(run))
+        self.slots.granted(run).or(self.turns.started(run)).or(self.offset_start(run))
     }
 
     /// Checks which runs of a new fire may start, wait or are skipped.
     pub(super) fn admit(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
+        let spec = self.claimed[&index].clone();
+        let skipped = self.admit_as(claim, &spec, index, wall);
+        let fire = self.state.fire(claim.job, index);
+        let open = fire.map_or(0, |fire| fire.open_runs().count());
+        let what = "overlapping runs are skipped as the job says";
+        assert_eq!(open, claim.targets.len() - skipped, "{}: {what}", spec.name);
+    }
+
+    /// Admits the targets of `claim` to the fire `index` by the rules of `spec`. Returns how many
+    /// of them are not to run.
+    pub(super) fn admit_as(
+        &mut self,
+        claim: &Claim,
+        spec: &Spec,
+        index: Index,
+        wall: Wall,
+    ) -> usize {
+        let count = claim.targets.len();
         let mut claim = claim.clone();
         for node in claim.targets.extract_if(.., |node| self.state.is_drained(*node)) {
             let run = RunId { group: index, node, attempt: 1 };
             assert_eq!(self.state.open_run(run), None, "a drained node gets nothing new");
             self.ended.insert(run, Ending::decided(FinalState::Missed, Reason::Drained, wall));
         }
-        let spec = &self.claimed[&index];
         let owes = |run| self.owed.contains_key(&run);
         let waits = |run| self.slots.was_waiting(run);
         let mut namesakes = Vec::new();
@@ -58,10 +80,7 @@ impl Oracle {
             assert!(self.state.is_to_end(run), "{run} is to be replaced by {index}");
             self.killed.insert(run);
         }
-        let fire = self.state.fire(claim.job, index);
-        let open = fire.map_or(0, |fire| fire.open_runs().count());
-        let what = "overlapping runs are skipped as the job says";
-        assert_eq!(open, claim.targets.len() - skipped, "{}: {what}", spec.name);
+        count - claim.targets.len() + skipped
     }
 
     /// Checks that a run moves only without a process, and only if its job may choose its nodes.
@@ -83,6 +102,10 @@ impl Oracle {
             targets.retain(|&node| node != from.node);
             targets.push(to.node);
         }
+        let waiting = self.starts.waiting.remove(&from);
+        self.starts.waiting.extend(waiting.map(|waiting| (to, waiting)));
+        let released = self.starts.released.remove(&from);
+        self.starts.released.extend(released.map(|start| (to, start)));
         self.turns.rename(from, to);
         self.slots.rename(from, to);
     }
@@ -95,6 +118,7 @@ impl Oracle {
             | StateChange::Completed(job, ..)
             | StateChange::Retried(job, _)
             | StateChange::Moved(job, ..)
+            | StateChange::Released(job, _)
             | StateChange::Killed(job, _)
             | StateChange::JobPut(job)
             | StateChange::JobDeleted(job) => vec![job],

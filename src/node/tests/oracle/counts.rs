@@ -35,6 +35,12 @@ pub(crate) struct Counts {
     pub(crate) cleared: u64,
     pub(crate) reruns: u64,
     pub(crate) moves: u64,
+    /// Runs whose offset has passed, and those that a suspension or a deletion has ended before.
+    pub(crate) released: u64,
+    pub(crate) cancelled: u64,
+    /// Runs with nothing to do, and fires on the nodes of a parent job.
+    pub(crate) idle: u64,
+    pub(crate) on_parent: u64,
     /// Jobs that were enabled, and pauses that were ended, because their time had come.
     pub(crate) expiries: u64,
 }
@@ -64,6 +70,10 @@ impl Counts {
         self.cleared += other.cleared;
         self.reruns += other.reruns;
         self.moves += other.moves;
+        self.released += other.released;
+        self.cancelled += other.cancelled;
+        self.idle += other.idle;
+        self.on_parent += other.on_parent;
         self.expiries += other.expiries;
     }
 }

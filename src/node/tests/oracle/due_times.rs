@@ -6,7 +6,7 @@ use std::rc::Rc;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::{self, JobTraits, Zone};
-use bellwether_core::job::{Concurrency, Spec};
+use bellwether_core::job::{Concurrency, RunOn, Spec};
 use bellwether_core::store::{Claim, FireTrigger, Job, JobPut, Restored, SetBack, Skip};
 
 use super::Oracle;
@@ -45,8 +45,9 @@ impl Oracle {
     pub(super) fn claim(&mut self, claim: &Claim, job: &Job, wall: Wall) {
         self.counts.claims += 1;
         assert_eq!(claim.parent.is_some(), claim.trigger == FireTrigger::Parent);
-        // `admit` checks that such a run of a rerun has ended at once.
-        let may_name = claim.trigger == FireTrigger::Rerun
+        // `admit` checks that such a run has ended at once.
+        let is_bound = Spec::from_bytes(&job.spec).unwrap().run_on == RunOn::Parent;
+        let may_name = (claim.trigger == FireTrigger::Rerun || is_bound)
             && claim.targets.iter().any(|&node| !self.state.is_drained(node));
         let drained = claim.targets.iter().find(|&&node| self.state.is_drained(node));
         assert!(drained.is_none() || may_name, "{}: a drained node gets nothing new", job.name);
@@ -152,6 +153,10 @@ impl Oracle {
             let mut owed = self.chained.keys().filter(|(id, _)| *id == job.id).count() as u64;
             if spec.concurrency == Concurrency::Forbid {
                 owed += self.turns.skippable(job.id) as u64;
+            }
+            if put.facts.disabled {
+                owed +=
+                    self.starts.waiting.values().filter(|(it, _)| it.job == job.id).count() as u64;
             }
             let missed = self.state.job(job.id).expect("it is there").counts().missed_count;
             let what = "a fire after another job is counted as missed when it is given up";

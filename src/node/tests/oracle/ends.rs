@@ -38,6 +38,8 @@ impl Oracle {
         let launcher = launchers.launcher_of(run.node);
         let instance = launcher.started.get(run);
         let known = launcher.ends.get(run);
+        let is_failure = ending.end == FinalState::Failed;
+        assert!(!is_failure || !self.has_skip_code(*run, ending), "{run} has had nothing to do");
         match ending.end {
             FinalState::Missed => {
                 self.counts.missed += 1;
@@ -52,6 +54,15 @@ impl Oracle {
                 let spec = &self.claimed[&run.group];
                 assert_eq!(spec.concurrency, Concurrency::Replace, "{run} may wait for ever");
                 assert!(self.turns.is_queued(*run), "{run} has left the queue");
+            }
+            FinalState::Skipped if ending.reason == Some(Reason::SkipCode) => {
+                self.counts.idle += 1;
+                let status = match known {
+                    Some(Known::Ended(exit)) if exit.cause == EndCause::Own => Some(exit.status),
+                    _ => launcher.orphan_ends.get(run).copied(),
+                };
+                assert_eq!(status, ending.exit_code.map(ExitStatus::Code), "{run}");
+                assert!(self.has_skip_code(*run, ending), "{run} has had work");
             }
             FinalState::Skipped => {
                 self.counts.dropped += 1;
@@ -111,6 +122,10 @@ impl Oracle {
                 }
             },
         }
+    }
+
+    fn has_skip_code(&self, run: RunId, ending: &Ending) -> bool {
+        ending.exit_code.is_some_and(|code| self.claimed[&run.group].skip_codes.contains(code))
     }
 
     /// Whether this is the end of a process whose launcher had died, as the kernel has told it.

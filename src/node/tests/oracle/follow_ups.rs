@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_core::job::Spec;
 use bellwether_core::job::spec::RETRY_WAIT_MAX;
-use bellwether_core::store::{CHAINED_MAX, Claim, FinalState, FireTrigger, Job, Retry};
+use bellwether_core::job::{Feature, Spec};
+use bellwether_core::store::{
+    CHAINED_MAX, Claim, Ending, FinalState, FireTrigger, Job, Reason, Retry, StateChange,
+};
 
 use super::Oracle;
 
@@ -51,17 +53,23 @@ impl Oracle {
         job.is_some_and(|job| Spec::from_bytes(&job.spec).unwrap().ephemeral)
     }
 
-    /// Whether the last attempt of each target of the fire `group` has succeeded.
-    pub(super) fn has_succeeded(&self, group: Index) -> bool {
+    /// Whether the last attempt of one target of the fire `group` has succeeded, and all others
+    /// have too or had nothing to do. `change` is that of the record at `index`.
+    pub(super) fn has_succeeded(&self, group: Index, index: Index, change: &StateChange) -> bool {
         let Some((_, targets)) = self.fires.get(&group) else { return false };
         let last = |&node: &NodeId| {
             let mut run = RunId { group, node, attempt: 1 };
             while let Some(&next) = self.retried.get(&run) {
                 run = next;
             }
-            self.ended.get(&run).is_some_and(|ending| ending.end == FinalState::Succeeded)
+            self.ended.get(&run).filter(|ending| is_done(ending))
         };
-        targets.iter().all(last)
+        let Some(ends) = targets.iter().map(last).collect::<Option<Vec<_>>>() else { return false };
+        // A rerun with nothing to do completes the successes that the history still has.
+        let is_followed = matches!(change, StateChange::Completed(..))
+            || self.state.chained().any(|(_, end)| end == index);
+        ends.iter().any(|ending| ending.end == FinalState::Succeeded)
+            || self.fires_before.contains_key(&group) && is_followed
     }
 
     /// Notes which fires belong to the due time of `claim`.
@@ -84,7 +92,7 @@ impl Oracle {
         let mut has_succeeded = BTreeMap::new();
         for (run, ending) in &self.ended {
             if earlier.contains(&run.group) && !targets.contains(&run.node) {
-                has_succeeded.insert(run.node, ending.end == FinalState::Succeeded);
+                has_succeeded.insert(run.node, is_done(ending));
             }
         }
         has_succeeded.values().any(|has| !has)
@@ -113,6 +121,11 @@ impl Oracle {
             let owed = self.chained.range((id, Index(0))..=(id, Index(u64::MAX))).count();
             if owed < CHAINED_MAX {
                 self.chained.insert((id, index), wall);
+                if self.state.supports(Feature::Inputs) {
+                    let followed =
+                        self.followed(&Spec::from_bytes(&child.spec).unwrap(), job, group);
+                    self.starts.followed.insert((id, index), followed);
+                }
             }
         }
     }
@@ -140,4 +153,8 @@ impl Oracle {
         let in_time = wait <= most && wait.max(waited) >= least;
         assert!(in_time, "{run} is tried again after {wait} ms of {whole}");
     }
+}
+
+fn is_done(ending: &Ending) -> bool {
+    ending.end == FinalState::Succeeded || ending.reason == Some(Reason::SkipCode)
 }
