@@ -172,6 +172,9 @@ fn every_field_of_a_job_comes_back_as_it_was_sent() {
         if field.key == "executor" {
             job["executor_config"] = json!({"url": "http://localhost/"});
         }
+        if field.key == "unit" {
+            job["command"].take();
+        }
         client.post("/v1/jobs", &job).expect(201);
         let shown = client.get(&format!("/v1/jobs/{}", field.key)).expect(200).json();
         assert_eq!(shown[field.key], example, "{}", field.key);
