@@ -5,7 +5,7 @@
 //! only the version matters, so `If-Match` compares only the version. Clients may write it as `7`,
 //! as `"7"`, or as the tag from a GET response.
 
-use bellwether_base::rng::stable_hash;
+use bellwether_base::rng::{mix, stable_hash};
 use bellwether_core::json::pretty::pretty;
 use bellwether_core::store::Job;
 use bellwether_http::{Body, Headers, Response};
@@ -21,7 +21,17 @@ pub(crate) fn job_tag(job: &Job, print: u64) -> String {
 
 /// The hash of the compact JSON `body` as the client gets it, because other bytes need another tag.
 pub(crate) fn body_hash(body: &[u8], is_pretty: bool) -> u64 {
-    if is_pretty { stable_hash(&pretty(body)) } else { stable_hash(body) }
+    if is_pretty { word_hash(&pretty(body)) } else { word_hash(body) }
+}
+
+/// Takes eight bytes in each step. A hash of single bytes would be the slowest part of a response.
+fn word_hash(bytes: &[u8]) -> u64 {
+    let (words, rest) = bytes.as_chunks::<8>();
+    let mut hash = stable_hash(rest);
+    for word in words {
+        hash = mix(hash ^ u64::from_le_bytes(*word));
+    }
+    hash
 }
 
 /// Adds `tag` to `response`, or returns 304 if the client already has the body with this tag.

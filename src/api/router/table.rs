@@ -473,14 +473,16 @@ fn describe(call: &Call<'_>) -> Handled {
 
 /// The segments that have names in `path`; `None` if it is another path.
 fn matches(path: &str, segments: &[String]) -> Option<Vec<String>> {
-    let mut wanted = path.split('/').skip(1);
+    let mut rest = path;
     let mut variables = Vec::new();
     for segment in segments {
-        match wanted.next()? {
-            name if name.starts_with('{') => variables.push(segment.clone()),
-            literal if literal == segment => {}
-            _ => return None,
+        rest = rest.strip_prefix('/')?;
+        if rest.starts_with('{') {
+            rest = rest.split_once('}')?.1;
+            variables.push(segment.clone());
+        } else {
+            rest = rest.strip_prefix(segment.as_str()).filter(|_| !segment.contains('/'))?;
         }
     }
-    wanted.next().is_none().then_some(variables)
+    rest.is_empty().then_some(variables)
 }

@@ -85,16 +85,15 @@ impl Spec {
         let mut object = json::read_object(bytes).map_err(CanonicalError::Json)?;
         let mut spec = STORED_DEFAULTS.clone();
         let stored_note = repair_note(&mut object);
-        for field in &FIELDS {
-            if let Some(value) = object.remove(field.key) {
+        // A definition has few of the many keys.
+        for (key, value) in object {
+            if let Some(field) = FIELDS.iter().find(|field| field.key == key) {
                 (field.read)(&mut spec, field.key, &value).map_err(CanonicalError::Value)?;
+            } else if key == "sent" {
+                spec.sent = SentValues::read(value).ok_or(CanonicalError::Form)?;
+            } else {
+                return Err(CanonicalError::UnknownKey(key));
             }
-        }
-        if let Some(sent) = object.remove("sent") {
-            spec.sent = SentValues::read(sent).ok_or(CanonicalError::Form)?;
-        }
-        if let Some(key) = object.keys().next() {
-            return Err(CanonicalError::UnknownKey(key.clone()));
         }
         spec.check().map_err(CanonicalError::Value)?;
         let canonical = match stored_note {
