@@ -66,6 +66,7 @@ fn main() {
         ("audit", &|| audit::measure(runs)),
         ("failover", &cluster::failover),
         ("workers", &|| cluster::workers(&tools, runs)),
+        ("spread", &|| cluster::spread(&tools, runs)),
         ("files", &|| files::measure(runs)),
         ("tls", &|| tls::beside_nginx(runs)),
         ("handshakes", &|| tls::stalled(&tools, runs)),

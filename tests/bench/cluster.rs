@@ -5,9 +5,11 @@ use super::lateness::{self, Tools, unix_time};
 use super::load::process_time;
 use super::numbers::{Sample, Spread};
 use crate::common::{Agent, DEADLINE, Net, Seed, leader_of, pass, raise_descriptors, wait_until};
+use bellwether::cron::civil::parse_rfc3339;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// How often the leader is killed, unless `BENCH_TRIALS` says otherwise.
@@ -78,20 +80,8 @@ pub(crate) fn failover() {
 
 /// Measures how late a job starts on the last of many nodes, and what their idle leader uses.
 pub(crate) fn workers(tools: &Tools, runs: usize) {
-    let count = number_in("BENCH_WORKERS", WORKERS);
-    println!("\n3 servers and {count} workers");
-    raise_descriptors();
     let home = tempfile::tempdir().expect("a directory can be made");
-    let net = Net::draw();
-    let mut agents = net.found(3, home.path(), |agent| agent);
-    for numbers in (4..4 + count).collect::<Vec<_>>().chunks(STARTED_AT_ONCE) {
-        let worker = || Agent::builder().args(["--server=false"]);
-        let launch = |&number| net.node(worker(), number, &home.path().join("key")).launch();
-        let mut started: Vec<Agent> = numbers.iter().map(launch).collect();
-        started.iter_mut().for_each(Agent::wait_until_ready_on_socket);
-        agents.extend(started);
-    }
-    pass(SETTLE);
+    let agents = fleet(home.path());
     let leader = &agents[leader_of(&agents[..3])];
     let idle = (0..runs).map(|_| {
         let before = process_time(leader);
@@ -121,6 +111,55 @@ pub(crate) fn workers(tools: &Tools, runs: usize) {
     let [p50, last] = [50, 100].map(|p| Spread::of(rounds.iter().map(|round| round.percentile(p))));
     println!("a job on all nodes, {} times; ms from its second to the start", rounds.len());
     println!("on half of the nodes: {p50}\non all nodes: {last} (aim 1,000)");
+}
+
+/// Measures how long after its offset each of many nodes starts a job with `spread`.
+pub(crate) fn spread(tools: &Tools, runs: usize) {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let agents = fleet(home.path());
+    let leader = agents[leader_of(&agents[..3])].unix();
+    let stamps = home.path().join("stamps");
+    let job = json!({
+        "name": "all", "schedule": "@every 60s", "spread": "60s", "run_on": "all", "keep": runs + 1,
+        "command": format!("{} {}", tools.stamp.display(), stamps.display()),
+    });
+    leader.post("/v1/jobs", job).expect(201);
+    let offsets = leader.get("/v1/jobs/all/why").json()["offsets"]["nodes"].take();
+    let offsets = offsets.as_array().expect("a list");
+    pass(Duration::from_secs(60 * (runs as u64 + 1) + 2));
+    let history = leader.get("/v1/jobs/all/executions?state=succeeded&_end=10000").json();
+    let mut rounds = BTreeMap::<i64, Vec<f64>>::new();
+    for run in history.as_array().expect("a list") {
+        let ms = |key: &str| parse_rfc3339(run[key].as_str().expect("a time")).expect("a time").0;
+        let node = offsets.iter().find(|node| node["node_name"] == run["node_name"]);
+        let offset = node.and_then(|node| node["offset_ms"].as_i64()).expect("an offset");
+        let late = ms("started_at") - ms("scheduled_for") - offset;
+        rounds.entry(ms("scheduled_for")).or_default().push(late as f64);
+    }
+    let rounds: Vec<Vec<f64>> = rounds.into_values().take(runs).collect();
+    assert!(rounds.iter().all(|round| round.len() == agents.len()), "a node has not started");
+    let rounds: Vec<Sample> = rounds.into_iter().map(Sample::new).collect();
+    let [p50, last] = [50, 100].map(|p| Spread::of(rounds.iter().map(|round| round.percentile(p))));
+    println!("a job with spread = 60s, {} times; ms from the offset to the start", rounds.len());
+    println!("on half of the nodes: {p50}\non all nodes: {last} (aim 1,000)");
+}
+
+/// Three servers and many workers, all ready.
+fn fleet(home: &Path) -> Vec<Agent> {
+    let count = number_in("BENCH_WORKERS", WORKERS);
+    println!("\n3 servers and {count} workers");
+    raise_descriptors();
+    let net = Net::draw();
+    let mut agents = net.found(3, home, |agent| agent);
+    for numbers in (4..4 + count).collect::<Vec<_>>().chunks(STARTED_AT_ONCE) {
+        let worker = || Agent::builder().args(["--server=false"]);
+        let launch = |&number| net.node(worker(), number, &home.join("key")).launch();
+        let mut started: Vec<Agent> = numbers.iter().map(launch).collect();
+        started.iter_mut().for_each(Agent::wait_until_ready_on_socket);
+        agents.extend(started);
+    }
+    pass(SETTLE);
+    agents
 }
 
 fn number_in(variable: &str, default: usize) -> usize {
