@@ -100,7 +100,9 @@ mod tests {
             (" http://:é@[::1]#a@b", " http://:********@[::1]#a@b"),
             ("http://svc:kJ8/x9Qz@host/", "http://svc:********@host/"),
             ("http://svc:a#b@host/", "http://svc:********@host/"),
-            ("http://u@h:81/a:b@c", "http://u@h:81/a:b@c"),
+            ("http://token@h:81/a:b@c", "http://********@h:81/a:b@c"),
+            ("http://token:@h", "http://********:@h"),
+            ("http://:@h", "http://:@h"),
             ("http://h:81?mail=a:b@c", "http://h:81?mail=a:b@c"),
         ] {
             let stored = request(url);

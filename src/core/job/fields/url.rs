@@ -8,10 +8,16 @@ use std::ops::Range;
 /// The characters that end the user, the password, the host and the port.
 const ENDS: [char; 3] = ['/', '?', '#'];
 
-/// The position of the password in `url`; `None` if it has none.
+/// The position of the password in `url`; `None` if it has none. A user without a password is a
+/// token, and counts as one.
 pub(in crate::job) fn password(url: &str) -> Option<Range<usize>> {
     let account = account(url)?;
-    Some(account.start + url[account.clone()].find(':')? + 1..account.end)
+    let found = match url[account.clone()].split_once(':') {
+        None => account,
+        Some((token, "")) => account.start..account.start + token.len(),
+        Some((_, password)) => account.end - password.len()..account.end,
+    };
+    (!found.is_empty()).then_some(found)
 }
 
 /// The host and the port in `url`.
@@ -84,7 +90,7 @@ mod tests {
             ("http://h", None, "h", ""),
             ("http://h:/", None, "h:", ""),
             ("http://[::1]:81/a:b@c", None, "[::1]:81", ""),
-            ("http://u@h:81?mail=a:b@c", None, "h:81", ""),
+            ("http://u@h:81?mail=a:b@c", Some("u"), "h:81", ""),
             ("https://u:a:b@c@h:81/", Some("a:b@c"), "h:81", ""),
             ("http://u:a%2Fb@h/", Some("a%2Fb"), "h", ""),
             ("http://svc:kJ8/x9Qz@host/", Some("kJ8/x9Qz"), "host", cut),
