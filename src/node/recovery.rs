@@ -198,7 +198,10 @@ impl Recovery {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use bellwether_base::ident::{ClusterId, Epoch, Index, JobId, Lineage, StoreId};
+    use bellwether_base::time::Wall;
     use bellwether_core::cron::Zone;
     use bellwether_core::job::fields::exit_codes::ExitCodes;
     use bellwether_core::job::{Executor, Spec};
@@ -298,6 +301,23 @@ mod tests {
             assert_eq!(found, ends, "{what}");
             assert_eq!((b.counts().error_count, b.counts().missed_count), (children, 0), "{what}");
             assert_eq!(a.decided_until, at(due_times).wall.second(), "{what}");
+        }
+    }
+
+    #[test]
+    fn a_run_whose_offset_has_passed_may_have_started() {
+        let spec = Spec { spread: Some(Duration::from_secs(3_600)), ..every_second() };
+        let Record::Claim(manual) = claim() else { panic!("a claim") };
+        let due = Some(at(1).wall.second());
+        let scheduled = Record::Claim(Claim { due, trigger: FireTrigger::Schedule, ..manual });
+        let waiting = RunId { group: Index(7), ..run() };
+        for (ahead_ms, is_open) in [(1, true), (0, false)] {
+            let state = claimed(&spec, vec![scheduled.clone()]);
+            let start = state.job(JobId(4)).unwrap().execution(waiting).unwrap().recorded_start();
+            let mut recovery =
+                Recovery::new(state, Now { wall: Wall(start.0 - ahead_ms), ..at(0) });
+            recovery.end_runs(Reason::NodeRemoved, &[]);
+            assert_eq!(recovery.state.open_run(waiting).is_some(), is_open, "{ahead_ms}");
         }
     }
 

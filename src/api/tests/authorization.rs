@@ -107,6 +107,22 @@ fn a_file_may_have_an_unchanged_job_of_another_user() {
 }
 
 #[test]
+fn a_job_with_a_unit_needs_the_role_admin() {
+    let unit = r#"{"name":"u","schedule":"@manually","unit":"backup.service"}"#;
+    let mut world = world_with("", false);
+    world.talk(&[(&format!("POST /v1/jobs\n\n{unit}"), "201")]);
+    world.peer = peer(Some(Role::Write));
+    let refused = "403 | ~ a job with a unit needs the role admin";
+    world.talk(&[
+        (&format!("POST /v1/jobs\n\n{}", unit.replace("\"u\"", "\"v\"")), refused),
+        ("PATCH /v1/jobs/a\n\n{\"command\":null,\"unit\":\"backup.service\"}", refused),
+        ("PATCH /v1/jobs/u\n\n{\"command\":\"true\",\"unit\":null}", refused),
+        ("DELETE /v1/jobs/u", refused),
+        ("POST /v1/jobs/u/run", "200"),
+    ]);
+}
+
+#[test]
 fn a_backup_and_replace_need_the_role_admin() {
     let mut world = world_with("", false);
     let backup = body_text(&world.ask("GET /v1/backup"));

@@ -261,6 +261,41 @@ fn every_control_stores_its_value_shows_it_again_and_is_duplicated() {
     assert_eq!(differing(&job, &copy), ["command", "executor_config", "name"]);
 }
 
+#[test]
+fn parameters_are_declared_in_the_form_and_asked_for_before_a_run() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    let command = "echo \"got $BELLWETHER_PARAM_DAY\"; exit 75";
+    add_job(&agent, "report", json!({"command": command, "shell": true, "schedule": "@yearly"}));
+    let tab = open(&browser, &agent, "#/jobs/report/edit");
+    unfold(&tab, "#/jobs/report/edit");
+    add_row(&tab, "Add parameter", &["DAY", "today", "[a-z<>]+"]);
+    fill(&tab, "spread", "30m");
+    fill(&tab, "skip_codes", "75");
+    check_looks(&tab, "parameters");
+    let params = json!({"DAY": {"default": "today", "pattern": "[a-z<>]+"}});
+    assert_eq!(save(&tab, &agent, "report")["params"], params);
+
+    tab.go("#/jobs/report", "DAY=today");
+    tab.sees("its own offset below 30m");
+    tab.sees("exit code 75");
+    tab.click("main", "Run");
+    let enter = |text: &str| {
+        tab.eval(&format!("document.querySelector('dialog [name=DAY]').value = '{text}'"));
+        tab.click("dialog", "Run");
+    };
+    enter("1");
+    tab.sees("does not match the pattern");
+    enter("<b>");
+    tab.sees("got <b>");
+    tab.sees("DAY=<b>");
+    tab.sees("which is among its skip_codes");
+
+    unfold(&tab, "#/jobs/report/edit");
+    fill(&tab, "params.DAY.pattern", "");
+    assert_eq!(save(&tab, &agent, "report")["params"], json!({"DAY": {"default": "today"}}));
+}
+
 /// Checks a filled form, narrow and dark, and wide and light. Leaves pictures of it.
 #[track_caller]
 fn check_looks(tab: &Tab<'_>, name: &str) {

@@ -17,8 +17,10 @@ enum Past {
     /// The run is still open.
     Open(i64),
     Missed(i64),
+    /// The run was skipped for this reason.
+    Skipped(i64, Reason),
 }
-use Past::{Bad, ByHand, Good, Missed, Open};
+use Past::{Bad, ByHand, Good, Missed, Open, Skipped};
 
 /// A leader whose job `spec` has this history and keeps so many fires.
 fn after(spec: &Spec, keep: u16, past: &[Past]) -> (Office, JobId) {
@@ -33,6 +35,7 @@ fn after(spec: &Spec, keep: u16, past: &[Past]) -> (Office, JobId) {
             Good(due, seconds) => (due, Some((FinalState::Succeeded, seconds))),
             Bad(due, seconds) => (due, Some((FinalState::Failed, seconds))),
             ByHand(start) => (start, Some((FinalState::Succeeded, 1))),
+            Skipped(due, _) => (due, Some((FinalState::Skipped, 0))),
             Open(due) | Missed(due) => (due, None),
         };
         let second = Second(BEGIN + due);
@@ -68,7 +71,8 @@ fn after(spec: &Spec, keep: u16, past: &[Past]) -> (Office, JobId) {
         let finished = at(due + seconds).wall;
         let decided = Ending::decided(end, Reason::Overlap, finished);
         let duration_ms = seconds as u64 * 1_000;
-        let ending = Ending { reason: None, started: at(due).wall, duration_ms, ..decided };
+        let reason = if let Skipped(_, reason) = event { Some(*reason) } else { None };
+        let ending = Ending { reason, started: at(due).wall, duration_ms, ..decided };
         let record = Record::Finished(Finished { run, ending, tail: Vec::new() });
         leader.apply(record, at(due + seconds));
     }
@@ -99,6 +103,12 @@ fn a_job_is_late_when_the_first_due_time_since_its_last_success_has_led_to_none(
         (&[Good(HOUR, 10), Open(2 * HOUR)], 0, 2 * HOUR + 120, None),
         (&[good[0], good[1], good[2], Open(4 * HOUR)], 0, 4 * HOUR + 260, Some(4 * HOUR + 300)),
         (&[good[1]; 1], 0, 3 * HOUR + 140, None),
+        // Nothing was to be done, or an operator did not want it.
+        (&[Good(HOUR, 9), Skipped(2 * HOUR, Reason::SkipCode)], 0, 3 * HOUR + 120, None),
+        (&[Missed(HOUR), Skipped(2 * HOUR, Reason::ConditionFalse)], 0, 3 * HOUR + 120, None),
+        (&[Bad(HOUR, 9), Skipped(2 * HOUR, Reason::SkipCode)], 1, 3 * HOUR + 120, None),
+        (&[Good(HOUR, 9), Skipped(2 * HOUR, Reason::Suspended)], 0, 3 * HOUR + 120, None),
+        (&[Good(HOUR, 9), Skipped(2 * HOUR, Reason::AlreadyActive)], 0, 2 * HOUR + 120, None),
     ] {
         let (leader, id) = after(&hourly, 100, past);
         let job = leader.state.job(id).unwrap();
@@ -111,6 +121,15 @@ fn a_job_is_late_when_the_first_due_time_since_its_last_success_has_led_to_none(
         );
         assert_eq!(found, (failures, Some(late), long), "{:?}", job.executions().count());
     }
+}
+
+#[test]
+fn a_job_with_spread_is_late_only_after_its_last_offset() {
+    let spread = Spec { spread: Some(Duration::from_secs(1_800)), ..spec("0 * * * *") };
+    let (leader, id) = after(&spread, 100, &[Open(HOUR)]);
+    let job = leader.state.job(id).unwrap();
+    let late = leader.scheduler.late_from(job, &RecentRuns::of(job), 1);
+    assert_eq!(late, Some(Second(BEGIN + HOUR + 1_800 + 120)));
 }
 
 /// Each row has the history of a job, and how many seconds its runs usually take.
