@@ -146,16 +146,14 @@ pub(crate) fn origin(state: &State, job: &Job, skip: Option<&SkipEntry>) -> Opti
     state.supports(Feature::Inputs).then(|| parent.last_origin(skip))?
 }
 
-/// The inputs that `due` had, as far as the job still has its parameters.
+/// The inputs that `due` had, and the defaults of newer parameters.
 fn repeated_inputs(state: &State, job: &Job, due: &DueTime<'_>) -> Result<Inputs, ApiError> {
     if !state.supports(Feature::Inputs) {
         return Ok(Inputs::default());
     }
     let params = stored_spec(job)?.params;
     let former = job.inputs_of(due).cloned().unwrap_or_default();
-    let mut given = former.params().clone();
-    given.retain(|name, _| params.0.contains_key(name));
-    let values = params.values(given).map_err(|error| {
+    let values = params.values(former.params().clone()).map_err(|error| {
         conflict(&format!("the job no longer takes the values of that run: {error}"))
     })?;
     let skipped = || origin(state, job, Some(due.skip?)).map(|origin| origin.due);

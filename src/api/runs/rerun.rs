@@ -99,9 +99,7 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
     let at = original.due_time();
     let due = match original {
-        HistoryEntry::Run(run) => {
-            owner.due_times().find(|due| due.runs.iter().any(|(it, _)| it.id() == run.id()))
-        }
+        HistoryEntry::Run(run) => owner.due_time_of(run.id()),
         HistoryEntry::Skip(_, _, skip) if skip.count > 1 && skip.parent.is_none() => {
             let first = shown(skip.first);
             let message = format!("this stands for the due times from {first} to {}", shown(at));

@@ -226,7 +226,12 @@ fn environment(
     state: &State,
 ) -> Vec<(String, String)> {
     let name = &*job.name;
-    let scheduled_for = fire.due.map_or(fire.claimed, |due| due.wall());
+    let mut scheduled_for = fire.due.map_or(fire.claimed, |due| due.wall());
+    if fire.is_rerun()
+        && let Some(due) = job.due_time_of(run)
+    {
+        scheduled_for = due.scheduled_for();
+    }
     let node = state.member(run.node).map_or("", |member| &member.name);
     let trigger = if run.attempt > 1 { RETRY } else { fire.trigger.name() };
     let execution = execution_id(state, run);

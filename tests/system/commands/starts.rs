@@ -95,11 +95,46 @@ fn a_parameter_reaches_the_process_its_retries_and_reruns_and_nothing_else_start
     });
     patch(&agent, json!({"params": {"DAY": {"pattern": "today"}}}));
     check(&agent, &["rerun", text(&first, "id")], 1, &[], &["no longer takes the values"]);
+    patch(&agent, json!({"params": {"DAY": null, "DATE": {"default": "today"}}}));
+    check(&agent, &["rerun", text(&first, "id")], 1, &[], &["no longer takes the values"]);
 
     // The body of a client that knows no parameters is ignored.
     check(&agent, &["add", "plain", "@manually", "--", "true"], 0, &[], &[]);
     agent.post("/v1/jobs/plain/run", json!({"name": "plain"})).expect(200);
     check(&agent, &["run", "plain", "-p", "A=1"], 1, &[], &["the job has no parameters"]);
+}
+
+#[test]
+fn reruns_of_the_runs_of_one_second_have_the_values_and_the_time_of_their_own_original() {
+    let agent = Agent::start();
+    let command = "echo $BELLWETHER_PARAM_N $BELLWETHER_SCHEDULED_FOR; exit $CODE";
+    let store = |code: &str| {
+        let job = json!({
+            "name": "a", "schedule": "@manually", "command": command, "shell": true,
+            "env": {"CODE": code}, "skip_codes": [75], "params": {"N": {"default": "0"}},
+        });
+        agent.post("/v1/jobs", job).expect(201);
+    };
+    store("1");
+    let child = json!({"name": "b", "parent_job": "a", "command": "true"});
+    agent.post("/v1/jobs", child).expect(201);
+    for n in ["1", "2", "3", "4"] {
+        agent.post("/v1/jobs/a/run", json!({"params": {"N": n}})).expect(200);
+    }
+    let originals = ended(&agent, "a", 4);
+
+    // A rerun with nothing to do is no success.
+    store("75");
+    check(&agent, &["rerun", text(&originals[3], "id"), "-f"], 75, &[], &[]);
+    assert_eq!(agent.get("/v1/jobs/a/why").json()["outcome"]["outcome"], "failed");
+
+    store("0");
+    for (at, original) in originals.iter().enumerate() {
+        check(&agent, &["rerun", text(original, "id"), "-f"], 0, &[text(original, "output")], &[]);
+        let child = ended(&agent, "b", at + 1).remove(at);
+        assert_eq!(child["parent_scheduled_for"], original["scheduled_for"]);
+    }
+    check(&agent, &["status"], 0, &["No job needs attention"], &[]);
 }
 
 #[test]

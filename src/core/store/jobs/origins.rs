@@ -1,7 +1,7 @@
 //! The success of a parent job that a fire of its child follows.
 
 use bellwether_base::codec::fields;
-use bellwether_base::ident::NodeId;
+use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::Wall;
 
 use super::Job;
@@ -38,16 +38,33 @@ impl Job {
             let Some(&(index, wall, _)) = skip else { return true };
             due.last_record() <= index || due.finished() <= Some(wall)
         };
-        self.ended_due_times().filter(is_before).find_map(|due| {
-            let nodes = due.success()?;
-            let (last, _) = due.results().last()?;
-            let passed_on = self.inputs(last.group).and_then(|inputs| inputs.parent_due);
-            Some(Origin { due: passed_on.unwrap_or(last.scheduled_for()), nodes })
-        })
+        self.ended_due_times().filter(is_before).find_map(|due| self.origin_of(&due))
     }
 
-    /// The inputs of the newest fire of `due` that has any.
+    /// What the children follow, if `due` has succeeded.
+    pub(in crate::store) fn origin_of(&self, due: &DueTime<'_>) -> Option<Origin> {
+        let nodes = due.success()?;
+        let passed_on = self.inputs_of(due).and_then(|inputs| inputs.parent_due);
+        Some(Origin { due: passed_on.unwrap_or(due.scheduled_for()), nodes })
+    }
+
+    /// The due time that `run` belongs to.
+    pub fn due_time_of(&self, run: RunId) -> Option<DueTime<'_>> {
+        self.due_times().find(|due| due.runs.iter().any(|(it, _)| it.id() == run))
+    }
+
+    /// The inputs of the oldest fire of `due` that has any.
     pub fn inputs_of(&self, due: &DueTime<'_>) -> Option<&Inputs> {
-        due.runs.iter().rev().find_map(|(execution, _)| self.inputs(execution.group))
+        due.runs.iter().find_map(|(execution, _)| self.inputs(execution.group))
+    }
+
+    /// Whether the fire `rerun` has the inputs of `original`. The job may have got more parameters.
+    pub(in crate::store) fn has_inputs_of(&self, rerun: Index, original: Index) -> bool {
+        let (Some(rerun), Some(original)) = (self.inputs(rerun), self.inputs(original)) else {
+            return self.inputs(rerun) == self.inputs(original);
+        };
+        let mut params = original.params().iter();
+        rerun.parent_due == original.parent_due
+            && params.all(|(name, value)| rerun.params().get(name) == Some(value))
     }
 }

@@ -130,6 +130,11 @@ impl<'a> DueTime<'a> {
         }
     }
 
+    /// The time that its processes get. A manual run has milliseconds, which its reruns keep.
+    pub fn scheduled_for(&self) -> Wall {
+        self.runs.first().map_or(self.at.wall(), |(first, _)| first.scheduled_for())
+    }
+
     /// The number of its reruns.
     pub fn reruns(&self) -> usize {
         let fires = self.runs.chunk_by(|(one, _), (next, _)| one.group == next.group);
@@ -141,10 +146,12 @@ impl<'a> DueTime<'a> {
     }
 
     /// A run of `rerun` that has not started replaces no result, except the success on a node that
-    /// has missed what the other nodes have done again.
+    /// has missed what the other nodes have done again. One with nothing to do ends no failure.
     fn add_rerun(&mut self, mut rerun: FireRuns) {
+        let has_failed = self.results().any(|(_, ending)| ending.is_error());
         let has_started = |execution: &Execution| {
-            execution.run.outcome().is_some_and(|ending| ending.was_tried())
+            let ending = execution.run.outcome();
+            ending.is_some_and(|ending| ending.was_tried() && !(has_failed && ending.is_idle()))
         };
         let has_work = rerun.iter().any(|(it, role)| *role == Role::Result && has_started(it));
         if self.worst().is_some() || self.skip.is_some() && !has_work {
@@ -372,14 +379,21 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         runs
     }
 
-    /// Several fires may have the same second. A rerun then belongs to one that needed it, else to
-    /// one without a success, and to a manual one last.
+    /// Several fires may have the same second. A rerun then belongs to one whose inputs it has.
+    /// Among those it belongs to one that needed it, else to one without a success, and to a manual
+    /// one last.
     fn read_fire(&mut self, last: Execution) -> DueTime<'a> {
         let at = last.due_second();
         let mut due = DueTime { runs: self.fire_of(last), ..DueTime::new(at, None) };
-        let Some(mut reruns) = self.reruns.remove(&at) else { return due };
+        let Some(reruns) = self.reruns.remove(&at) else { return due };
+        let job = self.job;
         let older = self.originals_at(at).iter().filter(|it| it.group < last.group);
-        let older: Vec<Original> = older.copied().collect();
+        let (older, others): (Vec<Original>, Vec<Original>) =
+            older.partition(|it| job.inputs(it.group) == job.inputs(last.group));
+        let (mut of_others, mut reruns): (Vec<_>, Vec<_>) = reruns.into_iter().partition(|rerun| {
+            let repeats = |group| job.has_inputs_of(rerun[0].0.group, group);
+            !repeats(last.group) && others.iter().any(|it| repeats(it.group))
+        });
         let were_due = older.iter().filter(|it| it.trigger != FireTrigger::Manual);
         let was_due = were_due.clone().next().is_some() || self.job.was_rerun(at);
         let left = if last.trigger == FireTrigger::Manual && was_due {
@@ -396,6 +410,8 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
             due.add_rerun(rerun);
         }
         reruns.append(&mut left);
+        reruns.append(&mut of_others);
+        reruns.sort_by_key(|rerun| std::cmp::Reverse(rerun[0].0.group));
         if !reruns.is_empty() {
             self.reruns.insert(at, reruns);
         }

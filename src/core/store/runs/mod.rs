@@ -246,8 +246,7 @@ impl State {
         if origin.is_some() && has_outcomes && trigger == FireTrigger::Rerun {
             // A rerun may have left out a node on which its due time has failed.
             let has_run = |due: &DueTime<'_>| due.runs.iter().any(|(it, _)| it.id() == run);
-            let nodes = job.ended_due_times().find(has_run).and_then(|due| due.success());
-            origin = origin.zip(nodes).map(|(origin, nodes)| Origin { nodes, ..origin });
+            origin = job.ended_due_times().find(has_run).and_then(|due| job.origin_of(&due));
         }
         origin.take_if(|origin| origin.nodes.is_empty());
         job.past_mut().history.trim(keep, has_outcomes);

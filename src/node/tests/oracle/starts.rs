@@ -20,13 +20,13 @@ pub(super) struct Starts {
     /// The start of the runs that were released.
     pub(super) released: BTreeMap<RunId, Wall>,
     /// The due time that each fire passes on to children.
-    dues: BTreeMap<Index, Wall>,
+    dues: BTreeMap<Index, Vec<Wall>>,
     /// What each pending fire of a child follows.
     pub(super) followed: BTreeMap<(JobId, Index), Followed>,
 }
 
 pub(super) struct Followed {
-    due: Wall,
+    dues: Vec<Wall>,
     /// The nodes that the child must get, and those that it may get: a rerun adds earlier ones.
     least: BTreeSet<NodeId>,
     most: BTreeSet<NodeId>,
@@ -108,17 +108,24 @@ impl Oracle {
         let (_, all) = fires.find(|(_, all)| all.contains(&group)).expect("it has a due time");
         let least =
             if child.run_on == RunOn::Parent { succeeded_in(&[group]) } else { BTreeSet::new() };
-        Followed { due: self.starts.dues[&group], least, most: succeeded_in(all) }
+        Followed { dues: self.starts.dues[&group].clone(), least, most: succeeded_in(all) }
     }
 
     /// Checks the nodes and the due time that the claim of a child has from its parent.
     pub(super) fn check_origin(&mut self, claim: &Claim, (group, wall): (Index, Wall)) {
         let own = claim.due.map_or(wall, |due| due.wall());
-        self.starts.dues.insert(group, claim.inputs.parent_due.unwrap_or(own));
+        let mut dues = vec![claim.inputs.parent_due.unwrap_or(own)];
+        // A rerun passes on the time of a fire in its second, if the history still has one.
+        if claim.trigger == FireTrigger::Rerun {
+            let earlier = self.due_fires.get(&(claim.job, own.second())).into_iter().flatten();
+            dues.extend(earlier.filter_map(|it| self.starts.dues.get(it)).flatten());
+        }
+        self.starts.dues.insert(group, dues);
         let followed = claim.parent.and_then(|end| self.starts.followed.remove(&(claim.job, end)));
-        let Some(Followed { due, least, most }) = followed else { return };
+        let Some(Followed { dues, least, most }) = followed else { return };
         let spec = &self.claimed[&group];
-        assert_eq!(claim.inputs.parent_due, Some(due), "{}: it has its parent's time", spec.name);
+        let has_time = claim.inputs.parent_due.is_some_and(|due| dues.contains(&due));
+        assert!(has_time, "{}: it has its parent's time", spec.name);
         if spec.run_on != RunOn::Parent {
             return;
         }

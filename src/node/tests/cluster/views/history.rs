@@ -32,6 +32,7 @@ pub(super) struct Run {
     exit_code: Option<i64>,
     due: i64,
     trigger: String,
+    parent_due: String,
 }
 
 /// The work of a due time on one node, or all its work if any node may do it.
@@ -187,7 +188,10 @@ impl History {
         let same =
             self.due_times.iter_mut().filter(|due| due.second == first.due && !due.is_manual);
         // Several fires after a parent job may share a second.
-        if let Some(due) = same.max_by_key(|due| !due.missing(job).is_empty()) {
+        let follows_same =
+            |due: &DueTime| due.parts.values().any(|it| it.run.parent_due == first.parent_due);
+        if let Some(due) = same.max_by_key(|due| (follows_same(due), !due.missing(job).is_empty()))
+        {
             due.groups.push(first.group);
             let has_started = new.has_started();
             for (node, part) in new.parts {
@@ -268,6 +272,7 @@ impl Run {
             ended: 0,
             exit_code: shown["exit_code"].as_i64(),
             due: second_of(text(shown, "scheduled_for")),
+            parent_due: shown["parent_scheduled_for"].to_string(),
             trigger: text(shown, "trigger").to_owned(),
         }
     }
