@@ -58,6 +58,8 @@ pub struct RecentRuns {
     /// The first due time since the last success that was decided: it has failed, was missed, or
     /// its runs are open.
     unsettled: Option<Second>,
+    /// Whether a due time has had nothing to do. The older ones are then not awaited any more.
+    was_idle: bool,
     /// The last success, or the creation of the job, if the history no longer has all runs since
     /// then. The schedule must then tell the first due time after it.
     pub(super) dropped_since: Option<Wall>,
@@ -75,7 +77,6 @@ impl RecentRuns {
         let mut counted = 0;
         let mut unsettled = Vec::new();
         let mut is_rerun = false;
-        let mut is_idle = false;
         for (due, verdict) in job.verdicts() {
             if searched >= SEARCHED_MAX {
                 break;
@@ -98,11 +99,10 @@ impl RecentRuns {
             }
             // One that has only reruns may be a backfill, which nobody has expected in time.
             let is_expected = !due.trigger().is_requested() && due.trigger() != FireTrigger::Parent;
-            // Nothing was to be done, so the older due times are not awaited any more.
-            is_idle |= verdict.is_none() && !due.is_open() && due.is_done();
+            recent.was_idle |= verdict.is_none() && !due.is_open() && due.is_done();
             let is_cancelled =
                 due.worst().is_some_and(|(_, it)| it.reason == Some(Reason::Suspended));
-            if !is_overtaken && is_expected && !is_idle && !is_cancelled {
+            if !is_overtaken && is_expected && !recent.was_idle && !is_cancelled {
                 unsettled.push(due);
             }
         }
@@ -226,6 +226,9 @@ impl Scheduler {
             // A job that is new, or whose history was cleared, first gets a chance to run.
             (Some(expect), None) => {
                 let expected = (active_since(job) + expect).second();
+                if recent.was_idle {
+                    return Some(expected);
+                }
                 self.late_by_schedule(job, recent, 1).max(Some(expected))
             }
         }

@@ -124,6 +124,16 @@ fn a_job_is_late_when_the_first_due_time_since_its_last_success_has_led_to_none(
 }
 
 #[test]
+fn a_job_that_has_never_had_anything_to_do_is_late_after_its_expect() {
+    let expect = Spec { expect: Some(Duration::from_secs(5_400)), ..spec("0 * * * *") };
+    let past = [Skipped(HOUR, Reason::SkipCode), Skipped(2 * HOUR, Reason::SkipCode)];
+    let (leader, id) = after(&expect, 100, &past);
+    let job = leader.state.job(id).unwrap();
+    let late = leader.scheduler.late_from(job, &RecentRuns::of(job), 1);
+    assert_eq!(late, Some(job.created.second().plus(5_400)));
+}
+
+#[test]
 fn a_job_with_spread_is_late_only_after_its_last_offset() {
     let spread = Spec { spread: Some(Duration::from_secs(1_800)), ..spec("0 * * * *") };
     let (leader, id) = after(&spread, 100, &[Open(HOUR)]);
