@@ -60,9 +60,10 @@ impl MissEvent {
     /// `None` unless the run was missed or lost. A retry that never started leaves a failure.
     fn of_run(at: Wall, execution: &Execution) -> Option<Self> {
         let ending = execution.run.outcome()?;
+        let is_drained = ending.reason == Some(Reason::Drained);
         let count = match ending.end {
             // Whoever has asked for that rerun was told at once.
-            FinalState::Missed if ending.reason == Some(Reason::Drained) => return None,
+            FinalState::Missed if is_drained && execution.trigger.is_requested() => return None,
             FinalState::Missed => 1,
             FinalState::Lost => 0,
             _ => return None,

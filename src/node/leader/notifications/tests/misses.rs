@@ -108,3 +108,27 @@ fn a_drained_node_that_a_rerun_leaves_out_is_no_new_alert() {
         assert_eq!(office.sent.len(), count, "{reason:?}");
     }
 }
+
+#[test]
+fn a_scheduled_run_whose_node_is_drained_while_it_waits_is_told() {
+    let mut office = Office::new(&[job("a")]);
+    let job = office.node.state().job_named("a").expect("it exists");
+    let node = NodeId::new(99).expect("not 0");
+    let claim = Claim {
+        job: job.id,
+        version: job.version,
+        due: Some(job.decided_until.plus(1)),
+        clock_era: 0,
+        trigger: FireTrigger::Schedule,
+        targets: vec![node],
+        parent: None,
+        inputs: Inputs::default(),
+    };
+    let group = office.node.append(Record::Claim(claim), "test");
+    office.turn();
+    let run = RunId { group, node, attempt: 1 };
+    let ending = Ending::decided(Missed, Reason::Drained, at(office.second).wall);
+    office.append(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+    office.wait(61);
+    assert_eq!(office.sent.len(), 1);
+}
