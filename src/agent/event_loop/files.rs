@@ -150,10 +150,12 @@ impl Agent<'_> {
         let mut places = BTreeMap::new();
         for (path, line, spec) in self.files.reading.jobs() {
             if let Some(why) = host.refusal_of_job(spec) {
+                places.entry(format!("the job would fail: {why}")).or_insert((path, line));
+            } else if let Some(why) = host.timer_warning(spec) {
                 places.entry(why).or_insert((path, line));
             }
         }
-        let warning = |(why, (path, line))| format!("{path}:{line}: the job would fail: {why}");
+        let warning = |(why, (path, line))| format!("{path}:{line}: {why}");
         places.into_iter().map(warning).collect()
     }
 }

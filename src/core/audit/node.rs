@@ -133,6 +133,9 @@ impl NodeEvent {
         for user in any_writer {
             users.push(AccessRule::new("policy any-writer", user));
         }
+        for unit in &policy.units.patterns {
+            users.push(AccessRule::new("policy units", unit));
+        }
         if let Some(user) = &policy.default_user {
             users.push(AccessRule::new("policy default-user", user));
         }
