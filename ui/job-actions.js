@@ -202,8 +202,8 @@ export const options = (values) => Object.entries(values)
 async function openStartedRun(name, response) {
   const from = location.hash;
   const group = Number(response.headers.get("X-Execution-Group"));
-  const runs = await getOptional(
-    `${path("jobs", name, "executions")}?_end=${STARTED_AMONG}&fields=id,job_name,group`);
+  const wanted = `state=all&_end=${STARTED_AMONG}&fields=id,job_name,group`;
+  const runs = await getOptional(`${path("jobs", name, "executions")}?${wanted}`);
   const run = runs?.findLast((run) => run.group === group);
   if (location.hash === from) location.hash = run ? runPath(run) : path("jobs", name);
 }

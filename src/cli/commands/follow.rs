@@ -27,7 +27,7 @@ use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
 use crate::cli::client::{Request, in_path, job_path, read_json};
 use crate::cli::command::CommandLine;
 use crate::cli::context::Context;
-use crate::cli::format::table::{copy_as, took};
+use crate::cli::format::table::{copy_as, is_unstarted, took};
 use crate::cli::terminal::Content;
 
 type Execution = types::Execution<'static>;
@@ -142,10 +142,6 @@ fn start_message((name, due): (&str, &str), runs: &[Execution]) -> String {
 /// Whether a run will not start in a moment. Its reason says why.
 fn waits(run: &Execution) -> bool {
     run.state.is(ExecutionState::Queued) || run.held_up
-}
-
-pub(super) fn is_unstarted(run: &Execution) -> bool {
-    run.state.known().is_some_and(ExecutionState::is_unstarted) && !run.nothing_to_do
 }
 
 /// Requests a run. If nobody knows whether it was started, the same request is sent again, so that

@@ -13,7 +13,7 @@ use bellwether_core::cron::{self, Zones};
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{Feature, Status};
 
-use super::follow::{is_unstarted, run_with_id, runs_of};
+use super::follow::{run_with_id, runs_of};
 use super::selection::user_to_send;
 use super::silence::until;
 use super::states::{Detail, clauses};
@@ -23,7 +23,7 @@ use crate::cli::client::http::ClientResponse;
 use crate::cli::client::{in_path, job_path, read_json};
 use crate::cli::commands;
 use crate::cli::context::Context;
-use crate::cli::format::table::{Format, Rows, copy, each, names, took};
+use crate::cli::format::table::{Format, Rows, copy, each, is_unstarted, names, took};
 
 /// The keys of a job that the list needs, and those that version 0.2 and older don't have.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\

@@ -332,7 +332,7 @@ impl Context<'_> {
     /// Empty for a run that has not started.
     pub(in crate::cli) fn start(&self, run: &Execution<'_>) -> String {
         let waits = |state| matches!(state, ExecutionState::Claimed | ExecutionState::Queued);
-        if run.state.known().is_some_and(|state| state.is_unstarted() || waits(state)) {
+        if is_unstarted(run) || run.state.known().is_some_and(waits) {
             String::new()
         } else if self.is_terminal {
             let delay_ms = run.started_at.ms_since(run.scheduled_for).unsigned_abs();
@@ -375,6 +375,11 @@ pub(in crate::cli) fn length(seconds: u64) -> String {
 /// How long a run took, such as `1m30s`; empty while it is open.
 pub(in crate::cli) fn took(run: &Execution<'_>) -> String {
     run.duration_ms.map_or(String::new(), |ms| duration::format(Duration::from_millis(ms)))
+}
+
+/// Whether the run has ended without a process.
+pub(in crate::cli) fn is_unstarted(run: &Execution<'_>) -> bool {
+    run.state.known().is_some_and(ExecutionState::is_unstarted) && !run.nothing_to_do
 }
 
 #[cfg(test)]

@@ -276,7 +276,7 @@ fn parameters_are_declared_in_the_form_and_asked_for_before_a_run() {
     let params = json!({"DAY": {"default": "today", "pattern": "[a-z<>]+"}});
     assert_eq!(save(&tab, &agent, "report")["params"], params);
 
-    tab.go("#/jobs/report", "DAY=today");
+    tab.sees("DAY=today");
     tab.sees("its own offset below 30m");
     tab.sees("exit code 75");
     tab.click("main", "Run");
