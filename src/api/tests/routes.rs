@@ -154,7 +154,7 @@ fn pretty_changes_only_the_white_space_of_json() {
 fn the_tag_of_an_indented_body_is_its_hash() {
     for path in ["/v1/jobs/a", "/v1/summary"] {
         let response = world().ask(&format!("GET {path}?pretty"));
-        let hash = bellwether_base::rng::stable_hash(body_text(&response).as_bytes());
+        let hash = response::etag::body_hash(body_text(&response).as_bytes(), false);
         let tag = header(&response, "ETag").unwrap();
         assert!(tag.ends_with(&format!("{hash:016x}\"")), "{path}: {tag}");
     }

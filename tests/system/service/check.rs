@@ -118,7 +118,7 @@ fn check_config_checks_as_the_services_would_run_or_says_that_it_has_not() {
     let spool = "echo spool-dir = /run/data/spool >$conf";
     for (change, code, wanted) in [
         (tokens, 0, "bellwether.conf: OK\nbellwether.service: OK\nbellwether-launcher.service: OK"),
-        (&format!("{tokens}; chmod 700 d"), 2, "d/t: cannot be read: Permission denied"),
+        (&format!("{tokens}; chmod 700 d"), 2, "/d can be entered only by its owner"),
         (spool, 2, "spool-dir: is for an agent with own-launcher"),
         (&format!("{spool}; file=$conf"), 2, "spool-dir: is for an agent with own-launcher"),
         ("echo http-addr = 127.0.0.1:443 >$conf", 2, "127.0.0.1:443: Permission denied"),
