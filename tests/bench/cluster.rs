@@ -126,7 +126,10 @@ pub(crate) fn spread(tools: &Tools, runs: usize) {
     leader.post("/v1/jobs", job).expect(201);
     let offsets = leader.get("/v1/jobs/all/why").json()["offsets"]["nodes"].take();
     let offsets = offsets.as_array().expect("a list");
-    pass(Duration::from_secs(60 * (runs as u64 + 1) + 2));
+    // One wait must be shorter than the deadline of the tests.
+    for _ in 0..60 * (runs + 1) + 2 {
+        pass(Duration::from_secs(1));
+    }
     let history = leader.get("/v1/jobs/all/executions?state=succeeded&_end=10000").json();
     let mut rounds = BTreeMap::<i64, Vec<f64>>::new();
     for run in history.as_array().expect("a list") {
