@@ -107,7 +107,7 @@ export const GROUPS = [
         { name: "shell_path", empty: "/bin/sh", when: (job) => isCommand(job) && job.shell }),
       field("env", "Variables", pairs("variable")),
       field("params", "Parameters", controls.params,
-        { when: isCommand, hint: "A manual run may set them. They are in $BELLWETHER_PARAM_NAME." }),
+        { when: isCommand, hint: "Manual runs may set them. Each is in $BELLWETHER_PARAM_NAME." }),
       field("secrets", "Secrets", controls.secrets,
         { hint: "The node keeps their values. Files are in $CREDENTIALS_DIRECTORY." }),
       field("payload", "Standard input", lines({ isCode: true }),
