@@ -17,6 +17,7 @@ macro_rules! files {
 pub(super) static FILES: &[(&str, &str)] = files![
     "index.html",
     "actions.js",
+    "address.js",
     "api.js",
     "audit.js",
     "changes.js",
@@ -38,6 +39,7 @@ pub(super) static FILES: &[(&str, &str)] = files![
     "metadata.js",
     "now.js",
     "output-reader.js",
+    "output.css",
     "output.js",
     "page.js",
     "plot.js",
