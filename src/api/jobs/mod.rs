@@ -34,7 +34,7 @@ use std::rc::Rc;
 use super::index::Pending;
 use super::index::job_lists::ListQuery;
 use super::index::order::{Order, Rank, Snapshot};
-use super::response::etag::{Responder, body_hash, job_tag, tagged};
+use super::response::etag::{Responder, job_hash, job_tag, tagged};
 use super::response::fields::Fields;
 use super::response::fingerprint::Print;
 use super::response::incremental::{next_within, once};
@@ -101,7 +101,7 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
     render::add_named(view, job, |key| fields.names(key), &mut body);
     let body = definition::only(view, &fields, body);
     if !render::has_many_children(view, job) {
-        let tag = job_tag(job, body_hash(&body, call.wants_pretty()));
+        let tag = job_tag(job, job_hash(&body, call.wants_pretty()));
         return Ok(ApiAction::Now(tagged(call.headers(), tag, Response::json(200, body))));
     }
     // Any record may have changed the children.

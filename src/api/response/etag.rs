@@ -19,8 +19,8 @@ pub(crate) fn job_tag(job: &Job, print: u64) -> String {
     format!("\"{}-{print:016x}\"", job.version)
 }
 
-/// The hash of the compact JSON `body` as the client gets it, because other bytes need another tag.
-pub(crate) fn body_hash(body: &[u8], is_pretty: bool) -> u64 {
+/// The hash of a job's compact JSON as the client gets it, because other bytes need another tag.
+pub(crate) fn job_hash(body: &[u8], is_pretty: bool) -> u64 {
     if is_pretty { word_hash(&pretty(body)) } else { word_hash(body) }
 }
 
@@ -55,7 +55,8 @@ impl Responder {
     /// The response with the JSON `body` and its tag, or 304. `total` is the number of items on all
     /// pages, if it is known.
     pub(crate) fn json(&self, body: Vec<u8>, total: Option<usize>) -> Outcome {
-        let print = body_hash(&body, self.is_pretty);
+        // Servers of released versions give the same body this tag.
+        let print = if self.is_pretty { stable_hash(&pretty(&body)) } else { stable_hash(&body) };
         Outcome::Response(self.complete(Response::json(200, body), total, Some(print)))
     }
 

@@ -152,9 +152,11 @@ fn pretty_changes_only_the_white_space_of_json() {
 
 #[test]
 fn the_tag_of_an_indented_body_is_its_hash() {
-    for path in ["/v1/jobs/a", "/v1/summary"] {
+    let of_job: fn(&[u8]) -> u64 = |body| response::etag::job_hash(body, false);
+    for (path, hash) in [("/v1/jobs/a", of_job), ("/v1/summary", bellwether_base::rng::stable_hash)]
+    {
         let response = world().ask(&format!("GET {path}?pretty"));
-        let hash = response::etag::body_hash(body_text(&response).as_bytes(), false);
+        let hash = hash(body_text(&response).as_bytes());
         let tag = header(&response, "ETag").unwrap();
         assert!(tag.ends_with(&format!("{hash:016x}\"")), "{path}: {tag}");
     }
