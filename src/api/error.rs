@@ -204,6 +204,7 @@ impl ApiError {
     /// Names the remedy, and ends the message with advice for users of the API.
     pub fn with_remedy(self, remedy: Remedy) -> Self {
         let advice = match remedy {
+            Remedy::Force if self.code != ErrorCode::Paused => format!("?{remedy} runs it anyway"),
             Remedy::Force => format!("unpause it, or run the job with ?{remedy}"),
             Remedy::Adopt => format!("add ?{remedy} to take it over"),
             Remedy::Partial => format!("?{remedy} restores the others"),

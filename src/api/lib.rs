@@ -78,7 +78,7 @@ use std::time::Duration;
 
 use router::route::{ReplyBody, Route};
 
-use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
+use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RecipientId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_core::audit::{AuditQuery, NodeAction};
 use bellwether_core::cron::Zones;
@@ -123,6 +123,8 @@ pub struct LeaderView<'a> {
     pub sessions: &'a Sessions,
     /// The paths of the files and directories of each node whose jobs were not stored.
     pub invalid_files: &'a BTreeMap<NodeId, Vec<String>>,
+    /// Why the last attempt to reach each recipient has failed.
+    pub delivery_failures: &'a BTreeMap<RecipientId, String>,
 }
 
 /// The data that a handler may read.
@@ -463,11 +465,11 @@ fn route(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Result<ApiActi
 
     let is_dry = found.route.changes && authorize::is_dry_run(request);
     let mut action = dispatch(view, request, peer, found, is_dry)?;
+    if is_dry {
+        action = dry_run::planned(view, request, action);
+    }
     if wants_pretty(request) {
         pretty::indent_action(&mut action);
-    }
-    if is_dry {
-        action = dry_run::planned(view, action);
     }
     Ok(action)
 }

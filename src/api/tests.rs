@@ -14,6 +14,7 @@ mod changes;
 mod dashboard;
 mod definition;
 mod dry_run;
+mod effects;
 mod guard;
 mod health;
 mod jobs;
@@ -160,11 +161,13 @@ impl World {
     }
 
     fn view(&self) -> ApiView<'_> {
+        static NO_FAILURES: BTreeMap<RecipientId, String> = BTreeMap::new();
         static VALID: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
         let leads = LeaderView {
             dispatch: &self.dispatch,
             sessions: &self.sessions,
             invalid_files: &VALID,
+            delivery_failures: &NO_FAILURES,
         };
         ApiView {
             scope: Scope::default(),

@@ -218,7 +218,7 @@ fn server<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
     Ok(member)
 }
 
-fn name_of(view: &ApiView<'_>, node: NodeId) -> String {
+pub(crate) fn name_of(view: &ApiView<'_>, node: NodeId) -> String {
     view.state.member(node).map_or_else(|| node.to_string(), |member| member.name.clone())
 }
 

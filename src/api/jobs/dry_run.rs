@@ -6,19 +6,28 @@
 use bellwether_base::time::Second;
 use bellwether_core::job::warnings::limited;
 use bellwether_core::job::{Counts, RunTotals, Spec};
+use bellwether_core::json::object::ToJson;
 use bellwether_core::store::{JobPut, Record};
-use bellwether_http::Response;
+use bellwether_http::{Body, Request, Response};
 
-use super::{preview, render};
+use super::{effect, preview, render};
 use crate::cluster::voters;
-use crate::types::JsonStr;
+use crate::router::params::DRY_RUN;
+use crate::types::{DryRunKeys, JsonStr};
 use crate::{ApiAction, ApiView, ChangeRequest, NotificationTest, OnApplied, left};
 
 /// The same action without its change.
-pub(crate) fn planned(view: &ApiView<'_>, action: ApiAction) -> ApiAction {
+pub(crate) fn planned(view: &ApiView<'_>, request: &Request, action: ApiAction) -> ApiAction {
     match action {
         ApiAction::Change(mut change) if change.instead.is_none() => {
-            change.instead = Some(change.then.finish(response(view, &change)));
+            let mut response = response(view, &change);
+            if request.query.iter().any(|(key, value)| key == DRY_RUN.key && value == "effect")
+                && let Body::Bytes(body) = &mut response.body
+                && body.pop_if(|last| *last == b'}').is_some()
+            {
+                DryRunKeys { effect: Some(effect::of(view, &change)) }.finish_object(body);
+            }
+            change.instead = Some(response);
             ApiAction::Change(change)
         }
         ApiAction::Leave => ApiAction::Now(left(view)),

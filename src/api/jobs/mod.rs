@@ -1,16 +1,17 @@
 //! Routes that read jobs.
 //!
-//! The other routes of a job: `edit` changes it, perhaps as a `dry_run`; `trigger` starts it;
-//! `preview` lists its due times; `why` explains one; `notify` tests its recipients; `versions`
-//! rolls it back; `silence` suspends its notifications until an `expiry`. `definition` reads a job
-//! from a request and `stored` from the state, `locks` checks its lock and `takeover` a change of
-//! its user, and `render` writes it, with its `dependents` and its `state`. `node_files` is no
-//! route: it makes the changes that the files of a node ask for.
+//! The other routes of a job: `edit` changes it, perhaps as a `dry_run` with its `effect`;
+//! `trigger` starts it; `preview` lists its due times; `why` explains one; `notify` tests its
+//! recipients; `versions` rolls it back; `silence` suspends its notifications until an `expiry`.
+//! `definition` reads a job from a request and `stored` from the state, `locks` checks its lock and
+//! `takeover` a change of its user, and `render` writes it, with its `dependents` and its `state`.
+//! `node_files` is no route: it makes the changes that the files of a node ask for.
 
 pub(super) mod definition;
 pub(super) mod dependents;
 pub(super) mod dry_run;
 pub(super) mod edit;
+mod effect;
 pub(super) mod expiry;
 pub(super) mod locks;
 pub(super) mod node_files;

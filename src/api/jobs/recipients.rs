@@ -117,8 +117,14 @@ pub(super) fn undelivered_to(
         let job_name = state.notified_name((subject, to)).unwrap_or_default().to_owned().into();
         let is_of_job = view.job(subject).is_some_and(|job| recipient.is_of_job(&job.spec));
         let stand_in = KnownRecipients::of(view, sees_secrets).stand_in(&recipient, is_of_job);
+        // It may quote what the recipient has responded.
+        let reason = match view.leads {
+            Some(leads) if stand_in.is_none() => leads.delivery_failures.get(&to).cloned(),
+            Some(_) | None => None,
+        };
+        let reason = reason.unwrap_or_default().into();
         let to = stand_in.map_or_else(|| recipient.label(), str::to_owned).into();
-        Some(UndeliveredNotification { job_name, to, since })
+        Some(UndeliveredNotification { job_name, to, since, reason })
     };
     let given_up = state.notifications().given_up().get(&to);
     let given_up = given_up.filter(|one| now < one.until && is_wanted(one.job));

@@ -5,6 +5,7 @@
 
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::format::canonical::disabled_reason;
+use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{JobHealth, RecentRuns, is_node_of, replaced_in_a_row};
 use bellwether_core::store::{Execution, FinalState, Fire, Job, SkipReason};
 
@@ -15,7 +16,7 @@ use crate::runs::history::id_of;
 use crate::runs::outcomes::{self, decisive, node_of, reason_of, unaccounted};
 use crate::runs::render::HistoryEntry;
 use crate::runs::skipped::last_due_time;
-use crate::types::{JobState, JobStateKeys, JobStateName};
+use crate::types::{BlockingRun, JobState, JobStateKeys, JobStateName};
 
 /// How long a run that was missed or lost needs attention, in milliseconds.
 const UNACCOUNTED_MS: i64 = 24 * 3_600_000;
@@ -63,6 +64,7 @@ pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
         states.push(late(view, job, since, &states));
         states.sort_by_key(|it| it.state.known());
     }
+    states.extend(silenced(view, job));
     states
 }
 
@@ -140,8 +142,14 @@ fn kind_of(view: &ApiView<'_>, execution: &Execution) -> (JobStateName, Option<W
 
 fn blocked(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
     let blockage = view.blockage(job, &|node| view.has_failed(node))?;
+    let blocked_by = view.job_or_deleted(blockage.holder).map(|holder| BlockingRun {
+        job_name: holder.name.to_string().into(),
+        id: execution_id(view.state, blockage.run).into(),
+        unknown_since: holder.execution(blockage.run).and_then(|it| unknown_since(view, &it)),
+    });
     Some(JobState {
         state: JobStateName::Blocked.into(),
+        blocked_by,
         since: Some(blockage.since),
         reason: blockage.reason.into(),
         advice: blockage.advice.into(),
@@ -235,6 +243,17 @@ fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
         since,
         until: until.map(Second::wall),
         reason: if note.is_empty() { what.into() } else { format!("{what}: {note}").into() },
+        ..JobState::default()
+    })
+}
+
+fn silenced(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
+    let silence = job.silence_at(view.now.wall)?;
+    Some(JobState {
+        state: JobStateName::Silenced.into(),
+        since: Some(silence.since),
+        until: Some(silence.until),
+        reason: silence.note.clone().into(),
         ..JobState::default()
     })
 }

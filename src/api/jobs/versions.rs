@@ -3,13 +3,16 @@
 //! The versions of a name include those of deleted jobs that had this name. A caller with a scope
 //! sees only the versions that are in the scope.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
 use bellwether_core::audit::changes;
 use bellwether_core::job::format::canonical::masked;
 use bellwether_core::job::{Spec, SpecReader, ValidJob};
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::{Job, Operation, Revision, VERSIONS_MAX, Version};
+use bellwether_core::store::{DELETED_MAX, Job, Operation, Revision, VERSIONS_MAX, Version};
 use bellwether_http::Response;
 
 use super::definition::{known_body, malformed};
@@ -20,8 +23,8 @@ use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::response::etag::check_version;
 use crate::response::paging::Page;
-use crate::router::params::VERSION;
-use crate::types::JobVersion;
+use crate::router::params::{NAME_PART, VERSION};
+use crate::types::{DeletedJob, JobVersion};
 use crate::{
     ApiAction, ApiView, Call, ChangeKey, Handled, JobStyle, OnApplied, StoredJobResponse, conflict,
 };
@@ -48,6 +51,33 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let shown: Vec<JobVersion> = page.cut(order).into_iter().take(SHOWN_MAX).map(item).collect();
     let response = Response::json(200, shown.to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", steps.len().to_string())))
+}
+
+/// Lists the last deleted job of each name that no job has now.
+pub(crate) fn list_deleted(call: &Call<'_>) -> Handled {
+    let view = call.view;
+    let page = Page::limited(call, DELETED_MAX, usize::MAX)?;
+    let part = call.text(&NAME_PART).unwrap_or_default().to_lowercase();
+    let mut by_name = BTreeMap::new();
+    for job in view.state.deleted_jobs() {
+        if let Some(deletion) = job.deletion()
+            && view.scope.contains(job)
+            && view.job_named(&job.name).is_none()
+            && job.name.to_lowercase().contains(&part)
+        {
+            by_name.insert(&job.name, (job, deletion));
+        }
+    }
+    let mut found: Vec<_> = by_name.into_values().collect();
+    found.sort_by_key(|(_, deletion)| Reverse(deletion.index));
+    let shown = page.cut(&found).into_iter().map(|(job, deletion)| DeletedJob {
+        name: job.name.to_string().into(),
+        deleted_at: deletion.until,
+        author: deletion.actor.to_string().into(),
+        version: job.version,
+    });
+    let response = Response::json(200, Vec::from_iter(shown).to_json());
+    Ok(ApiAction::Now(response.header("X-Total-Count", found.len().to_string())))
 }
 
 /// Stores an earlier version as a new one. An existing job stays enabled or disabled as it is.

@@ -25,7 +25,7 @@ use crate::error::{ApiError, ErrorCode};
 use crate::jobs::render;
 use crate::jobs::render::JobStyle;
 use crate::response::group::with_group;
-use crate::types::{DeletedJob, JsonStr};
+use crate::types::{JobName, JsonStr};
 use crate::{ApiView, OnApplied, Scope, WAIT};
 
 /// The request header that contains the key.
@@ -139,7 +139,7 @@ pub(crate) fn repeat(view: &ApiView<'_>, sent: &SentKey, style: JobStyle) -> Opt
         // The job is deleted or has left the scope, so the response has only its name.
         None => {
             let name = JsonStr::from(&*stored.name);
-            DeletedJob { id: name.clone(), name }.to_json()
+            JobName { id: name.clone(), name }.to_json()
         }
     };
     let mut response =

@@ -119,7 +119,10 @@ pub(crate) const CONSISTENT: Param =
     flag(crate::CONSISTENT, "Include every change that was confirmed before the request");
 
 /// Every change may have this.
-pub(crate) const DRY_RUN: Param = flag("dry-run", "Validate and respond, but change nothing");
+pub(crate) const DRY_RUN: Param = flag(
+    "dry-run",
+    "Validate and respond, but change nothing; the value effect adds the key effect",
+);
 
 pub(crate) const START: Param = number("_start", "The first item to show, from 0");
 pub(crate) const END: Param = number("_end", "The item after the last one to show");
@@ -145,6 +148,8 @@ pub(crate) const MEMBER_SORT: Param = sort(&["id", "Name", "Status"]);
 
 pub(crate) const TEXT: Param =
     text("q", "Only jobs with this substring in name or displayname, case-insensitive");
+pub(crate) const NAME_PART: Param =
+    text("q", "Only jobs with this substring in the name, case-insensitive");
 pub(crate) const STATUS: Param = word(
     "status",
     &["untriggered", "running", "success", "failed", "partially_failed", "failing"],

@@ -16,8 +16,8 @@ use super::params::{
     COUNT, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
     ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
     JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT,
-    NAME, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARAMS,
-    PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
+    NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE,
+    PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
     SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, VERSION,
     WAIT,
 };
@@ -32,9 +32,10 @@ use crate::jobs::{edit, notify, preview, silence, trigger, versions, why};
 use crate::runs::{all_jobs, leftovers, output, rerun};
 use crate::status::{lanes, locks, metadata, summary, suspensions, timeline};
 use crate::types::{
-    AllowedMethods, AttentionItem, AuditItem, DueTimeOutcome, Explanation, Health, HeldLock,
-    Identity, JobVersion, JsonStr, Lanes, LeftoverList, MetadataSummary, NodeStatus, NotifyResult,
-    PauseState, RerunPreview, RestoredJob, Summary, Suspension, Timeline, UpcomingJob, VoterList,
+    AllowedMethods, AttentionItem, AuditItem, DeletedJob, DueTimeOutcome, Explanation, Health,
+    HeldLock, Identity, JobVersion, JsonStr, Lanes, LeftoverList, MetadataSummary, NodeStatus,
+    NotifyResult, PauseState, RerunPreview, RestoredJob, Summary, Suspension, Timeline,
+    UpcomingJob, VoterList,
 };
 use crate::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 
@@ -257,6 +258,10 @@ fn control_routes() -> Vec<Route> {
             .does("List the versions of a job, even of a deleted one", Filtered)
             .served_by(Source::Copy)
             .takes(&PAGE),
+        reads("/v1/deleted-jobs", json::<Vec<DeletedJob>>("the jobs"), versions::list_deleted)
+            .does("List the deleted jobs that can be restored, the last deletion first", Filtered)
+            .served_by(Source::Copy)
+            .takes(&[START, END, NAME_PART, OF_USER]),
         controls(Delete, "/v1/jobs/{job}/versions", Role::Write, kept, versions::clear)
             .does("Forget the former versions of a job", Filtered),
         controls(Post, "/v1/jobs/{job}/rollback", Role::Write, ReplyBody::Job, versions::rollback)

@@ -28,7 +28,7 @@ use crate::{ApiAction, ApiView, Call, Handled, conflict};
 pub(crate) const RERUNS_MAX: usize = 100;
 
 /// The end of a message that refuses what `all` allows.
-const USE_ALL: &str = "rerun --all (in the API: ?all) runs it anyway";
+const USE_ALL: &str = "rerun --all runs it anyway";
 
 /// Results of one due time.
 type Results<'a> = Vec<HistoryEntry<'a>>;

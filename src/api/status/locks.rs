@@ -55,6 +55,7 @@ fn object<'a>(
         job: job_of(state, run).map_or("", |job| &job.name).into(),
         run: execution_id(state, run).into(),
         node: node_name(state, run).into(),
+        since: job_of(state, run).and_then(|job| job.execution(run)).map(|it| it.recorded_start()),
     };
     HeldLock {
         name: name.into(),

@@ -6,7 +6,7 @@ use super::*;
 use crate::dashboard::FILES;
 
 /// Largest size of all files together, in bytes.
-const SIZE_MAX_BYTES: usize = 256 * 1024;
+const SIZE_MAX_BYTES: usize = 320 * 1024;
 
 /// The response to a request of somebody without any rights.
 fn ask(text: &str) -> Response {

@@ -51,8 +51,10 @@ fn a_waiting_run_names_the_holder_also_after_its_timeout() {
             "GET /v1/locks",
             concat!(
                 r#"200 | = [{"name":"db","scope":"cluster","node":null,"slots":1,"#,
-                r#""holders":[{"job":"full","run":"6-n1-1","node":"n1"}],"waiting":1,"#,
-                r#""waiters":[{"job":"a","run":"7-n1-1","node":"n1"}]}]"#
+                r#""holders":[{"job":"full","run":"6-n1-1","node":"n1","#,
+                r#""since":"2026-06-01T12:00:00Z"}],"waiting":1,"#,
+                r#""waiters":[{"job":"a","run":"7-n1-1","node":"n1","#,
+                r#""since":"2026-06-01T12:00:00Z"}]}]"#
             ),
         ),
     ]);

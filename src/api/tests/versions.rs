@@ -170,3 +170,17 @@ fn a_caller_deletes_only_versions_that_it_can_see() {
         ("GET /v1/jobs/b/versions", "200 | X-Total-Count: 3 | ~ \"deleted\":true"),
     ]);
 }
+
+#[test]
+fn deleted_jobs_are_listed_until_their_name_is_in_use_again() {
+    let mut world = world();
+    for name in ["b", "Shop", "b"] {
+        world.talk(&[(&put(name, ""), "201"), (&format!("DELETE /v1/jobs/{name}"), "200")]);
+    }
+    world.talk(&[
+        ("GET /v1/deleted-jobs?_end=1", r#"200 | X-Total-Count: 2 | ~ "version":8 | ! Shop"#),
+        ("GET /v1/deleted-jobs?q=sH", "200 | X-Total-Count: 1 | ~ Shop"),
+        ("POST /v1/jobs/Shop/rollback", "200"),
+        ("GET /v1/deleted-jobs", "200 | X-Total-Count: 1 | ! Shop"),
+    ]);
+}

@@ -30,6 +30,19 @@ json_struct! {
         pub changes: Option<Vec<KeyChange>>,
     }
 
+    /// A deleted job that a rollback can create again.
+    pub struct DeletedJob {
+        /// The name of the job.
+        pub name: JsonStr<'static>,
+        /// When it was deleted.
+        #[serde(with = "rfc3339")]
+        pub deleted_at: Wall,
+        /// Who deleted it.
+        pub author: JsonStr<'static>,
+        /// Its last version.
+        pub version: u64,
+    }
+
     /// The due times of a job that have failed or were missed, and have not succeeded since.
     pub struct RerunPlan {
         /// The oldest of them, as many as can be rerun now.
@@ -104,6 +117,9 @@ json_struct! {
         pub run: JsonStr<'a>,
         /// The name of its node.
         pub node: JsonStr<'a>,
+        /// Since when this attempt holds the lock, or waits.
+        #[serde(with = "rfc3339")]
+        pub since: Option<Wall>,
     }
 }
 

@@ -59,7 +59,7 @@ json_struct! {
     }
 
     /// The repeated response to a change of a job that is deleted by now.
-    pub struct DeletedJob<'a> {
+    pub struct JobName<'a> {
         /// The name of the job.
         pub id: JsonStr<'a>,
         /// The same as `id`.

@@ -9,6 +9,7 @@ mod backup;
 mod caller;
 mod cluster;
 mod controls;
+mod effect;
 mod error;
 mod jobs;
 mod keyword;
@@ -25,13 +26,17 @@ pub use cluster::{
     NodeStatus, PauseState, Problem, Readiness, Voter, VoterList,
 };
 pub use controls::{
-    FailedDueTime, HeldLock, JobVersion, LockHolder, RerunPlan, Suspension, SuspensionKind,
+    DeletedJob, FailedDueTime, HeldLock, JobVersion, LockHolder, RerunPlan, Suspension,
+    SuspensionKind,
 };
+pub use effect::{Consequence, ConsequenceKind, DryRunKeys, Effect};
 pub use error::{AllowedMethods, ErrorBody, NestedErrors};
-pub use jobs::{DeletedJob, Explanation, Job, NodeOffset, NotifyResult, Offsets, SchedulePreview};
+pub use jobs::{Explanation, Job, JobName, NodeOffset, NotifyResult, Offsets, SchedulePreview};
 pub use keyword::Keyword;
 pub use leftovers::{LeftoverList, LeftoverRun, UnknownNode};
-pub use outcomes::{DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName};
+pub use outcomes::{
+    BlockingRun, DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName,
+};
 pub use reruns::{Backfill, PastDueTime, RerunPreview};
 pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};
 pub use status::{

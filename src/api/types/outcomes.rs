@@ -30,6 +30,8 @@ keywords! {
         Queued = "queued",
         /// The job is disabled, or the cluster is paused.
         Suspended = "suspended",
+        /// The job sends no notifications.
+        Silenced = "silenced",
         /// None of the others applies.
         Idle = "idle",
     }
@@ -82,13 +84,14 @@ json_struct! {
 
     /// One state that applies to a job.
     pub struct JobState {
-        /// blocked, unknown, failing, lost, missed, late, long, running, queued or suspended.
+        /// blocked, unknown, failing, lost, missed, late, long, running, queued, suspended or
+        /// silenced.
         pub state: Keyword<JobStateName>,
         /// Since when it applies, if that is known.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub since: Option<Wall>,
-        /// When a suspension ends by itself.
+        /// When a suspension or a silence ends by itself.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub until: Option<Wall>,
@@ -119,6 +122,20 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub scheduled_for: Option<Wall>,
+        /// The open run that blocks the job, if the caller may see it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub blocked_by: Option<BlockingRun>,
+    }
+
+    /// A run for whose end a job waits.
+    pub struct BlockingRun {
+        /// The name of its job.
+        pub job_name: JsonStr<'static>,
+        /// The id of the execution.
+        pub id: JsonStr<'static>,
+        /// When its node last responded, if it no longer does.
+        #[serde(with = "rfc3339")]
+        pub unknown_since: Option<Wall>,
     }
 
     /// The keys of a job object with these conclusions. A client gets them only if it names them.

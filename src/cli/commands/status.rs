@@ -185,7 +185,7 @@ fn notification_lines(
     undelivered: &[UndeliveredNotification],
     warnings: &[JsonStr<'_>],
 ) -> String {
-    let about = |UndeliveredNotification { job_name, to, since }: &UndeliveredNotification| {
+    let about = |UndeliveredNotification { job_name, to, since, .. }: &UndeliveredNotification| {
         let (subject, test) = if job_name.is_empty() {
             ("a node".to_owned(), "the log of the leader".to_owned())
         } else {

@@ -22,7 +22,9 @@ pub struct Blockage {
     pub node: String,
     /// The job of the run on that node.
     pub holder: JobId,
-    /// When that run was claimed.
+    /// That run.
+    pub run: RunId,
+    /// When it was claimed.
     pub since: Wall,
     /// The cause, as a clause.
     pub reason: String,
@@ -67,7 +69,7 @@ impl Blockage {
         let to_forget = if holder.facts.per_node { None } else { Some(run) };
         let advice = advice(state, run.node, to_forget);
         let reason = format!("{reason}, which {}", state.impairment_of_stuck(run.node).predicate());
-        Self { node, holder: holder.id, since: execution.claimed, reason, advice }
+        Self { node, holder: holder.id, run, since: execution.claimed, reason, advice }
     }
 
     /// The first waiting run of `job` is blocked if all holders of its lock are on failed nodes.
@@ -82,7 +84,7 @@ impl Blockage {
         let since = state.fire(holder, run.group)?.claimed;
         let what = state.impairment_of_stuck(run.node).predicate();
         let reason = format!("its lock {lock} is held on {node}, which {what}");
-        Some(Self { node, holder, since, reason, advice: advice(state, run.node, Some(run)) })
+        Some(Self { node, holder, run, since, reason, advice: advice(state, run.node, Some(run)) })
     }
 }
 

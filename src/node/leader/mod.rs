@@ -156,6 +156,7 @@ impl Leader {
                 dispatch: &self.dispatch,
                 sessions: &self.sessions,
                 invalid_files: &self.files.invalid,
+                delivery_failures: &self.notifier.failures,
             },
             metrics: &mut self.metrics,
             notifications: self.notifier.outbox.counts,
@@ -336,6 +337,7 @@ impl Leader {
             dispatch: &self.dispatch,
             sessions: &self.sessions,
             invalid_files: &self.files.invalid,
+            delivery_failures: &self.notifier.failures,
         }
     }
 

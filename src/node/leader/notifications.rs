@@ -1,12 +1,12 @@
 //! Tells people what has happened to jobs and nodes: appends what the notifications decide, and has
 //! the launcher start the processes that deliver messages.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bellwether_api::Quorum;
 use bellwether_base::exec::order::{LauncherCommand, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES};
-use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::ident::{Index, NodeId, RecipientId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::store::{
@@ -55,6 +55,8 @@ pub(super) struct ClusterHealth {
 pub(super) struct Notifier {
     watch: Watch,
     pub(super) outbox: Outbox,
+    /// Why the last attempt has failed, for the recipients that still lack a notification.
+    pub(super) failures: BTreeMap<RecipientId, String>,
     /// The record about notifications that is not applied yet, and the messages that it settles.
     /// The next one is decided after it, because it says what recipients know.
     pending: Option<(Index, Vec<SettledNotifications>)>,
@@ -71,6 +73,7 @@ impl Notifier {
         Self {
             watch: Watch::new(view.state(), &view.local.settings.notifications.rules),
             outbox: Outbox::default(),
+            failures: BTreeMap::new(),
             pending: None,
             nodes_at: view.now.mono,
             next_beat: view.now.mono,
@@ -272,7 +275,7 @@ impl Leader {
     fn take_results(&mut self, cx: &mut Context<'_>) {
         let node = cx.local.me();
         let now = cx.now.mono;
-        for (_, message) in self.notifier.outbox.messages() {
+        for (to, message) in self.notifier.outbox.messages() {
             let DeliveryStep::Runs(instance, late_at) = message.step() else { continue };
             let run = message.run(node);
             let is_gone =
@@ -302,10 +305,17 @@ impl Leader {
             let is_first = message.attempt == 1;
             let goes_on = message.attempted(result.is_ok(), now);
             let Err(reason) = result else {
+                self.notifier.failures.remove(&to);
                 message.deferred = take_caveat(cx, run, &message.recipient);
                 continue;
             };
             cx.runner.deliveries_mut().forget(run, cx.effects);
+            let known = cx.view().state().notifications();
+            if self.notifier.failures.insert(to, reason.clone()).is_none() {
+                self.notifier.failures.retain(|id, _| {
+                    known.waiting(*id).next().is_some() || known.given_up().contains_key(id)
+                });
+            }
             let fields = vec![("to", message.recipient.label()), ("reason", reason)];
             if is_rejected && message.reject() {
                 cx.effects.log(Level::Warn, "a webhook rejected a notification", fields);

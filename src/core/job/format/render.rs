@@ -78,6 +78,9 @@ json_struct! {
         /// Since when it has been waiting.
         #[serde(with = "rfc3339")]
         pub since: Wall,
+        /// Why the last attempt of the leader has failed, if the caller may know the recipient.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub reason: JsonStr<'static>,
     }
 
     /// The counts and the latest outcomes of a job's runs.

@@ -190,9 +190,17 @@ impl State {
             || check_chain(&put.name, &parent_of, &mut BTreeSet::new()).is_ok()
     }
 
-    /// Adds a pending fire to each child of `parent`, after all targets of a parent's fire have
-    /// succeeded. `end` is the record that ended the last of them. Children that are disabled, not
-    /// started yet or expired get none. While the cluster is paused, no child gets one.
+    /// Whether a success of its parent at `wall` starts `child`. It does not if the child is
+    /// disabled, not started yet or expired, or if the cluster is paused.
+    pub fn follows_parent(&self, child: &Job, wall: Wall) -> bool {
+        let now = wall.second();
+        let starts = child.timing.starts.is_none_or(|starts| starts <= now);
+        let expired = child.timing.expires.is_some_and(|expires| expires < now);
+        self.paused.is_none() && !child.facts.disabled && starts && !expired
+    }
+
+    /// Adds a pending fire to each child that follows `parent`, after all targets of a parent's
+    /// fire have succeeded. `end` is the record that ended the last of them.
     pub(in crate::store) fn follow(
         &mut self,
         parent: &str,
@@ -200,16 +208,10 @@ impl State {
         end: Index,
         wall: Wall,
     ) {
-        if self.paused.is_some() {
-            return;
-        }
         let Some(children) = self.chains.children.get(parent).cloned() else { return };
         for id in children {
-            let now = wall.second();
             let Some(job) = self.jobs.get(&id) else { continue };
-            let starts = job.timing.starts.is_none_or(|starts| starts <= now);
-            let expired = job.timing.expires.is_some_and(|expires| expires < now);
-            if job.facts.disabled || !starts || expired {
+            if !self.follows_parent(job, wall) {
                 continue;
             }
             if self.chains.owed.get(&id).is_none_or(|owed| owed.len() < CHAINED_MAX) {

@@ -20,7 +20,7 @@ use crate::job::format::canonical::disabled_reason;
 /// forgotten when its runs have ended.
 pub const DELETED_MAX: usize = 1_000;
 /// How many ended fires of a deleted job are kept at most.
-const DELETED_KEEP: u16 = 10;
+pub const DELETED_KEEP: u16 = 10;
 /// Maximum length of the note in a revision, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
 

@@ -85,6 +85,21 @@ impl Job {
         self.open_fires().filter(|fire| fire.is_rerun())
     }
 
+    /// The queued and the other runs that a fire on `nodes` replaces, unless it is a rerun. `own`
+    /// is its group, if it has one yet.
+    pub fn replaced_runs(&self, own: Option<Index>, nodes: &[NodeId]) -> (Vec<RunId>, Vec<RunId>) {
+        if self.facts.overlap != Overlap::Replace {
+            return (Vec::new(), Vec::new());
+        }
+        let places: BTreeSet<Place> = nodes.iter().map(|&node| self.facts.place(node)).collect();
+        let is_replaced =
+            |run: &RunId| Some(run.group) != own && places.contains(&self.facts.place(run.node));
+        // In this order, no run that is to end gets the place of another one.
+        let queued = self.skippable_runs(Queue::Job).chain(self.skippable_runs(Queue::Lock));
+        let active = self.open_fires().filter(|fire| !fire.is_rerun()).flat_map(Fire::active_runs);
+        (queued.filter(is_replaced).collect(), active.filter(is_replaced).collect())
+    }
+
     /// The queued runs whose place is free, in order of claim. If only the end of a run on the node
     /// `freed` can have caused that, the other nodes of a job that runs on each are not searched.
     fn next_runs(&self, freed: Option<NodeId>) -> Vec<RunId> {
@@ -304,17 +319,8 @@ impl State {
         index: Index,
         wall: Wall,
     ) {
-        let Some(job) = self.job(id).filter(|job| job.facts.overlap == Overlap::Replace) else {
-            return;
-        };
-        let places: BTreeSet<Place> = nodes.iter().map(|&node| job.facts.place(node)).collect();
-        let is_replaced =
-            |run: &RunId| run.group != group && places.contains(&job.facts.place(run.node));
-        // In this order, no run that is to end gets the place of another one.
-        let queued = job.skippable_runs(Queue::Job).chain(job.skippable_runs(Queue::Lock));
-        let queued = queued.filter(is_replaced).collect();
-        let fires = job.open_fires().filter(|fire| !fire.is_rerun());
-        let active: Vec<RunId> = fires.flat_map(Fire::active_runs).filter(is_replaced).collect();
+        let Some(job) = self.job(id) else { return };
+        let (queued, active) = job.replaced_runs(Some(group), nodes);
         self.end_queued(queued, (FinalState::Skipped, Reason::Overlap), index, wall);
         for run in active {
             if self.owed.contains_key(&run) {

@@ -252,6 +252,14 @@ impl State {
         Some((name, used.rivals(*place).map(|(_, holder, _)| holder)))
     }
 
+    /// The name of the lock that `run` holds, and the runs that wait for it.
+    pub fn held_lock(&self, run: RunId) -> Option<(&str, impl Iterator<Item = RunId>)> {
+        let (name, place) = self.locks.runs.get(&run)?;
+        let used =
+            self.locks.used.get(name).filter(|it| it.holders.contains_key(&(*place, run)))?;
+        Some((name, used.waiters(*place)))
+    }
+
     /// The jobs that have the lock `name`.
     pub fn jobs_with_lock(&self, name: &Rc<str>) -> impl Iterator<Item = &Job> {
         let first = Lock { name: Rc::clone(name), slots: 0, scope: LockScope::Cluster };

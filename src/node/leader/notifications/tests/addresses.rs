@@ -42,6 +42,14 @@ impl Office {
         );
         all.iter().map(|one| format!("{} {}", one.job_name, one.to)).collect()
     }
+
+    /// The reason of the first of them, for a caller who may see `secrets`, or not.
+    fn failure(&self, secrets: bool) -> String {
+        let leads = self.node.leader.as_ref().map(|leader| leader.view());
+        let view = self.node.requests.api_view(self.node.view(), leads);
+        let all = bellwether_api::undelivered(&view, 1, bellwether_api::JobStyle { secrets });
+        all[0].reason.to_string()
+    }
 }
 
 fn addresses(sent: &Sent) -> Vec<&str> {
@@ -177,6 +185,8 @@ fn a_notification_that_was_given_up_is_shown_until_a_delivery_or_for_a_day() {
         office.wait(2);
         assert_eq!(office.node.state().notifications().recipients().count(), 0);
         assert_eq!(office.undelivered(), ["a tell"]);
+        assert_eq!(office.failure(true), "it exited with status 1");
+        assert_eq!(office.failure(false), "", "the reason may quote a secret program");
         office.accepts = |_| true;
         if works_again {
             office.run("b", Failed);

@@ -1,0 +1,217 @@
+//! Says what a record would do to the present state.
+//!
+//! Dry runs have this, so the dialogs of the dashboard and `--dry-run` show the same. It lists only
+//! what is wide or cannot be undone: a change without a consequence needs no confirmation.
+
+use std::collections::BTreeSet;
+
+use bellwether_base::english::counted;
+use bellwether_base::ident::{NodeId, RunId};
+use bellwether_base::text::abridged;
+use bellwether_core::audit::changes;
+use bellwether_core::run::launch::node_name;
+use bellwether_core::store::{
+    Claim, DELETED_KEEP, FinalState, FireTrigger, Job, Operation, Record, Servers,
+};
+
+use crate::cluster::voters::name_of;
+use crate::runs::contact::unknown_since;
+use crate::runs::holders::{HIDDEN, job_of};
+use crate::types::{Consequence, ConsequenceKind as Kind, Effect};
+use crate::{ApiView, ChangeRequest};
+
+/// Most jobs or nodes that one consequence names.
+const NAMED_MAX: usize = 10;
+/// Most jobs below a job that are examined.
+const DESCENDANTS_MAX: usize = 1_000;
+
+/// What `change` would do.
+pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
+    let mut effect = Effect::default();
+    let stored = change.lock.job(view.state);
+    if let Some(put) = change.record.job_put() {
+        effect.changes = changes(stored.map_or(&[], |job| &job.spec), &put.spec);
+    }
+    match (&change.record, stored) {
+        (Record::Claim(claim), Some(job)) => effect.start(view, job, claim),
+        (Record::JobDelete { kill, .. }, Some(job)) => effect.delete(job, *kill),
+        (Record::Finished(finished), _) => effect.give_up(view, &[finished.run]),
+        (Record::Config(servers), _) => effect.change_voters(view, servers),
+        (Record::Operation(Operation::Kill(run)), _) => effect.kill(view, *run),
+        (Record::Operation(Operation::Remove(node)), _) => {
+            let open = view.state.open_runs().map(|(run, _)| run);
+            effect.give_up(view, &Vec::from_iter(open.filter(|run| run.node == *node)));
+        }
+        (Record::Operation(Operation::Pause(_) | Operation::PauseUntil(..)), _) => {
+            effect.pause(view);
+        }
+        _ => {}
+    }
+    effect
+}
+
+impl Effect {
+    fn add(&mut self, kind: Kind, text: impl Into<String>) {
+        self.consequences.push(Consequence { kind: kind.into(), text: text.into().into() });
+    }
+
+    fn start(&mut self, view: &ApiView<'_>, job: &Job, claim: &Claim) {
+        // A rerun has a drained node only to record it as missed.
+        let mut nodes = claim.targets.clone();
+        nodes.retain(|node| !view.state.is_drained(*node));
+        if claim.trigger == FireTrigger::Rerun {
+            self.repeat(view, job, claim);
+        } else {
+            let (queued, active) = job.replaced_runs(None, &claim.targets);
+            self.count_runs(queued.len() + active.len(), "open run", "will be replaced");
+        }
+        if job.facts.disabled {
+            self.add(Kind::Disabled, "it runs although it is disabled");
+        }
+        if nodes.len() > 1 {
+            let count = nodes.len();
+            let text = if job.facts.per_node {
+                format!("it runs on {count} nodes: {}", node_names(view, &nodes))
+            } else {
+                // The choice of nodes may be another one next time.
+                format!("it runs on {count} nodes")
+            };
+            self.add(Kind::Nodes, text);
+        }
+        if let Some(names) = followers(view, job) {
+            self.add(Kind::Children, format!("its success also starts {names}"));
+        }
+    }
+
+    fn repeat(&mut self, view: &ApiView<'_>, job: &Job, claim: &Claim) {
+        for (end, what) in [
+            (FinalState::Succeeded, "has already succeeded"),
+            (FinalState::Lost, "was lost, and may have succeeded,"),
+        ] {
+            let mut nodes = BTreeSet::new();
+            for due in job.ended_due_times().filter(|due| Some(due.at) == claim.due) {
+                for (execution, ending) in due.results() {
+                    let is_repeated =
+                        claim.targets.contains(&execution.run.node) || due.outcome() == Some(end);
+                    if ending.end == end && is_repeated {
+                        nodes.insert(node_name(view.state, execution.id()));
+                    }
+                }
+            }
+            if !nodes.is_empty() {
+                let nodes = abridged(&Vec::from_iter(nodes), NAMED_MAX);
+                self.add(Kind::Repeat, format!("this due time {what} on {nodes}"));
+            }
+        }
+    }
+
+    fn delete(&mut self, job: &Job, kill: bool) {
+        let queued = job.queued_runs().count();
+        let fate = if kill { "will be killed" } else { "will continue" };
+        self.count_runs(job.open_runs().count() - queued, "open run", fate);
+        self.count_runs(queued + job.owed_retries().count(), "queued run", "will not start");
+        let ended = job.executions().filter(|it| !it.run.is_open()).count();
+        if ended > 0 {
+            let runs = counted(ended, "run");
+            let text = format!(
+                "a restored job will lack the history of {runs}; at most the last {DELETED_KEEP} \
+                 due times stay in the list of all runs"
+            );
+            self.add(Kind::History, text);
+        }
+    }
+
+    fn kill(&mut self, view: &ApiView<'_>, run: RunId) {
+        let node = node_name(view.state, run);
+        let text = match job_of(view.state, run).and_then(|job| job.execution(run)) {
+            Some(open) if open.run.is_queued() => "the run will not start".to_owned(),
+            Some(open) if unknown_since(view, &open).is_some() => {
+                format!("the run stays open until {node} responds again, or it is forgotten")
+            }
+            Some(_) => format!("the run on {node} will be terminated, and not retried"),
+            None => "the run will not continue, and not be retried".to_owned(),
+        };
+        self.add(Kind::OpenRuns, text);
+    }
+
+    fn give_up(&mut self, view: &ApiView<'_>, runs: &[RunId]) {
+        let (queued, started): (Vec<RunId>, Vec<RunId>) =
+            runs.iter().partition(|run| view.state.queue_of(**run).is_some());
+        if !started.is_empty() {
+            let jobs = job_names(view, started.iter().copied());
+            let fate = format!("of {jobs} will be given up, but may still be running");
+            self.count_runs(started.len(), "run", &fate);
+        }
+        self.count_runs(queued.len(), "queued run", "will not start there");
+        for (lock, waiters) in
+            runs.iter().filter_map(|run| view.state.held_lock(*run)).take(NAMED_MAX)
+        {
+            let mut text = format!("the lock {lock} becomes free");
+            let waiting = job_names(view, waiters);
+            if !waiting.is_empty() {
+                text += &format!(" for {waiting}");
+            }
+            self.add(Kind::Lock, text);
+        }
+    }
+
+    fn pause(&mut self, view: &ApiView<'_>) {
+        let jobs = counted(view.state.jobs().len(), "job");
+        let text = format!("this suspends {jobs}; due times within the pause are not caught up");
+        self.add(Kind::Schedules, text);
+        let started = view.state.open_runs().filter(|(run, _)| view.state.queue_of(*run).is_none());
+        self.count_runs(started.count(), "open run", "will continue");
+    }
+
+    fn change_voters(&mut self, view: &ApiView<'_>, servers: &Servers) {
+        let names = node_names(view, &servers.wanted);
+        self.add(Kind::Voters, format!("the voters will be {names}"));
+    }
+
+    fn count_runs(&mut self, count: usize, noun: &str, fate: &str) {
+        if count > 0 {
+            self.add(Kind::OpenRuns, format!("{} {fate}", counted(count, noun)));
+        }
+    }
+}
+
+/// The jobs that a success of `job` starts, and those after them; `None` if there are none.
+fn followers(view: &ApiView<'_>, job: &Job) -> Option<String> {
+    let mut names: Vec<&str> = Vec::new();
+    let mut parents = vec![job];
+    let mut examined = 0;
+    while let Some(parent) = parents.pop() {
+        for child in view.state.children(&parent.name) {
+            examined += 1;
+            if examined > DESCENDANTS_MAX {
+                names.truncate(NAMED_MAX);
+                names.push("many other jobs, if they are enabled");
+                return Some(names.join(", "));
+            }
+            if !view.state.follows_parent(child, view.now.wall) {
+                continue;
+            }
+            if view.scope.contains(child) {
+                names.push(&child.name);
+                parents.push(child);
+            } else if !names.contains(&HIDDEN) {
+                names.push(HIDDEN);
+            }
+        }
+    }
+    if names.is_empty() { None } else { Some(abridged(&names, NAMED_MAX)) }
+}
+
+fn job_names(view: &ApiView<'_>, runs: impl Iterator<Item = RunId>) -> String {
+    let mut names = BTreeSet::new();
+    for job in runs.filter_map(|run| job_of(view.state, run)) {
+        names.insert(if view.scope.contains(job) { &*job.name } else { HIDDEN });
+    }
+    abridged(&Vec::from_iter(names), NAMED_MAX)
+}
+
+fn node_names(view: &ApiView<'_>, nodes: &[NodeId]) -> String {
+    let mut names: Vec<String> = nodes.iter().map(|node| name_of(view, *node)).collect();
+    names.sort_unstable();
+    abridged(&names, NAMED_MAX)
+}

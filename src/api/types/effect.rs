@@ -1,0 +1,55 @@
+//! What a change would do, for the person who is to confirm it.
+
+use bellwether_core::audit::KeyChange;
+use bellwether_core::json::object::json_struct;
+
+use super::keyword::keywords;
+use super::{JsonStr, Keyword};
+
+json_struct! {
+    /// What `dry-run=effect` adds to the response.
+    pub struct DryRunKeys {
+        /// What the change would do. It is missing if no record would be written.
+        pub effect: Option<Effect>,
+    }
+
+    /// What a change would do.
+    pub struct Effect {
+        /// What reaches further than the request says, or cannot be undone.
+        pub consequences: Vec<Consequence>,
+        /// How the definition of the job would change, with secrets masked.
+        pub changes: Vec<KeyChange>,
+    }
+
+    /// One consequence of a change.
+    pub struct Consequence {
+        /// What it is about.
+        pub kind: Keyword<ConsequenceKind>,
+        /// The same for people, as a clause.
+        pub text: JsonStr<'static>,
+    }
+}
+
+keywords! {
+    /// What a consequence is about.
+    pub enum ConsequenceKind {
+        /// Work that has succeeded, or may have, is done again.
+        Repeat = "repeat",
+        /// The job runs although it is disabled.
+        Disabled = "disabled",
+        /// The job runs on several nodes.
+        Nodes = "nodes",
+        /// Other jobs follow.
+        Children = "children",
+        /// Open runs end, or continue.
+        OpenRuns = "open_runs",
+        /// A lock becomes free.
+        Lock = "lock",
+        /// Ended runs are forgotten.
+        History = "history",
+        /// Due times do not run.
+        Schedules = "schedules",
+        /// The voters change.
+        Voters = "voters",
+    }
+}
