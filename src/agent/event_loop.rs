@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use log::{error, warn};
 use mio::event::Event;
+use mio::net::TcpListener;
 use mio::{Events, Poll, Token};
 
 use bellwether_base::exec::order::LauncherEvent;
@@ -77,8 +78,9 @@ const FLUSH_WAIT: Duration = Duration::from_secs(2);
 pub(super) enum AgentExit {
     /// The process is to end with this code.
     Exit(ExitCode),
-    /// The agent is to start again in this directory, as a member of a cluster.
-    Begin(Dir, File, Beginning),
+    /// The agent is to start again in this directory, as a member of a cluster. Its TCP listeners
+    /// stay open, because another process could take their ports in the meantime.
+    Begin(Dir, File, Beginning, Vec<TcpListener>),
 }
 
 /// A running agent.
@@ -163,11 +165,13 @@ impl Agent<'_> {
             self.turn();
         }
         self.audit_stop();
-        let Self { disk, audit, dir, lock, peers, failed, .. } = self;
+        let Self { disk, audit, dir, lock, peers, failed, listeners, poll, .. } = self;
         // After this, nothing writes to the directory.
         drop((disk, audit));
         match peers.and_then(|peers| peers.beginning) {
-            Some(beginning) if !failed => AgentExit::Begin(dir, lock, beginning),
+            Some(beginning) if !failed => {
+                AgentExit::Begin(dir, lock, beginning, super::startup::keep_ports(listeners, &poll))
+            }
             Some(_) | None => {
                 AgentExit::Exit(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
             }

@@ -191,16 +191,18 @@ fn run_until_the_end(
     changed: ChangedSettings<'_>,
 ) -> Result<ExitCode, StartupError> {
     let mut opened = None;
+    let mut ports = Vec::new();
     loop {
         let is_first = opened.is_none();
-        let agent = event_loop::Agent::start(&mut settings, opened, changed)?;
+        let agent = event_loop::Agent::start(&mut settings, opened, ports, changed)?;
         if is_first {
             agent.audit_start(&settings);
         }
         journald::start(&settings.node_name);
         match agent.run() {
             AgentExit::Exit(code) => return Ok(code),
-            AgentExit::Begin(dir, lock, beginning) => {
+            AgentExit::Begin(dir, lock, beginning, kept) => {
+                ports = kept;
                 let (what, cluster) = match &beginning {
                     Beginning::Founded(genesis) => ("founded a cluster", genesis.cluster),
                     Beginning::Joined(cluster) => ("joined a cluster", *cluster),

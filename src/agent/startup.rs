@@ -246,14 +246,29 @@ fn randoms() -> io::Result<Randoms> {
     Ok(Randoms { seed: random::u64()?, salt: random::u64()?, cookies, cluster })
 }
 
-/// Opens every listener and registers it. Writes ports that the system has chosen into `settings`.
+/// Takes the TCP listeners out of `poll`, for the next call of [`listen`].
+pub(super) fn keep_ports(listeners: Vec<Listener>, poll: &Poll) -> Vec<TcpListener> {
+    let mut ports = Vec::new();
+    for listener in listeners {
+        if let Listener::Tcp(mut port) = listener {
+            // If this fails, the registration ends with `poll`.
+            let _ = poll.registry().deregister(&mut port);
+            ports.push(port);
+        }
+    }
+    ports
+}
+
+/// Opens every listener that is not among `ports` yet, and registers all. Writes ports that the
+/// system has chosen into `settings`.
 pub(super) fn listen(
     settings: &mut AgentSettings,
+    ports: Vec<TcpListener>,
     dir: &Dir,
     poll: &Poll,
 ) -> Result<Vec<Listener>, StartupError> {
-    let mut listeners = Vec::new();
-    for address in &mut settings.http_addrs {
+    let mut listeners: Vec<Listener> = ports.into_iter().map(Listener::Tcp).collect();
+    for address in settings.http_addrs.iter_mut().skip(listeners.len()) {
         let failed = |error: io::Error| StartupError::of(format!("listen on {address}"), &error);
         let listener = TcpListener::bind(*address).map_err(failed)?;
         *address = listener.local_addr().map_err(failed)?;

@@ -333,6 +333,32 @@ fn a_node_with_another_key_is_refused_and_both_nodes_log_the_reason() {
     stranger.post("/v1/jobs", json!({"name": "a", "schedule": "@manually"})).expect(503);
 }
 
+#[test]
+fn a_node_does_not_give_up_its_port_when_it_becomes_a_member() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let key = home.path().join("key");
+    make_key(PROGRAM.as_ref(), &key);
+    let net = Net::draw();
+    let start = |number| net.node(Agent::builder().flag("--bootstrap-expect", "2"), number, &key);
+    let mut first = start(1).launch();
+    first.wait_until_listening();
+    let before = listener_inode(&first);
+    let _second = start(2).launch();
+    first.wait_until_ready_again();
+    assert_eq!(listener_inode(&first), before);
+}
+
+/// The inode of the socket on which the API of `agent` listens, see proc_net(5).
+fn listener_inode(agent: &Agent) -> String {
+    let listens = format!("0100007F:{:04X} 00000000:0000 0A", agent.address().port());
+    // The kernel may skip a line while other sockets come and go.
+    wait_until(DEADLINE, "the listener is in the table", || {
+        let table = std::fs::read_to_string("/proc/net/tcp").expect("Linux");
+        let line = table.lines().find(|line| line.contains(&listens))?;
+        line.split_whitespace().nth(9).map(str::to_owned)
+    })
+}
+
 /// The samples of the metric `name`, without the name.
 fn samples(agent: &Agent, path: &str, name: &str) -> Vec<String> {
     let reply = agent.get(path);

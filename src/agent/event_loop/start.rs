@@ -6,6 +6,7 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use mio::net::TcpListener;
 use mio::unix::SourceFd;
 use mio::{Interest, Poll, Token, Waker};
 
@@ -55,6 +56,7 @@ impl<'a> Agent<'a> {
     pub(in crate::agent) fn start(
         settings: &mut AgentSettings,
         opened: Option<OpenDirectory>,
+        ports: Vec<TcpListener>,
         changed_settings: ChangedSettings<'a>,
     ) -> Result<Self, StartupError> {
         let (signals, files_max) = prepare_process()?;
@@ -64,7 +66,7 @@ impl<'a> Agent<'a> {
         let opened = startup::directory(settings, opened)?;
         let conns = connections(settings, tls, files_max, &waker);
         let accounts = SocketAccounts::start(&settings.guests.of_socket, &waker);
-        let listeners = startup::listen(settings, &opened.dir, &poll)?;
+        let listeners = startup::listen(settings, ports, &opened.dir, &poll)?;
         let now = clock::now();
         let mut peers = startup::peers(settings, &opened, poll.registry(), now)?;
         let alarm = watch_signals_and_clock(&poll, &signals)?;
