@@ -4,6 +4,8 @@ const TIMEOUT_MS = 30_000;
 const CACHED_MAX = 60;
 // The Date header has whole seconds, so smaller differences between the clocks mean nothing.
 const CLOCK_TOLERANCE_MS = 1_500;
+// A proxy may serve several clusters below one origin.
+const REMEMBERED_TOKEN = `token ${location.pathname.replace(/index.html$/, "")}`;
 
 // The last response to each request, with its entity tag.
 const cache = new Map();
@@ -16,15 +18,26 @@ let serverAheadMs = 0;
 export const now = () => Date.now() + serverAheadMs;
 
 /**
- * The token is kept for this tab only, and is never a part of a URL that is sent.
+ * The token is never a part of a URL that is sent.
  * @returns {string | undefined}
  */
-export const token = () => sessionStorage.token;
+export const token = () => sessionStorage.token ?? localStorage[REMEMBERED_TOKEN];
 
-/** @param {string} value */
-export function setToken(value) {
-  sessionStorage.token = value;
+/**
+ * @param {string} value
+ * @param {boolean} [isRemembered] whether all tabs use it, also after the browser was closed
+ */
+export function setToken(value, isRemembered) {
+  sessionStorage.removeItem("token");
+  if (isRemembered) localStorage[REMEMBERED_TOKEN] = value;
+  else sessionStorage.token = value;
   cache.clear();
+}
+
+/** Removes the token, and all else that this tab has stored. */
+export function forgetToken() {
+  localStorage.removeItem(REMEMBERED_TOKEN);
+  sessionStorage.clear();
 }
 
 /**
@@ -39,8 +52,11 @@ export async function request(method, path, options) {
   const response = await exchange(method, `../v1${path}`, options);
   if (response.ok || response.status === 304) return response;
   const { error, ...details } = await response.json().catch(() => ({}));
-  const message = error || `The request failed with status ${response.status}.`;
-  throw failure(response.status, message[0].toUpperCase() + message.slice(1), details);
+  const message = error ? forPeople(error, details)
+    : `The request failed with status ${response.status}.`;
+  // The first word may be a name such as web1.
+  const capitalized = message.replace(/^[a-z](?=[a-z]*[ :])/, (first) => first.toUpperCase());
+  throw failure(response.status, capitalized, details);
 }
 
 /**
@@ -132,6 +148,14 @@ async function exchange(method, url, { body, headers, signal, timeout = TIMEOUT_
   const aheadMs = Date.parse(response.headers.get("Date")) - Date.now();
   if (Math.abs(aheadMs - serverAheadMs) > CLOCK_TOLERANCE_MS) serverAheadMs = aheadMs;
   return response;
+}
+
+// The whole message is for programmers, and may name parameters and header fields.
+function forPeople(error, { code, detail = error, parameter, remedy }) {
+  if (code === "version_mismatch") return "the job was changed in the meantime";
+  if (code === "outcome_unknown") return "the cluster has not confirmed the change in time";
+  if (parameter === "at" && detail !== error) return `the time ${detail}`;
+  return remedy ? detail : error;
 }
 
 const failure = (status, message, details) =>

@@ -3,10 +3,9 @@
 import { brokenOff, query, request } from "./api.js";
 import { differences } from "./changes.js";
 import { choices, form, h, input, joined, select, table } from "./dom.js";
-import { options } from "./job-actions.js";
 import { periodFields } from "./runs.js";
 import { mark } from "./states.js";
-import { count, full, jobLink, ownZone, time, words } from "./text.js";
+import { count, full, jobLink, options, ownZone, time, words } from "./text.js";
 
 const PAGE_SIZE = 50;
 /** One request searches only a part of the log. A page makes at most so many. */

@@ -1,16 +1,16 @@
 // The cluster: its nodes and voters, what runs where, held locks, and what is suspended.
 
-import { action, send } from "./actions.js";
-import { get, getOptional, getRuns, path, query } from "./api.js";
-import { card, form, h, input, joined, table, unseen } from "./dom.js";
+import { get, getOptional, getRuns, query } from "./api.js";
+import { drainButton, pauseButton, removeButton } from "./cluster-actions.js";
+import { card, h, joined, table, unseen } from "./dom.js";
 import { healthLine, nodeProblems, readHealth } from "./health.js";
-import { durationMenu, options } from "./job-actions.js";
-import { pages } from "./jobs.js";
+import { forgetButton } from "./job-actions.js";
 import { background } from "./page.js";
+import { pages } from "./pages.js";
 import { mayForAll } from "./roles.js";
 import { stateOf } from "./run-table.js";
 import { OPEN_STATES, banner, mark } from "./states.js";
-import { count, jobLink, quote, runPath, sentence, time, words } from "./text.js";
+import { count, jobLink, runPath, sentence, time, words } from "./text.js";
 
 const PAGE_SIZE = 50;
 const OPEN_RUNS_MAX = 200;
@@ -55,9 +55,10 @@ export function clusterView({ start }) {
       card("Nodes", null, nodeTable(nodes.slice(first, first + PAGE_SIZE), health.voters, runs)),
       nodes.length > PAGE_SIZE
         && pages(nodes.length, first, PAGE_SIZE, "node", (page) => `#/nodes${query(page)}`),
-      locks && lockCard(locks),
+      locks && lockCard(locks, runs),
       suspensions.value?.length > 0 && suspensionCard(suspensions.value),
-      mayForAll("write") && pauseCard(agent.paused === "true"),
+      mayForAll("write") && agent.paused !== "true"
+        && card("Schedules", null, h("div.card-body", pauseButton())),
     ],
   };
 }
@@ -74,7 +75,7 @@ const nodeTable = (nodes, voters, runs) => table(
     tagsOf(node),
     time(node.last_seen),
     [h("span.whole", node.version), node.tzdata && h("small.below", `tzdata ${node.tzdata}`)],
-    mayForAll("admin") && nodeActions(node, voteOf(node, voters) === "voter"),
+    h("div.tools", drainButton(node), removeButton(node, voteOf(node, voters) === "voter")),
   ]));
 
 function stateOfNode({ statusText: status, drained, condition }) {
@@ -112,41 +113,29 @@ function tagsOf({ Tags: tags }) {
   ];
 }
 
-function nodeActions({ Name: name, statusText: status, drained }, isVoter) {
-  const verb = drained ? "undrain" : "drain";
-  return h("div.tools",
-    status !== "left" && action(drained ? "Undrain" : "Drain", {
-      path: path("members", name, verb),
-      command: `bellwether node ${verb} ${name}`,
-      done: `${name} gets ${drained ? "new runs again" : "no new runs"}.`,
-    }),
-    status === "failed" && isVoter && action("Remove vote", {
-      method: "DELETE",
-      path: path("voters", name),
-      command: `bellwether voters remove ${name}`,
-      done: `${name} is being removed from the voters.`,
-    }, { question: `Remove ${name} from the voters?` }),
-    status === "failed" && !isVoter && action("Remove", {
-      method: "DELETE",
-      path: path("members", name),
-      command: `bellwether node remove ${name}`,
-      done: `${name} is removed.`,
-    }, { question: `Remove ${name} permanently?` }));
+const lockCard = (locks, runs) => card("Held locks", null, locks.length
+  ? table(["Lock", "Scope", "Slots in use", "Held by", "Since", "Waiting", unseen("Actions")],
+    locks.map((lock) => [
+      `${lock.name} ${lock.node}`,
+      h("span.name", lock.name),
+      lock.node ? `node ${lock.node}` : lock.scope,
+      `${lock.holders.length} of ${lock.slots}`,
+      someOf(lock.holders, lock.holders.length),
+      time(lock.holders[0].since),
+      lock.waiting ? someOf(lock.waiters ?? [], lock.waiting) : h("span.off", "none"),
+      forgetHolder(lock, runs),
+    ]))
+  : h("p.empty", "No lock is held."));
+
+function someOf(runs, total) {
+  const links = runs.slice(0, RUNS_SHOWN).map(({ job, run }) => runLink(job, run));
+  return joined([...links, total > links.length && `${count(total, "run")} in all`], ", ");
 }
 
-const lockCard = (locks) => card("Held locks", null, locks.length
-  ? table(["Lock", "Scope", "Slots in use", "Held by", "Waiting"], locks.map((lock) => [
-    `${lock.name} ${lock.node}`,
-    h("span.name", lock.name),
-    lock.node ? `node ${lock.node}` : lock.scope,
-    `${lock.holders.length} of ${lock.slots}`,
-    joined([
-      ...lock.holders.slice(0, RUNS_SHOWN).map(({ job, run }) => runLink(job, run)),
-      lock.holders.length > RUNS_SHOWN && `and ${lock.holders.length - RUNS_SHOWN} more`,
-    ], ", "),
-    lock.waiting ? count(lock.waiting, "run") : h("span.off", "none"),
-  ]))
-  : h("p.empty", "No lock is held."));
+function forgetHolder({ holders }, runs) {
+  const lost = runs?.find((one) => one.unknown_since && holders.some(({ run }) => run === one.id));
+  return lost && forgetButton(lost, undefined, "Forget the holder");
+}
 
 const suspensionCard = (suspensions) => card("Disabled and silenced jobs",
   suspensions.total > suspensions.length
@@ -156,18 +145,3 @@ const suspensionCard = (suspensions) => card("Disabled and silenced jobs",
     one.kind === "planned" ? mark("silenced", "silence planned") : mark(one.kind),
     jobLink(one.job), time(one.since), time(one.until), one.author, one.note,
   ])));
-
-function pauseCard(isPaused) {
-  const pause = ({ note, for: duration }) => send({
-    path: "/pause",
-    body: { note, for: duration || undefined },
-    command: `bellwether pause${options({ for: duration })}${note && ` ${quote(note)}`}`,
-    done: "All schedules are paused.",
-  });
-  const unpause =
-    { path: "/unpause", command: "bellwether unpause", done: "All schedules are resumed." };
-  return card("Schedules", null, h("div.card-body", isPaused
-    ? action("Unpause", unpause)
-    : form(pause, input("note", "Reason"), durationMenu("Until unpaused"),
-      h("button", "Pause all schedules"))));
-}

@@ -94,6 +94,15 @@ export const input = (name, label, value, attributes) => h("label.control", h("s
   h("input", { name, value, autocomplete: "off", ...attributes }));
 
 /**
+ * A checkbox with its label.
+ * @param {string} name
+ * @param {string} label
+ * @returns {Element}
+ */
+export const checkbox = (name, label) =>
+  h("label.option", h("input", { type: "checkbox", name }), label);
+
+/**
  * A menu with its label.
  * @param {string} name
  * @param {string} label
@@ -216,6 +225,8 @@ function change(old, fresh, isByTimer) {
     if (value === null) old.removeAttribute(name);
     else old.setAttribute(name, value);
   }
+  // After a click, the attribute alone has no effect.
+  if (old.matches("input.pick")) old.checked = fresh.checked;
   for (const event of EVENTS) old[event] = fresh[event];
   update(old, [...fresh.childNodes], isByTimer);
 }

@@ -3,7 +3,7 @@
 import { getOptional, getReadiness } from "./api.js";
 import { h, joined } from "./dom.js";
 import { banner, mark } from "./states.js";
-import { count, sentence, words } from "./text.js";
+import { count, listed, sentence, words } from "./text.js";
 
 /** The problems of /ready about other nodes. Without a token, they have no names. */
 const ABOUT_NODES = ["node_failed", "node_impaired"];
@@ -36,11 +36,14 @@ export async function readHealth() {
  * @param {object} agent the node that serves the page
  * @param {{alive: number, failed: number}} nodes
  * @param {?{voters: ?object, readiness: ?object}} health null while it is unknown
+ * @param {number} [problemJobs]
  * @returns {Element}
  */
-export function healthLine(agent, { alive, failed }, health) {
+export function healthLine(agent, { alive, failed }, health, problemJobs) {
   const total = count(alive + failed, "node");
   return h("p.health", joined([
+    problemJobs > 0 && mark("failed",
+      `${count(problemJobs, "job")} ${problemJobs === 1 ? "needs" : "need"} attention`),
     verdict(agent, failed, health),
     h("a", { href: "#/nodes" }, failed ? `no response from ${failed} of ${total}` : total),
     agent.leader && h("span", `leader ${agent.leader}`),
@@ -78,15 +81,10 @@ function conditions(agent, members) {
       .map((node) => node.Name);
     if (!names.length) return [];
     const isFatal = cause === "no_response" && !agent.leader;
-    const what = `${listed(names)} ${names.length === 1 ? one : several}.`;
-    return banner("warning", h("b", what), " ", isFatal ? RESTORE_MAJORITY : step);
+    const what = `${listed(names, NAMES_SHOWN)} ${names.length === 1 ? one : several}.`;
+    return banner("warning", h("b", what), " ", isFatal ? RESTORE_MAJORITY : step, " ",
+      !location.hash.startsWith("#/nodes") && h("a", { href: "#/nodes" }, "Show the nodes"));
   });
-}
-
-function listed(names) {
-  const more = names.length - NAMES_SHOWN;
-  const shown = more > 0 ? [...names.slice(0, NAMES_SHOWN), `${more} more`] : names;
-  return new Intl.ListFormat("en-GB").format(shown);
 }
 
 function verdict(agent, failed, health) {

@@ -3,7 +3,7 @@
 import { query } from "./api.js";
 import { h, joined } from "./dom.js";
 import { scheduleOf } from "./jobs.js";
-import { count, full, jobLink, zoneOf } from "./text.js";
+import { count, full, jobLink, withLinks, zoneOf } from "./text.js";
 
 const CHILDREN_SHOWN = 20;
 
@@ -58,7 +58,7 @@ export const jobFacts = (job) => [
   ["Owner", joined([job.owner, job.owner_email], " · ")],
   ["Metadata", Object.entries(job.metadata ?? {}).map(([key, value]) =>
     h("a.chip", { href: `#/jobs${query({ [`metadata[${key}]`]: value })}` }, `${key}=${value}`))],
-  ["Note", job.note && h("span.note", job.note)],
+  ["Note", job.note && h("span.note", withLinks(job.note))],
 ];
 
 function nodesOf({ run_on: runOn, tags }) {

@@ -4,17 +4,23 @@ import { get, getOptional, getRuns, path, query } from "./api.js";
 import { card, facts, form, h, input } from "./dom.js";
 import { deleteButton, disableButton, runButton, silenceButton } from "./job-actions.js";
 import { commandOf, jobFacts } from "./job-facts.js";
+import { refresh } from "./page.js";
 import { historyPlot, readHistory } from "./plot.js";
-import { causeOf, circumstancesOf, readRun, statesUnknown, undelivered } from "./problems.js";
-import { mayDefine } from "./roles.js";
+import {
+  causeOf, circumstancesOf, nodeRemedies, readRun, statesUnknown, undelivered,
+} from "./problems.js";
+import { may, mayDefine } from "./roles.js";
 import { RUN_FIELDS, isOpen, runTable } from "./run-table.js";
 import { banner, outcomeOf } from "./states.js";
-import { away, ownZone, runPath, sentence, short, span, stamp, time, zoneOf } from "./text.js";
+import {
+  away, ownZone, runPath, sentence, short, span, stamp, time, withLinks, zoneOf,
+} from "./text.js";
 import { timeline } from "./timeline.js";
 import { versionList } from "./versions.js";
 
 const RUNS_SHOWN = 10;
 const DUE_TIMES_SHOWN = 5;
+const MASK = "********";
 
 /**
  * Shows a job. With `why`, it also explains that time, or the newest one without a success.
@@ -28,6 +34,12 @@ export function jobView(name, why) {
   const versions = versionList(name);
   // What changes only together with the job or its runs.
   let details = {};
+  // Not in the address: a link must not uncover secrets on the screen of a colleague.
+  let isMasked = true;
+  const toggleMask = () => {
+    isMasked = !isMasked;
+    refresh();
+  };
   return {
     title: name,
     parents: [["Jobs", "#/jobs"]],
@@ -37,7 +49,7 @@ export function jobView(name, why) {
       let job, runs, present;
       try {
         [job, runs, present] = await Promise.all([
-          get(own),
+          get(`${own}?masked`),
           getRuns(`${own}/executions?state=all&_end=${RUNS_SHOWN}&${RUN_FIELDS}`),
           getOptional(`${own}?fields=states,last_outcome,next_run`),
         ]);
@@ -46,13 +58,15 @@ export function jobView(name, why) {
         throw failure;
       }
       const failedId = present?.states.find(({ state }) => state === "failing")?.execution_id;
-      const key = JSON.stringify([job, runs.tag, failedId]);
-      if (details.key !== key) details = { key, ...await readDetails(name, failedId, why) };
+      const key = JSON.stringify([job, runs.tag, failedId, isMasked]);
+      if (details.key !== key) {
+        details = { key, ...await readDetails(name, failedId, why, isMasked) };
+      }
       lane.poll(1);
       versions.poll(job);
       return { ...details, job: { ...job, ...details.derived, ...present }, runs };
     },
-    tools: ({ job }) => job && tools(job),
+    tools: ({ job, runs }) => (job ? tools(job, runs) : versions.restoreButton()),
     render: ({ job, runs, dueTimes, history, failure, explanation }) => (job ? [
       job.states ? status(job, failure) : statesUnknown(),
       job.silence && silenceBanner("Silenced", job.silence),
@@ -68,15 +82,15 @@ export function jobView(name, why) {
       lane.render(),
       lastRuns(job, runs),
       h("div.columns.even", { key: "definition" },
-        versions.render(job), card("Definition", null, h("pre", job.file))),
+        versions.render(job), definition(job, isMasked, toggleMask)),
     ] : [banner("disabled", h("b", "This job was deleted.")), versions.render({ name })]),
   };
 }
 
-async function readDetails(name, failedId, why) {
+async function readDetails(name, failedId, why, masked) {
   const own = path("jobs", name);
   const [derived, dueTimes, history, failure, explanation] = await Promise.all([
-    get(`${own}?fields=schedule_text,file`),
+    get(own + query({ fields: "schedule_text,file", masked })),
     get(`${own}/next?count=${DUE_TIMES_SHOWN}`),
     readHistory(name),
     readRun(name, failedId),
@@ -85,7 +99,12 @@ async function readDetails(name, failedId, why) {
   return { derived, dueTimes, history, failure, explanation };
 }
 
-const tools = (job) => [
+const definition = (job, isMasked, toggle) => card("Definition",
+  may("write", job) && (!isMasked || job.file.includes(MASK))
+    && h("button", { onclick: toggle }, `${isMasked ? "Show" : "Hide"} secret values`),
+  h("pre", job.file));
+
+const tools = (job, runs) => [
   runButton(job, { class: "main", "data-key": "r" }),
   mayDefine(job) && [
     h("a.button", { key: "edit", href: `#${path("jobs", job.name, "edit")}`, "data-key": "e" },
@@ -95,12 +114,15 @@ const tools = (job) => [
   !job.silence && silenceButton(job, false),
   (job.silence || job.planned_silences) && silenceButton(job, true),
   disableButton(job),
-  deleteButton(job),
+  deleteButton(job, runs.some(isOpen)),
 ];
 
 function status(job, failure) {
-  const { name, states, last_outcome: last } = job;
-  const next = job.next_run && ` The next run is ${away(job.next_run)}.`;
+  const { name, last_outcome: last } = job;
+  // A silence has a banner of its own, with its author.
+  const states = job.states.filter(({ state }) => state !== "silenced");
+  const next = job.next_run
+    && ` The next run is ${away(job.next_run)} (${short(job.next_run, zoneOf(job))}).`;
   if (!states.length) {
     const text = last ? `Last outcome: ${outcomeOf(last)}` : !job.status && "It has not run yet";
     return banner(last?.outcome ?? "idle", h("b", sentence(text || "idle")), next);
@@ -110,11 +132,13 @@ function status(job, failure) {
     h("b", sentence(one.state).slice(0, -1)), circumstancesOf(one) && `: ${circumstancesOf(one)}`,
     ".", one.state === "failing" && success, at === 0 && next,
     one.reason && h("p.cause", causeOf(one, failure), " ", one.execution_id
-      && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run"))));
+      && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run")),
+    at === 0 && nodeRemedies(one, job) && h("div.tools", nodeRemedies(one, job))));
 }
 
 const silenceBanner = (head, { until, author, note }) => banner("silenced",
-  h("b", `${head} until ${short(until)}`), author && ` by ${author}`, note ? `: ${note}` : ".");
+  h("b", `${head} until ${short(until)}`), author && ` by ${author}`,
+  note ? [": ", withLinks(note)] : ".");
 
 // The schedule also has the due times that a pause covers.
 function nextRuns(job, dueTimes) {

@@ -18,15 +18,27 @@ function press(event) {
   const isTyped = target.matches("input:not([type=checkbox]), select, textarea, dialog, dialog *");
   const hasModifier = event.ctrlKey || event.altKey || event.metaKey;
   if (isTyped || hasModifier || event.repeat && key !== "j" && key !== "k") return;
-  if (!$("shortcuts").checked) return;
+  if (!$("shortcuts").checked || document.querySelector("dialog[open]")) return;
   const control = document.querySelector(`[data-key="${CSS.escape(prefix + key)}"]:not([hidden])`);
   prefix = key === "g" ? key : "";
   if (control) {
     event.preventDefault();
     control.focus();
     control.click();
-  } else if (key === "/") location.hash = "#/jobs";
-  else if (key === "j" || key === "k") moveFocus(target, key === "j" ? 1 : -1);
+  } else if (key === "/") {
+    event.preventDefault();
+    goToSearch();
+  } else if (key === "j" || key === "k") moveFocus(target, key === "j" ? 1 : -1);
+}
+
+function goToSearch() {
+  const observer = new MutationObserver(() => {
+    const box = document.querySelector(".search");
+    if (box || location.hash !== "#/jobs") observer.disconnect();
+    box?.focus();
+  });
+  location.hash = "#/jobs";
+  observer.observe($("main"), { childList: true });
 }
 
 function moveFocus(from, step) {

@@ -1,8 +1,10 @@
 // Finds the view for the address. Start reading here; page.js shows the views.
 
+import { parameters as readParameters } from "./address.js";
 import { setToken } from "./api.js";
+import { showIdentity } from "./caller.js";
 import { enableShortcuts } from "./keys.js";
-import { $, notice, open, showIdentity } from "./page.js";
+import { $, notice, open } from "./page.js";
 
 // The first view does not wait for the modules of the others.
 const MODULES = {
@@ -11,21 +13,25 @@ const MODULES = {
   job: () => import("./job.js"),
   run: () => import("./run.js"),
   runs: () => import("./runs.js"),
+  upcoming: () => import("./upcoming.js"),
   cluster: () => import("./cluster.js"),
   audit: () => import("./audit.js"),
   edit: () => import("./edit.js"),
 };
 /** So long the first view has the browser for itself. */
 const SETTLE_MS = 500;
+/** The views that have no link of their own in the header, and the link that stands for each. */
+const SECTIONS = { new: "jobs", upcoming: "" };
 const THEMES = ["", "light", "dark"];
 
 // The view for an address such as #/jobs/backup/runs/17-n1-1, or #/jobs?status=failing.
 async function viewOf(hash) {
-  const [path, search] = hash.replace(/^#\/?/, "").split("?");
+  const [path] = hash.replace(/^#\/?/, "").split("?");
   const [kind, name, part, id] = path.split("/").map(decode);
-  const parameters = Object.fromEntries(new URLSearchParams(search));
+  const parameters = readParameters();
   if (kind === "new") return (await MODULES.edit()).editView(null, parameters.from);
   if (kind === "runs") return (await MODULES.runs()).runsView(parameters);
+  if (kind === "upcoming") return (await MODULES.upcoming()).upcomingView(parameters);
   if (kind === "nodes") return (await MODULES.cluster()).clusterView(parameters);
   if (kind === "audit") return (await MODULES.audit()).auditView(parameters);
   if (kind !== "jobs") return (await MODULES.now()).nowView();
@@ -53,10 +59,10 @@ async function route() {
   }
   const [, kind = ""] = location.hash.split(/[/?]/);
   for (const link of document.querySelectorAll("header nav a")) {
-    link.ariaCurrent = link.hash === `#/${kind === "new" ? "jobs" : kind}` ? "page" : null;
+    link.ariaCurrent = link.hash === `#/${SECTIONS[kind] ?? kind}` ? "page" : null;
   }
   const { hash } = location;
-  // The request overlaps with the loading of modules. After an error, `open` repeats it.
+  // The request overlaps with the loading of modules. `open` shows an error.
   showIdentity().catch(() => {});
   const view = await viewOf(hash).catch((error) => {
     notice("A part of the dashboard could not be loaded. Reload the page.", "bellwether status");

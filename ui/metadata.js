@@ -1,5 +1,6 @@
 // The filters by set and metadata above the list of jobs. Each shows how many of its jobs fail.
 
+import { parameter, remember } from "./address.js";
 import { get } from "./api.js";
 import { h } from "./dom.js";
 import { background, draw } from "./page.js";
@@ -13,7 +14,6 @@ const FOLDED_VALUES = 6;
 
 // Each filter opens a new view. The counts outlive it, so that the page does not jump.
 const counts = background(() => get("/metadata"));
-let isUnfolded = false;
 
 /**
  * @param {object} chosen the parameters such as metadata[team] in the address
@@ -21,8 +21,10 @@ let isUnfolded = false;
  * @returns {{poll: () => void, render: () => Element | false}}
  */
 export function metadataFilters(chosen, address) {
+  let isUnfolded = parameter("filters") === "all";
   const toggle = () => {
     isUnfolded = !isUnfolded;
+    remember({ filters: isUnfolded && "all" });
     draw();
   };
   const render = () => {
@@ -31,7 +33,7 @@ export function metadataFilters(chosen, address) {
       || keys.some(({ values }) => values.length > FOLDED_VALUES);
     const shown = keys.filter((one, at) => isUnfolded || at < FOLDED_KEYS || one.chosen);
     return keys.length > 0 && h("nav.facets", { key: "facets", "aria-label": "Sets and metadata" },
-      shown.map((one) => facet(one, address)),
+      shown.map((one) => facet(one, address, isUnfolded)),
       isFoldable && h("button.plain", { onclick: toggle, "aria-expanded": String(isUnfolded) },
         isUnfolded ? "Fewer filters" : "More filters"));
   };
@@ -51,7 +53,7 @@ function withChosen(listed, chosen) {
   return [...keys.values()];
 }
 
-function facet({ key, values, chosen, more_values: hasMore }, address) {
+function facet({ key, values, chosen, more_values: hasMore }, address, isUnfolded) {
   const chip = ({ value, jobs, failing }) => h("a.chip", {
     key: value,
     href: address({ [`metadata[${key}]`]: value === chosen ? "" : value }),

@@ -1,15 +1,16 @@
-// The first view: the health of the cluster, problems, open runs, and the timeline.
+// The first view: health, problems, open runs, the timeline, and what is due.
 
-import { get } from "./api.js";
 import { card, h } from "./dom.js";
 import { healthLine, nodeProblems, readHealth } from "./health.js";
-import { noJobs } from "./jobs.js";
 import { background } from "./page.js";
 import { problemList, undelivered } from "./problems.js";
 import { runTable } from "./run-table.js";
 import { OPEN_STATES, banner } from "./states.js";
-import { away, count, jobLink, sentence } from "./text.js";
+import { count, jobLink, sentence, time } from "./text.js";
 import { timeline } from "./timeline.js";
+import { readSummary } from "./title.js";
+import { upcomingCard } from "./upcoming.js";
+import { noJobs } from "./welcome.js";
 
 const HEALTH_MAX_AGE_MS = 10_000;
 const OPEN_RUNS_SHOWN = 5;
@@ -18,28 +19,32 @@ const OPEN_RUNS_SHOWN = 5;
 export function nowView() {
   const problems = problemList();
   const lanes = timeline();
+  const upcoming = upcomingCard();
   const health = background(readHealth);
   return {
     title: "Now",
     command: "bellwether status",
     isLive: (summary) => summary.open_runs > 0,
     async load() {
-      const summary = await get("/summary");
+      const summary = await readSummary();
       problems.poll(summary);
       health.poll(HEALTH_MAX_AGE_MS, `${summary.leader} ${summary.nodes_alive}`);
-      if (summary.jobs) lanes.poll(summary.jobs);
+      if (summary.jobs) {
+        upcoming.poll();
+        lanes.poll(summary.jobs);
+      }
       return summary;
     },
     tools: (summary, agent) => healthLine(agent,
       { alive: summary.nodes_alive, failed: summary.nodes_failed },
-      health.error ? null : health.value),
+      health.error ? null : health.value, summary.problem_jobs),
     render: (summary, agent) => [
       nodeProblems(agent, health.value),
       summary.notify_warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(summary),
       summary.jobs ? problems.render(summary) || allClear(agent, summary) : noJobs(),
       summary.open_runs > 0 && openRuns(summary),
-      summary.jobs > 0 && lanes.render(),
+      summary.jobs > 0 && [lanes.render(), upcoming.render()],
     ],
   };
 }
@@ -47,7 +52,7 @@ export function nowView() {
 // Without a leader, nobody knows whether something has failed.
 const allClear = (agent, { jobs, next }) => agent.leader && banner("succeeded",
   h("b", "No job needs attention."), " ", h("a", { href: "#/jobs" }, count(jobs, "job")), ".",
-  next && [" Next: ", jobLink(next.job_name), ` ${away(next.next)}.`]);
+  next && [" Next: ", jobLink(next.job_name), " ", time(next.next)]);
 
 const openRuns = ({ open, open_runs: total }) => card("Open runs",
   h("a", { href: `#/runs?state=${OPEN_STATES}` },

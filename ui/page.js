@@ -1,10 +1,12 @@
 // Shows one view at a time and keeps it up to date.
 
-import { get, now, setToken } from "./api.js";
-import { form, h, input, joined, update } from "./dom.js";
-import { mayForAll, readIdentity } from "./roles.js";
+import { get, now } from "./api.js";
+import { doubtIdentity, showIdentity, signInForm } from "./caller.js";
+import { h, joined, update } from "./dom.js";
+import { recallScroll, restoreScroll } from "./scroll.js";
 import { banner } from "./states.js";
-import { short } from "./text.js";
+import { short, withLinks } from "./text.js";
+import { countProblems, setTitle } from "./title.js";
 
 /**
  * @typedef {object} View
@@ -21,7 +23,6 @@ import { short } from "./text.js";
 const TICK_MS = 1_000;
 const LIVE_MS = 2_000;
 const QUIET_MS = 4_000;
-const IDENTITY_MAX_AGE_MS = 60_000;
 /** How long a message stays on the page. */
 const NOTICE_MS = 12_000;
 
@@ -37,7 +38,6 @@ let shown = {};
 let timer = 0;
 // Counts the refreshes, so that a slow one cannot overwrite a later one.
 let lastRefresh = 0;
-let identityReadAt = 0;
 // Counts the changes that this page has made.
 let changes = 0;
 
@@ -48,6 +48,7 @@ let changes = 0;
  */
 export function open(next) {
   view = next;
+  recallScroll();
   return refresh();
 }
 
@@ -64,11 +65,12 @@ export async function refresh(isByTimer) {
   try {
     await showIdentity();
     const [{ agent }, data] = await Promise.all([get(""), requested.load()]);
-    const pause = agent.paused === "true" && await get("/pause");
+    const pause = agent.paused === "true" && await pauseBanner();
     if (number !== lastRefresh) return;
-    update($("trouble"), [!agent.leader && leaderless(), pause?.paused && paused(pause)]);
+    update($("trouble"), [!agent.leader && leaderless(), pause]);
     $("main").classList.toggle("stale", !agent.leader);
     show(data, agent, isByTimer);
+    countProblems();
   } catch (failure) {
     // Other errors are bugs in the page.
     if (failure.status === undefined) throw failure;
@@ -87,6 +89,7 @@ export async function refresh(isByTimer) {
 /** Loads everything again, also what `background` would keep for longer. */
 export function refreshAfterChange() {
   changes += 1;
+  countProblems(true);
   refresh();
 }
 
@@ -98,6 +101,8 @@ export function draw(isByTimer) {
   if (shown.view !== view) return;
   const { data, agent } = shown;
   update($("main"), [heading(view.tools?.(data, agent)), view.render(data, agent)], isByTimer);
+  $("command").textContent = view.command;
+  restoreScroll();
 }
 
 /**
@@ -125,32 +130,17 @@ export function background(load) {
 }
 
 /**
- * Shows a message with the equivalent command.
+ * Shows a message with the equivalent command, in place of the one before.
  * @param {import("./dom.js").Child} text
  * @param {string} command
- * @param {Element} [button]
- * @returns {() => void} dismisses the message
+ * @param {{stays?: boolean}} [options] whether it stays until it is closed or replaced
  */
-export function notice(text, command, button) {
+export function notice(text, command, { stays } = {}) {
   const close = () => message.remove();
-  const message = h("div.notice", h("div", h("div", text), h("code", command)), button,
+  const message = h("div.notice", h("div", { tabindex: 0 }, h("div", text), h("code", command)),
     h("button.plain", { "aria-label": "Close", onclick: close }, "×"));
-  $("notices").append(message);
-  setTimeout(close, NOTICE_MS);
-  return close;
-}
-
-/**
- * Reads and shows who the caller is, unless that was done lately.
- * @returns {Promise<void>}
- */
-export async function showIdentity() {
-  if (Date.now() - identityReadAt < IDENTITY_MAX_AGE_MS) return;
-  const { name, login, roles } = await readIdentity();
-  const caller = login ? `${name} for ${login}` : name;
-  identityReadAt = Date.now();
-  update($("caller"), [h("span", `${caller} · ${roles.map(({ role }) => role).join(", ")}`)]);
-  $("audit-link").hidden = !mayForAll("audit");
+  $("notices").replaceChildren(message);
+  if (!stays) setTimeout(close, NOTICE_MS);
 }
 
 const isLive = () => shown.view === view && view.isLive?.(shown.data);
@@ -162,15 +152,15 @@ function show(data, agent, isByTimer) {
   draw(isByTimer);
   if (!isNew) return;
   // People with a screen reader or a keyboard begin where the new view begins.
-  scrollTo(0, 0);
   const first = !matchMedia("(pointer: coarse)").matches && $("main").querySelector("[data-first]");
   (first || $("main").querySelector("h1")).focus({ preventScroll: true });
 }
 
 function clear() {
-  document.title = `${view.title} · bellwether`;
+  setTitle(view.title);
   $("command").textContent = view.command;
   $("main").replaceChildren();
+  scrollTo(0, 0);
 }
 
 const heading = (tools) => h("div.heading", { key: "heading" },
@@ -181,7 +171,7 @@ const heading = (tools) => h("div.heading", { key: "heading" },
   tools && h("div.tools", tools));
 
 function showFailure(failure) {
-  identityReadAt = 0;
+  doubtIdentity();
   // After a mistake in a filter, the old view stays, because it has the field to correct.
   if (shown.view !== view && (failure.status !== 400 || !shown.view)) {
     shown = {};
@@ -189,30 +179,29 @@ function showFailure(failure) {
     $("main").append(heading());
   }
   $("main").classList.add("stale");
-  update($("trouble"), [failure.status === 401 ? askForToken(failure) : complaint(failure)]);
+  update($("trouble"), [
+    failure.status === 401 ? signInForm(failure, () => refresh()) : complaint(failure),
+  ]);
+  $("trouble").querySelector("input")?.focus();
 }
 
 const leaderless = () => banner("lost", h("b", "The cluster has no leader."),
   " No jobs start until one is elected; missed due times are then caught up.",
-  " This page may lack recent changes.");
+  " This page may lack recent changes. ", h("a", { href: "#/nodes" }, "Show the nodes"));
 
-const paused = ({ note, since, until, author }) => banner("warning",
-  h("b", "All schedules are paused"), since && ` since ${short(since)}`,
-  until && ` until ${short(until)}`, author && ` by ${author}`, note ? `: ${note}` : ".");
+async function pauseBanner() {
+  // That module needs this one.
+  const [{ paused, note, since, until, author }, { unpauseButton }] = await Promise.all([
+    get("/pause"), import("./cluster-actions.js"),
+  ]);
+  return paused && banner("warning", h("b", "All schedules are paused"),
+    since && ` since ${short(since)}`, until && ` until ${short(until)}`, author && ` by ${author}`,
+    note ? [": ", withLinks(note)] : ".", " ", unpauseButton());
+}
 
 const complaint = ({ message }) => banner("lost", h("b", message),
   shown.view === view && ` Last updated: ${short(shown.at)}.`, " ",
   h("button", { onclick: () => refresh() }, "Retry"));
-
-function askForToken({ message }) {
-  const enter = ({ token }) => {
-    setToken(token.trim());
-    refresh();
-  };
-  return banner("warning", h("b", message),
-    form(enter, input("token", "Token", "", { type: "password", autofocus: true }),
-      h("button.main", "Continue")));
-}
 
 document.addEventListener("visibilitychange", () => {
   if (document.hidden) clearTimeout(timer);

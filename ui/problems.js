@@ -1,14 +1,15 @@
 // The jobs that need attention, each with its cause and with what can be done about it.
 
+import { parameter, remember } from "./address.js";
 import { getOptional, path, query } from "./api.js";
 import { card, h, joined } from "./dom.js";
-import { killButton, rerunButton, runButton, silenceButton } from "./job-actions.js";
+import { forgetButton, killButton, rerunButton, runButton, silenceButton } from "./job-actions.js";
 import { background, draw } from "./page.js";
 import { SCOPE_KEYS } from "./roles.js";
 import { canRerun, isOpen } from "./run-table.js";
 import { banner, colourOf, mark } from "./states.js";
 import { plainLines } from "./terminal.js";
-import { count, jobLink, runPath, sentence, short, withLocalTime } from "./text.js";
+import { count, jobLink, runPath, sentence, short, withLinks, withLocalTime } from "./text.js";
 
 /** How many problems are shown before the list is unfolded. */
 const FOLDED_MAX = 5;
@@ -27,7 +28,7 @@ const BEFORE_SINCE = {
  * @returns {{poll: (summary: object) => void, render: (summary: object) => Element | false}}
  */
 export function problemList() {
-  let isUnfolded = false;
+  let isUnfolded = parameter("problems") === "all";
   // The job and the run of each problem on the page, by the name of the job.
   let details = new Map();
   const shownOf = (problems) => (isUnfolded ? problems : problems.slice(0, FOLDED_MAX));
@@ -46,6 +47,7 @@ export function problemList() {
     const isCut = total > problems.length;
     const toggle = () => {
       isUnfolded = !isUnfolded;
+      remember({ problems: isUnfolded && "all" });
       poll(summary);
       draw();
     };
@@ -68,8 +70,9 @@ export function problemList() {
  * @returns {Element[] | undefined}
  */
 export const undelivered = ({ undelivered: notifications }) =>
-  notifications?.map(({ to, since, job_name: name }) => banner("warning",
-    `Notification to ${to} about ${name || "a node"} failed; undelivered since ${short(since)}.`));
+  notifications?.map(({ to, since, job_name: name, reason }) => banner("warning",
+    `Notification to ${to} about ${name || "a node"} failed; undelivered since ${short(since)}.`,
+    reason && h("p.cause", sentence(reason))));
 
 /**
  * What a view shows in place of the states of jobs if the leader does not tell them.
@@ -120,9 +123,26 @@ export function causeOf({ reason, advice, execution_id: id }, run) {
   return joined([sentence(cause), advice, line && !cause.includes(line) && h("samp", line)], " ");
 }
 
+/**
+ * The buttons for a state whose cause is a node. Null for other states.
+ * @param {object} state
+ * @param {object} job
+ * @returns {?import("./dom.js").Child[]}
+ */
+export function nodeRemedies({ state, since, execution_id: id, blocked_by: blocker }, job) {
+  if (!["blocked", "unknown"].includes(state)) return null;
+  const run = state === "unknown" ? { id, job_name: job.name, unknown_since: since } : blocker;
+  const isOwn = run?.job_name === job.name;
+  return [
+    run && forgetButton(run, isOwn ? job : undefined, `Forget the ${isOwn ? "" : "blocking "}run`),
+    h("a.button", { href: "#/nodes" }, "Cluster"),
+  ];
+}
+
 async function readDetails(name, runId) {
   const [job, run] = await Promise.all([
-    getOptional(`${path("jobs", name)}?fields=${SCOPE_KEYS},note,params`), readRun(name, runId),
+    getOptional(`${path("jobs", name)}?fields=${SCOPE_KEYS},note,params,planned_silences`),
+    readRun(name, runId),
   ]);
   return { job, run };
 }
@@ -139,13 +159,15 @@ function problemItem({ job_name: name, states, silenced_until: silencedUntil }, 
         silencedUntil && mark("silenced", `silenced until ${short(silencedUntil)}`)], " ")),
       h("p.cause", causeOf(worst, run)),
       others.map((other) => h("p", headline(other), ": ", causeOf(other))),
-      job.note && h("p.note", h("b", "Note: "), job.note)),
+      job.note && h("p.note", h("b", "Note: "), withLinks(job.note))),
     h("div.tools", { role: "group", "aria-label": `Actions for ${name}` },
       remedies(worst, job, run), silenceButton(job, Boolean(silencedUntil))));
 }
 
-function remedies({ state, execution_id: id, scheduled_for: dueAt }, job, run) {
-  if (["blocked", "unknown"].includes(state)) return h("a.button", { href: "#/nodes" }, "Cluster");
+function remedies(worst, job, run) {
+  const { state, execution_id: id, scheduled_for: dueAt } = worst;
+  const ofNode = nodeRemedies(worst, job);
+  if (ofNode) return ofNode;
   if (!id || ["missed", "late"].includes(state)) {
     const href = `#${path("jobs", job.name)}${query({ why: dueAt }) || "?why"}`;
     return [h("a.button", { href }, "Explain"),
@@ -154,6 +176,6 @@ function remedies({ state, execution_id: id, scheduled_for: dueAt }, job, run) {
   }
   return [
     h("a.button", { href: runPath({ job_name: job.name, id }) }, "Output"),
-    state === "long" ? run && killButton(run, job) : rerunButton(job, run ?? { id, state }),
+    state === "long" ? run && killButton(run, job) : rerunButton(job, { id }),
   ];
 }

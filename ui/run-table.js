@@ -2,7 +2,7 @@
 
 import { now, path, query } from "./api.js";
 import { h, table, unseen } from "./dom.js";
-import { killButton } from "./job-actions.js";
+import { forgetButton, killButton } from "./job-actions.js";
 import { mark } from "./states.js";
 import { away, jobLink, moment, runPath, short, span, time, withLocalTime } from "./text.js";
 
@@ -33,7 +33,8 @@ export const runTable = (runs, job) => table(
     run.node_name && h("span.whole", run.node_name),
     h("span.whole", run.trigger, run.attempt > 1 && [" ", h("small", `attempt ${run.attempt}`)]),
     reasonOf(run) && h("span.off", reasonOf(run)),
-    run.node_name ? killButton(run, job) : explainLink(run),
+    run.node_name ? isOpen(run) && h("div.tools", killButton(run, job), forgetButton(run, job))
+      : explainLink(run),
   ]));
 
 /**

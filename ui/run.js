@@ -75,10 +75,10 @@ async function readHistoryAround(name, id) {
 
 // The job as it is now, and the definition that the run had, if that is still known.
 async function readOrigin({ job_name: name, job_version: version, group }) {
-  const job = await getOptional(path("jobs", name));
+  const job = await getOptional(`${path("jobs", name)}?masked`);
   // Versions and groups are both positions in the journal.
   if (job && job.version <= (version ?? group)) return { version, job, definition: job };
-  const versions = version ? await getOptional(path("jobs", name, "versions")) : null;
+  const versions = version ? await getOptional(`${path("jobs", name, "versions")}?masked`) : null;
   return { version, job, definition: versions?.find((one) => one.version === version)?.definition };
 }
 

@@ -1,14 +1,14 @@
 // The runs of all jobs, newest first. The URL has the filters, so it can be kept or sent.
 
-import { getRuns, query } from "./api.js";
-import { choices, form, h, input } from "./dom.js";
-import { options } from "./job-actions.js";
+import { get, getRuns, query } from "./api.js";
+import { choices, form, h, input, joined } from "./dom.js";
 import { draw } from "./page.js";
 import { RUN_FIELDS, isOpen, runTable } from "./run-table.js";
-import { FAILED_STATES, OPEN_STATES } from "./states.js";
-import { count, ownZone, quote } from "./text.js";
+import { FAILED_STATES, OPEN_STATES, banner } from "./states.js";
+import { count, options, ownZone, quote, sentence } from "./text.js";
 
 const PAGE_SIZE = 50;
+const SUGGESTED_MAX = 10;
 const STATES = [
   ["All", "all"],
   ["Failed", FAILED_STATES],
@@ -36,12 +36,13 @@ export function runsView({ state = "all", before, job, node, since, until }) {
   return {
     title: "Runs",
     command: `bellwether runs${job ? ` ${quote(job)}` : ""}${selection}`,
-    isLive: (runs) => runs.some(isOpen),
+    isLive: ({ runs }) => runs.some(isOpen),
     load: () => getRuns(
-      `/executions${query({ ...filters, timezone, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`),
+      `/executions${query({ ...filters, timezone, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`)
+      .then((runs) => ({ runs }), (failure) => explainMistake(failure, job)),
     tools: () => choices("States", STATES.map(([label, value]) =>
       [label, address({ state: value }), value === state])),
-    render(runs) {
+    render({ runs, mistake, similar }) {
       if (!runs.some((run) => run.group <= newest)) newest = null;
       newest ??= runs.length ? Math.max(...runs.map((run) => run.group)) : null;
       const shown = runs.filter((run) => run.group <= newest);
@@ -52,7 +53,12 @@ export function runsView({ state = "all", before, job, node, since, until }) {
           h("button", "Filter"),
           h("span", { "aria-live": "polite" }, waiting > 0 && h("button.main",
             { type: "button", onclick: showNewer }, `Show ${count(waiting, "new run")}`))),
-        h("div.card", runs.length ? runTable(shown) : h("p.empty", "No matching runs.")),
+        mistake && banner("warning", sentence(mistake), similar.length > 0 && [" Jobs with that",
+          " in their name: ", joined(similar.map(({ name }) =>
+            h("a", { href: address({ job: name }) }, name)), ", "),
+          similar.total > similar.length && ` and ${similar.total - similar.length} more`]),
+        !mistake
+          && h("div.card", runs.length ? runTable(shown) : h("p.empty", "No matching runs.")),
         h("nav.tools", { "aria-label": "Pages" },
           before && h("a.button", { key: "newest", href: address({}) }, "Newest"),
           runs.length === PAGE_SIZE
@@ -72,3 +78,11 @@ export const periodFields = (since, until) => [
   input("since", "Since", since, { placeholder: "yesterday 22:00" }),
   input("until", "Until", until, { placeholder: "2h" }),
 ];
+
+// A mistake in a filter is shown below its field, where it can be corrected.
+async function explainMistake(failure, job) {
+  if (![400, 404].includes(failure.status)) throw failure;
+  const similar = failure.status === 404 && job
+    ? await get(`/jobs${query({ q: job, fields: "name", _end: SUGGESTED_MAX })}`) : [];
+  return { runs: [], mistake: failure.message, similar };
+}

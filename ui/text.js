@@ -100,8 +100,8 @@ export const stamp = (at, zone) =>
   format(at, zone, { locale: "sv", dateStyle: "short", timeStyle: "short" });
 
 /**
- * A short time: "03:00", "Tue 03:00" or "3 Mar 2027". If the clocks of the zone differ from those
- * of the browser, it names the zone.
+ * A short time: "03:00", "Tue 03:00" or "3 Mar 2027, 03:00". If the clocks of the zone differ from
+ * those of the browser, it names the zone.
  * @param {string | number} at
  * @param {string} [zone]
  * @returns {string}
@@ -111,7 +111,7 @@ export function short(at, zone = ownZone) {
   const day = { dateStyle: "short" };
   const far = Math.abs(moment(at) - now());
   let style = { weekday: "short", ...clock };
-  if (far > 6 * DAY) style = { dateStyle: "medium" };
+  if (far > 6 * DAY) style = { dateStyle: "medium", timeStyle: "short" };
   else if (format(at, zone, day) === format(now(), zone, day)) style = clock;
   const text = format(at, zone, style);
   const isOwn = format(at, zone, clock) === format(at, ownZone, clock);
@@ -142,6 +142,35 @@ export const time = (at, job = {}) => moment(at) !== null && h("time",
  */
 export const quote = (word) =>
   (/^[\w.:=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+
+/**
+ * The options of a command for these values. Empty ones are left out.
+ * @param {object} values
+ * @returns {string}
+ */
+export const options = (values) => Object.entries(values)
+  .map(([name, value]) => (value ? ` --${name} ${quote(value)}` : "")).join("");
+
+/**
+ * "a, b and c", or "a, b and 7 more".
+ * @param {string[]} names
+ * @param {number} max
+ * @returns {string}
+ */
+export function listed(names, max) {
+  const more = names.length - max;
+  const shown = more > 0 ? [...names.slice(0, max), `${more} more`] : names;
+  return new Intl.ListFormat("en-GB").format(shown);
+}
+
+/**
+ * A user's text in which each web address is a link. A link shows exactly where it leads.
+ * @param {string} text
+ * @returns {import("./dom.js").Child[]}
+ */
+export const withLinks = (text) =>
+  text.split(/(\bhttps?:\/\/[\w\-.~:/?#[\]@!$&()*+,;=%]*[\w/=#-])/).map((part, at) =>
+    (at % 2 ? h("a", { href: part, target: "_blank", rel: "noopener noreferrer" }, part) : part));
 
 /**
  * A link to the view of a job.

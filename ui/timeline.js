@@ -1,5 +1,6 @@
 // The timeline: a lane for each job, with its past runs and its coming due times.
 
+import { parameter, remember } from "./address.js";
 import { get, now, query } from "./api.js";
 import { card, h, percent } from "./dom.js";
 import { background, draw } from "./page.js";
@@ -41,13 +42,17 @@ const BAR_HEIGHT = 10;
  * @returns {{poll: (jobs: number) => void, render: () => Element}}
  */
 export function timeline(name) {
-  let period = PERIODS[1];
-  let unfolded = 0;
+  let period = PERIODS.find(({ label }) => label === parameter("period")) ?? PERIODS[1];
+  let unfolded = Math.max(0, LANE_COUNTS.indexOf(Number(parameter("lanes"))));
   const data = background(() => read(name, period, LANE_COUNTS[unfolded]));
   let maxAgeMs = 0;
   const reload = () => data.poll(maxAgeMs, `${period.label} ${unfolded}`);
   const choose = (newPeriod, newUnfolded) => () => {
     [period, unfolded] = [newPeriod, newUnfolded];
+    remember({
+      period: period !== PERIODS[1] && period.label,
+      lanes: unfolded > 0 && LANE_COUNTS[unfolded],
+    });
     reload();
     draw();
   };
@@ -222,7 +227,7 @@ function totalsRow({ steps, frequent_jobs: frequent }, scale) {
   const column = ({ at, counts }) => {
     const range = { since: at, until: isoTime(moment(at) + stepMs) };
     const isPast = moment(at) < scale.readAt;
-    const open = () => { location.hash = isPast ? `#/runs${query(range)}` : "#/jobs?sort=next"; };
+    const open = () => { location.hash = isPast ? `#/runs${query(range)}` : "#/upcoming"; };
     const parts = counts.map(([state, number]) => `${number.toLocaleString("en")} ${state}`);
     let y = TOTALS_HEIGHT;
     return h("g.column", { key: at, onclick: open },

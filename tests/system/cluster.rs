@@ -353,7 +353,7 @@ fn listener_inode(agent: &Agent) -> String {
     let listens = format!("0100007F:{:04X} 00000000:0000 0A", agent.address().port());
     // The kernel may skip a line while other sockets come and go.
     wait_until(DEADLINE, "the listener is in the table", || {
-        let table = std::fs::read_to_string("/proc/net/tcp").expect("Linux");
+        let table = fs::read_to_string("/proc/net/tcp").expect("Linux");
         let line = table.lines().find(|line| line.contains(&listens))?;
         line.split_whitespace().nth(9).map(str::to_owned)
     })

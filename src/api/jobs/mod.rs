@@ -98,7 +98,7 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
     let fields = Fields::of(call, known_keys().chain(render::named_keys()).chain([FILE]))?;
     let totals = render::totals_to_read(view, job, &|tags| render::has_node(view, tags));
     let totals = RunTotals { undelivered: render::undelivered_about(view, job, style), ..totals };
-    let mut body = render::rendered(&style.definition(job), &totals);
+    let mut body = render::rendered(&call.definition_style().definition(job), &totals);
     render::add_named(view, job, |key| fields.names(key), &mut body);
     let body = definition::only(view, &fields, body);
     if !render::has_many_children(view, job) {

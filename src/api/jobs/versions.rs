@@ -47,7 +47,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         order.reverse();
     }
     let current = call.view.job_named(call.segment(0)).map(|job| job.version);
-    let item = |at: usize| object(&steps[..=at], current, call.job_style());
+    let item = |at: usize| object(&steps[..=at], current, call.definition_style());
     let shown: Vec<JobVersion> = page.cut(order).into_iter().take(SHOWN_MAX).map(item).collect();
     let response = Response::json(200, shown.to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", steps.len().to_string())))

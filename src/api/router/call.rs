@@ -14,7 +14,7 @@ use bellwether_core::store::{Claim, Job};
 use bellwether_http::{Headers, Request};
 
 use super::idempotency::has_own_key;
-use super::params::{CONSISTENT, LOCAL_ZONE, PRETTY, Param, ParamKind};
+use super::params::{CONSISTENT, LOCAL_ZONE, MASKED, PRETTY, Param, ParamKind};
 use crate::auth::caller::Caller;
 use crate::change::{Change, Editor};
 use crate::error::{ApiError, ErrorCode};
@@ -245,6 +245,11 @@ impl<'a> Call<'a> {
 
     pub(crate) fn job_style(&self) -> JobStyle {
         JobStyle { secrets: self.peer.sees_secrets() }
+    }
+
+    /// The same for a route whose client may not want to see the secrets of a definition.
+    pub(crate) fn definition_style(&self) -> JobStyle {
+        JobStyle { secrets: self.peer.sees_secrets() && !self.has(&MASKED) }
     }
 
     pub(crate) fn segment(&self, at: usize) -> &'a str {

@@ -170,6 +170,8 @@ pub(super) const JOB_FILTERS: [Param; 7] =
 pub(crate) const OF_USER: Param =
     text("user", "Responds as if only the jobs with this run_as_user existed");
 
+pub(crate) const MASKED: Param =
+    flag("masked", "Mask the secrets of a definition, even if the caller may see them");
 pub(crate) const FIELDS: Param =
     text("fields", "Only these keys of each object, separated by commas");
 

@@ -15,11 +15,11 @@ use super::params::{
     ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER,
     COUNT, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
     ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
-    JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT,
-    NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE,
-    PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
-    SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, VERSION,
-    WAIT,
+    JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MASKED,
+    MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX,
+    OWED_SINCE, PAGE, PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE,
+    RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP,
+    TIMEZONE, TO, UNTIL, VERSION, WAIT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -102,7 +102,7 @@ fn jobs_routes() -> Vec<Route> {
         merges("/v1/jobs").does("Create a job, or change the given keys", Filtered),
         reads("/v1/jobs/{job}", ReplyBody::Job, jobs::show)
             .does("Show a job", Filtered)
-            .takes(&[FIELDS]),
+            .takes(&[FIELDS, MASKED]),
         stores(Put, "/v1/jobs/{job}", edit::replace)
             .does("Create the job of this name, or replace its definition", Filtered),
         merges("/v1/jobs/{job}")
@@ -257,7 +257,8 @@ fn control_routes() -> Vec<Route> {
         reads("/v1/jobs/{job}/versions", kept, versions::list)
             .does("List the versions of a job, even of a deleted one", Filtered)
             .served_by(Source::Copy)
-            .takes(&PAGE),
+            .takes(&PAGE)
+            .takes(&[MASKED]),
         reads("/v1/deleted-jobs", json::<Vec<DeletedJob>>("the jobs"), versions::list_deleted)
             .does("List the deleted jobs that can be restored, the last deletion first", Filtered)
             .served_by(Source::Copy)

@@ -1,6 +1,7 @@
 //! Routes that show when runs of all jobs were and will be, and which jobs need attention.
 
 use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::civil::format_utc;
 use bellwether_core::cron::duration;
 use bellwether_core::cron::moment::Direction;
 use bellwether_core::json::object::ToJson;
@@ -21,11 +22,14 @@ use crate::response::incremental;
 use crate::response::incremental::{Outcome, next_within, once};
 use crate::response::paging::{JobQuery, Page, Window};
 use crate::router::params::{DUE_UNTIL, FREQUENT, JOB};
+use crate::runs::skipped::scheduled;
 use crate::types::{Timeline, TimelineStep, UpcomingJob};
 use crate::{ApiError, ApiView, Call, Handled};
 
 /// Most jobs in one list of the next due times.
 const UPCOMING_MAX: usize = 1_000;
+/// Most due times of one job that the list names. It only counts those of more frequent jobs.
+const LISTED_TIMES_MAX: u64 = 12;
 /// How far that list reaches without `until`, in seconds.
 const UPCOMING_REACH: i64 = 24 * 3_600;
 /// Most jobs in the list of those that need someone.
@@ -150,13 +154,23 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
                     return Ok(too_much_work());
                 };
                 let count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
+                let mut later = Vec::new();
+                if fields.names("later") && (2..=LISTED_TIMES_MAX).contains(&count) {
+                    for at in scheduled(view, job, &(Second(next).plus(1)..=until)) {
+                        budget.spend(view.scheduler.search_cost(job));
+                        later.push(format_utc(at.wall()).into());
+                    }
+                }
                 let next = Second(next).wall();
                 let job_name = (&*job.name).into();
                 let offsets = offsets::of(view, job, offsets::NAMED_MAX);
                 budget.spend(offsets.as_ref().map_or(0, |offsets| offsets.count));
-                objects.push(UpcomingJob { job_name, next, count, offsets }.to_json());
+                objects.push(UpcomingJob { job_name, next, count, later, offsets }.to_json());
             }
             jobs.next();
+            if budget.is_spent() {
+                return Err(Pending::Turn);
+            }
         }
         let mut body = Vec::new();
         fields.put_array(objects.drain(..), &mut body);

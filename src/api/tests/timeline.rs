@@ -323,3 +323,16 @@ fn the_summary_has_what_needs_somebody_and_what_comes_next() {
         ("daily".into(), "".into())
     );
 }
+
+#[test]
+fn the_later_due_times_of_a_job_are_listed_on_request_unless_they_are_many() {
+    let later = |until| format!("GET /v1/upcoming?fields=count,later&until=2026-06-{until}:00:00Z");
+    why::world().talk(&[
+        (&why::hourly(""), "201"),
+        (&later("01T13"), r#"200 | = [{"count":1}]"#),
+        (&later("01T14"), r#"200 | = [{"count":2,"later":["2026-06-01T14:00:00Z"]}]"#),
+        (&later("02T00"), r#"200 | ~ "count":12 | ~ "2026-06-02T00:00:00Z"]"#),
+        (&later("02T01"), r#"200 | = [{"count":13}]"#),
+        ("GET /v1/upcoming?until=2026-06-01T14:00:00Z", "200 | ! later"),
+    ]);
+}

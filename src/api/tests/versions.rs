@@ -184,3 +184,15 @@ fn deleted_jobs_are_listed_until_their_name_is_in_use_again() {
         ("GET /v1/deleted-jobs", "200 | X-Total-Count: 1 | ! Shop"),
     ]);
 }
+
+#[test]
+fn a_caller_who_may_see_secrets_can_ask_for_their_masks() {
+    let mut world = world();
+    world.body(&put("a", r#""env":{"KEY":"hunter2"}"#), 201);
+    for path in ["/v1/jobs/a?", "/v1/jobs/a?fields=file&", "/v1/jobs/a/versions?"] {
+        world.talk(&[
+            (&format!("GET {path}"), "200 | ~ hunter2"),
+            (&format!("GET {path}masked"), "200 | ~ KEY | ! hunter2"),
+        ]);
+    }
+}

@@ -108,6 +108,9 @@ json_struct! {
         pub next: Wall,
         /// The number of such due times until the end of the list.
         pub count: u64,
+        /// The due times after the next one, if there are at most 11 and fields names this key.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub later: Vec<JsonStr<'static>>,
         /// When its nodes start their runs, if the job has spread.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub offsets: Option<Offsets>,

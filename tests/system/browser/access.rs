@@ -46,11 +46,29 @@ fn axe_finds_no_violation_in_any_view() {
     found.extend(violations(&tab, "a search"));
     tab.go("#/jobs/bad", "Definition");
     tab.click("main", "Disable");
+    tab.sees("Cancel");
     found.extend(violations(&tab, "a dialog"));
     assert!(found.is_empty(), "{}", found.join("\n"));
     // A violation is noticed.
     tab.eval("document.querySelector('dialog[open]').append(document.createElement('button'))");
     assert!(violations(&tab, "")[0].contains("button-name"));
+}
+
+/// Checks the page as it is now, and takes a narrow dark and a wide light picture of it.
+#[track_caller]
+pub(super) fn inspect(tab: &Tab<'_>, name: &str) {
+    for (width, is_dark) in [(360, true), (1280, false)] {
+        tab.resize(width, is_dark);
+        tab.shoot(&format!("{name}-{width}"));
+        assert_eq!(tab.eval(super::looks::WIDER), "", "{name}");
+    }
+    let Some(axe) = read_axe() else { return };
+    if tab.eval("'axe' in window") == false {
+        tab.eval(&axe);
+    }
+    tab.eval("document.querySelector('footer').style.position = 'static'");
+    assert_eq!(violations(tab, name), Vec::<String>::new());
+    tab.eval("document.querySelector('footer').style.position = ''");
 }
 
 /// The program, which `tests/setup.sh` installs. Without it the test says so; in CI it fails.

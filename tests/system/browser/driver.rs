@@ -327,6 +327,32 @@ impl Tab<'_> {
         ));
     }
 
+    /// Presses a button of the dialog once that is enabled, and waits until the dialog closes.
+    #[track_caller]
+    pub(crate) fn confirm(&self, text: &str) {
+        self.wait("document.querySelector('dialog[open]:not(:has(:disabled))')");
+        self.click("dialog[open]", text);
+        self.wait("!document.querySelector('dialog[open]')");
+    }
+
+    /// Loads the page again, and waits until it shows `text`.
+    #[track_caller]
+    pub(crate) fn reload(&self, text: &str) {
+        self.events("Page.loadEventFired");
+        self.call("Page.reload", json!({}));
+        self.wait_for_load();
+        self.sees(text);
+    }
+
+    /// Waits for the event of a load. Scripts can't be evaluated while a page is replaced.
+    #[track_caller]
+    pub(crate) fn wait_for_load(&self) {
+        wait_until(DEADLINE, "the page is loaded", || {
+            self.browser.call(None, "Browser.getVersion", json!({}));
+            self.take_events("Page.loadEventFired").pop()
+        });
+    }
+
     /// Clicks with the mouse on the element that `script` returns. Waits until there is one, and
     /// until it is where it was a frame earlier.
     #[track_caller]
@@ -393,6 +419,10 @@ impl Tab<'_> {
     pub(crate) fn events(&self, method: &str) -> Vec<Value> {
         // Everything that came before the reply to a new command is there.
         self.eval("0");
+        self.take_events(method)
+    }
+
+    fn take_events(&self, method: &str) -> Vec<Value> {
         let events = &mut self.browser.chromium().events;
         let (found, others) = events.drain(..).partition(|event: &Value| {
             event["method"] == method && event["sessionId"] == *self.session

@@ -38,7 +38,9 @@ fn a_page_goes_on_with_the_next_leader() {
     tab.sees("1 of 3 voters may fail");
     assert_eq!(tab.texts("td[data-label=Vote]"), ["voter"; 3]);
     assert!(!tab.text().contains("dkron_server"), "automatic tags are folded");
-    tab.focus("[name=note]");
+    tab.click("main", "Pause all schedules");
+    tab.sees("Cancel");
+    tab.focus("[name=reason]");
     tab.write("moving");
     leader.kill9();
     tab.wait(&format!("{LEADER} && {LEADER} !== '{old}'"));
@@ -58,8 +60,10 @@ fn a_page_goes_on_with_the_next_leader() {
     tab.wait(&format!("{LEADER} && !{TROUBLE}"));
     // The field still has the focus and its text, and the new leader takes the change.
     tab.press("Enter");
+    tab.press("Enter");
     tab.wait(&format!("{TROUBLE}.includes('paused') && {TROUBLE}.includes(': moving')"));
     tab.focus("[data-command='bellwether unpause']");
     tab.press("Enter");
+    tab.confirm("Unpause");
     tab.wait(&format!("!{TROUBLE}"));
 }

@@ -1,5 +1,6 @@
 //! How people understand and resolve an incident, on a follower of three servers.
 
+use super::access::inspect;
 use super::driver::Browser;
 use super::{Cluster, add_job, open, run_to_end};
 use crate::common::{Agent, DEADLINE, leader_of, wait_until};
@@ -48,7 +49,8 @@ fn a_bad_edit_is_silenced_and_rolled_back() {
 
     let tab = open(&browser, follower, "");
     tab.click(".problems", "Silence");
-    tab.focus("dialog [name=note]");
+    tab.sees("Cancel");
+    tab.focus("dialog [name=reason]");
     tab.write("looking into it");
     tab.press("Enter");
     tab.sees("silenced until");
@@ -57,8 +59,17 @@ fn a_bad_edit_is_silenced_and_rolled_back() {
     tab.sees("+ command = ehco sales");
     assert_eq!(tab.texts(".versions del"), ["− command = echo sales"]);
     tab.click(".versions", "Roll back to this");
+    tab.sees("Cancel");
     assert_eq!(job()["command"], "ehco sales", "the button asks first");
-    tab.click(".versions", "Roll back to version");
+    assert_eq!(tab.texts("dialog del"), ["− command = ehco sales"]);
+    // A colleague's change is not undone unseen.
+    follower.patch("/v1/jobs/report", json!({"retries": 2})).expect(201);
+    tab.click("dialog", "Roll back");
+    tab.sees("The effect has changed");
+    assert!(tab.texts("dialog del").contains(&"− retries = 2".to_owned()));
+    assert_eq!(job()["retries"], 2);
+    inspect(&tab, "rollback");
+    tab.confirm("Roll back");
     tab.wait("document.querySelector('.command').innerText === 'echo sales'");
     assert_eq!(job()["command"], "echo sales");
     tab.click(".heading", "Unsilence");
@@ -72,8 +83,8 @@ fn a_bad_edit_is_silenced_and_rolled_back() {
 
     follower.delete("/v1/jobs/report", "").expect(200);
     tab.go("#/jobs/report", "This job was deleted");
-    tab.click(".versions", "Roll back to this");
-    tab.click(".versions", "Roll back to version");
+    tab.click(".heading", "Restore");
+    tab.confirm("Restore");
     tab.sees("Overview");
 }
 
@@ -97,7 +108,7 @@ fn the_cluster_shows_who_holds_a_lock_and_what_is_suspended() {
     assert!(tab.texts(".banner.off")[1].contains(", until "), "{}", tab.text());
     tab.go("#/nodes", "migration");
     let cells = tab.texts("td:is([data-label=Lock], [data-label='Held by'], [data-label=Waiting])");
-    assert_eq!(cells, ["database", "dump", "1 run"]);
+    assert_eq!(cells, ["database", "dump", "vacuum"]);
     tab.click("[data-label='Held by']", "dump");
     tab.sees("Running.");
 }
@@ -126,22 +137,36 @@ fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question(
     assert_eq!(tab.texts("td[data-label=Duration]"), [""]);
     tab.go(&format!("#/jobs/dump/runs/{id}"), "Unknown. Its node cannot be reached (last seen");
     tab.click(".heading", "Kill");
-    tab.click(".heading", "Kill the run on");
+    tab.sees("The run stays open until");
+    tab.confirm("Kill");
     tab.sees(&format!("The kill waits for n{}, which does not respond", victim + 1));
     assert!(!tab.text().contains("SIG"), "{}", tab.text());
     tab.go("#/nodes", "unknown");
     tab.sees("Remove vote");
-    let forget = format!("/v1/jobs/dump/executions/{id}/forget?dry-run");
-    wait_until(DEADLINE, "it is gone", || (client.post(&forget, "").status == 200).then_some(()));
-    tab.go(&format!("#/jobs/dump/runs/{id}"), "Forget");
-    tab.click(".heading", "Forget");
-    tab.click(".heading", "It may still be running on");
+    tab.sees("Forget the holder");
+    inspect(&tab, "dead-server");
+    tab.go("#/", "2 jobs need attention");
+    assert_eq!(tab.eval("document.title"), "(3) Now · bellwether");
+    tab.click(".problems", "Forget the blocking run");
+    tab.sees("The lock db becomes free for vacuum.");
+    inspect(&tab, "forget");
+    tab.confirm("Forget");
+    let has_run = || (client.get("/v1/jobs/vacuum").json()["success_count"] == 1).then_some(());
+    wait_until(DEADLINE, "the waiter has run", has_run);
     wait_until(DEADLINE, "it is lost", || (runs()[0]["state"] == "lost").then_some(()));
     add_job(&cluster.servers[leader], "dump", json!({"command": "true", "run_on": "any"}));
-    tab.sees("Lost");
+    tab.go(&format!("#/jobs/dump/runs/{id}"), "Lost");
     tab.click(".heading", "Rerun");
-    tab.sees("It may still be running");
+    tab.sees("is lost, and may still be running");
     assert_eq!(runs()[1], Value::Null, "the button asks first");
-    tab.click(".heading", "It may still be running");
+    tab.confirm("Rerun anyway");
     tab.sees("Succeeded.");
+
+    tab.go("#/nodes", "Remove vote");
+    tab.click("td", "Remove vote");
+    tab.sees("The voters will be");
+    tab.confirm("Remove vote");
+    tab.click_on("document.querySelector('[data-command^=\"bellwether node remove\"]')");
+    tab.confirm("Remove");
+    assert_eq!(client.get("/v1/members").header("x-total-count"), Some("2"));
 }

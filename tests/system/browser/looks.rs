@@ -30,6 +30,7 @@ fn every_view_fits_its_page_and_says_nothing_on_the_console() {
         ("job", "#/jobs/backup", "backup"),
         ("run", &format!("#/jobs/backup/runs/{run}"), "hi"),
         ("runs", "#/runs", "backup"),
+        ("upcoming", "#/upcoming", "backup"),
         ("nodes", "#/nodes", "leader"),
         ("audit", "#/audit", "backup"),
         ("new", "#/new", "Save"),
@@ -69,7 +70,7 @@ const SMALL: &str = "[...document.querySelectorAll('main :is(button, .button)')]
     .map((one) => one.textContent).join(', ')";
 
 /// The first element that makes the page scroll sideways; empty if there is none.
-const WIDER: &str = "(() => {
+pub(super) const WIDER: &str = "(() => {
     const page = document.documentElement;
     if (page.scrollWidth <= page.clientWidth) return '';
     const elements = [...document.querySelectorAll('body *')];

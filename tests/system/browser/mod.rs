@@ -4,6 +4,7 @@
 //! `tmp/dashboard` of the target directory.
 
 mod access;
+mod actions;
 mod cost;
 pub(crate) mod driver;
 mod editor;
@@ -13,11 +14,13 @@ mod lists;
 mod local;
 mod looks;
 mod much;
+mod navigation;
 mod output;
 mod proxy;
 mod roles;
 mod running;
 mod safety;
+mod sign_in;
 mod states;
 mod trouble;
 

@@ -21,7 +21,7 @@ fn a_run_has_its_usual_duration_and_says_when_it_will_be_killed() {
     let tab = open(&browser, &agent, "");
     tab.sees("usually");
     tab.click("main", "Kill");
-    tab.click("main", "Kill the run on");
+    tab.confirm("Kill");
     tab.sees("SIGTERM sent; SIGKILL in 9 min");
     assert_eq!(tab.eval("document.querySelectorAll('td button').length"), 0);
     tab.eval("document.querySelector('main a[href*=\"/runs/\"]').click()");

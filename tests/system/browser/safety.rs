@@ -38,7 +38,7 @@ fn names_notes_and_output_stay_text() {
     };
     for (view, places) in [
         ("#/", &["#trouble", ".problems samp", ".problems .note"][..]),
-        ("#/jobs", &["td small", ".facets"]),
+        ("#/jobs", &["td .name + small", ".facets"]),
         ("#/jobs/job", &[".banner samp", ".command", ".facts .note", ".facts .chip", "pre"]),
         ("#/jobs/job?why", &[".versions ins", ".banner.off"]),
         ("#/nodes", &["td[data-label=Reason]"]),
@@ -48,6 +48,10 @@ fn names_notes_and_output_stay_text() {
         tab.go(view, "");
         places.iter().for_each(|place| shows(place));
     }
+    tab.go("#/jobs/job", "Undo this change");
+    tab.click(".versions", "Undo this change");
+    shows("dialog del");
+    tab.go(&run, "Exit code");
     tab.focus("[name=find]");
     tab.write("<img src=x onerror=alert(1)>");
     shows(".line:has(mark)");

@@ -8,17 +8,21 @@ use serde_json::{Value, json};
 #[test]
 fn a_job_that_succeeds_at_its_third_attempt_is_not_red() {
     let Some(browser) = Browser::start() else { return };
-    let agent = Agent::start();
+    let cluster = Cluster::start();
+    let agent = cluster.follower();
     let tries = agent.home().join("tries");
     let command = format!("echo >>{0}; test $(wc -l <{0}) -eq 3", tries.display());
-    let keys = json!({"command": command, "shell": true, "retries": 2, "retry_backoff": "100ms"});
-    add_job(&agent, "flaky", keys);
+    let keys = json!({
+        "command": command, "shell": true, "retries": 2, "retry_backoff": "100ms",
+        "run_on": "any",
+    });
+    add_job(agent, "flaky", keys);
     // With so many jobs, the timeline has columns.
     for number in 0..15 {
-        add_job(&agent, &format!("job-{number}"), json!({"command": "true"}));
+        add_job(agent, &format!("job-{number}"), json!({"command": "true"}));
     }
-    run_to_end(&agent, "flaky");
-    let tab = open(&browser, &agent, "#/jobs");
+    run_to_end(agent, "flaky");
+    let tab = open(&browser, agent, "#/jobs");
     tab.sees("succeeded at attempt 3");
     tab.go("#/jobs/flaky", "1 of 1 due time succeeded, 1 after a retry");
     tab.sees("Last outcome: succeeded at attempt 3.");
@@ -29,12 +33,14 @@ fn a_job_that_succeeds_at_its_third_attempt_is_not_red() {
     let red = "document.querySelectorAll('svg .broken').length";
     tab.wait("document.querySelector('.bar.fine')");
     assert_eq!(tab.eval(red), 0);
+    tab.click("main", "Explain a due time");
+    tab.wait("document.querySelector('.card-body')?.innerText.includes('at attempt 3')");
     tab.go("#/", "No job needs attention");
     tab.wait("document.querySelector('.column .superseded')");
     assert_eq!(tab.eval(red), 0);
 
     let keys = json!({"command": "false", "retries": 1, "retry_backoff": "5m"});
-    add_job(&agent, "again", keys);
+    add_job(agent, "again", keys);
     agent.post("/v1/jobs/again/run", "").expect(200);
     tab.go("#/jobs/again", "It is retried at");
     tab.wait("document.querySelector('.bar')");
@@ -45,12 +51,13 @@ fn a_job_that_succeeds_at_its_third_attempt_is_not_red() {
 #[test]
 fn a_run_that_waits_is_not_running_and_has_no_start() {
     let Some(browser) = Browser::start() else { return };
-    let agent = Agent::start();
+    let cluster = Cluster::start();
+    let agent = cluster.follower();
     for name in ["dump", "vacuum"] {
-        add_job(&agent, name, json!({"command": "sleep 600", "lock": "database"}));
+        add_job(agent, name, json!({"command": "sleep 600", "lock": "database", "run_on": "any"}));
         agent.post(&format!("/v1/jobs/{name}/run"), "").expect(200);
     }
-    let tab = open(&browser, &agent, "#/jobs");
+    let tab = open(&browser, agent, "#/jobs");
     tab.sees("running");
     for (filter, job) in [("Running", "dump"), ("Queued", "vacuum")] {
         let state = filter.to_lowercase();
@@ -68,12 +75,12 @@ fn a_run_that_waits_is_not_running_and_has_no_start() {
     tab.sees("bellwether runs vacuum --state open");
     has_no_start();
     tab.click("td", "Kill");
-    tab.click("td", "Kill the run on");
+    tab.confirm("Kill");
     tab.go("#/runs?job=vacuum", "it was killed before it was started");
     has_no_start();
     tab.go("#/runs?job=dump", "running");
     tab.click("td", "Kill");
-    tab.click("td", "Kill the run on");
+    tab.confirm("Kill");
     tab.click(".choices", "Failed");
     tab.sees("bellwether runs dump --failed");
     tab.sees("it was killed on request");

@@ -25,6 +25,7 @@ fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
     ] {
         tab.go(view, text);
     }
+    tab.write("/");
     tab.wait("document.activeElement.name === 'q'");
     tab.write("bac");
     let other = open(&browser, &agent, "");
@@ -49,8 +50,9 @@ fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
 /// longer than a test may.
 const UNDELIVERED: &str = "const send = window.fetch;
     window.fetch = async (url, options) => {
-        if (!/summary|jobs.backup$/.test(url)) return send(url, options);
-        const notice = { job_name: 'backup', to: 'ops@example.com', since: new Date() };
+        if (!/summary|jobs.backup.masked$/.test(url)) return send(url, options);
+        const reason = 'the mailbox is full';
+        const notice = { job_name: 'backup', to: 'ops@example.com', since: new Date(), reason };
         return Response.json({ ...await (await send(url)).json(), undelivered: [notice] });
     };";
 
@@ -64,6 +66,7 @@ fn the_page_says_who_could_not_be_told() {
     tab.resize(360, false);
     for view in ["#/", "#/jobs/backup"] {
         tab.go(view, "ops@example.com about backup failed; undelivered since");
+        tab.sees("The mailbox is full.");
         let is_fitting = "document.documentElement.scrollWidth <= 360";
         assert_eq!(tab.eval(is_fitting), true, "{view}");
     }

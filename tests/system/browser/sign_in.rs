@@ -1,0 +1,72 @@
+//! Signing in and out with tokens, on a follower of three servers.
+
+use super::access::inspect;
+use super::driver::{Browser, Tab};
+use super::{Cluster, add_job, open};
+use crate::common::Net;
+use bellwether::api::{Role, token_line};
+use serde_json::json;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+#[track_caller]
+fn sign_in(tab: &Tab<'_>, token: &str) {
+    tab.wait("document.querySelector('[name=token]')");
+    tab.eval("document.querySelector('[name=token]').value = ''");
+    tab.focus("[name=token]");
+    tab.write(token);
+    tab.press("Enter");
+}
+
+#[track_caller]
+fn sign_out(tab: &Tab<'_>) {
+    tab.events("Page.loadEventFired");
+    tab.click("header", "Sign out");
+    tab.wait_for_load();
+    tab.sees("Enter your token");
+}
+
+#[test]
+fn a_reader_changes_to_a_scoped_token_that_other_tabs_use_too() {
+    let Some(browser) = Browser::start() else { return };
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let file = home.path().join("tokens");
+    let line = |name, role| token_line(name, role, name).expect("a name");
+    let limits = "jobs=shop-* expires=2099-06-15T12:00:00Z";
+    fs::write(
+        &file,
+        format!("{}\n{} {limits}\n", line("ann", Role::Read), line("ben", Role::Write)),
+    )
+    .expect("room");
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("it is ours");
+    let file = file.to_str().expect("a path");
+    let servers = Net::draw().found(3, home.path(), |server| server.flag("--token-file", file));
+    let cluster = Cluster { servers, home };
+    let agent = cluster.follower();
+    add_job(agent, "shop-dump", json!({"command": "true", "run_on": "any"}));
+    add_job(agent, "payroll", json!({"command": "true", "parent_job": "shop-dump"}));
+
+    let tab = open(&browser, agent, "#/jobs");
+    tab.sees("Enter your token");
+    assert!(!tab.text().contains("Bearer"));
+    inspect(&tab, "sign-in");
+    sign_in(&tab, "wrong");
+    tab.sees("The token is not in");
+    sign_in(&tab, "ann");
+    tab.sees("payroll");
+    assert_eq!(tab.eval("JSON.stringify(localStorage).includes('ann')"), false);
+    sign_out(&tab);
+    assert!(!tab.text().contains("payroll"));
+    tab.click_on("document.querySelector('[name=remember]')");
+    sign_in(&tab, "ben");
+    tab.sees("write for shop-* · expires 15 Jun 2099");
+
+    let other = open(&browser, agent, "#/jobs/shop-dump");
+    other.click(".heading", "Run");
+    other.sees("Its success also starts a job that is not yours.");
+    other.confirm("Run");
+    other.sees("Succeeded.");
+    assert_eq!(agent.unix().get("/v1/jobs/shop-dump").json()["success_count"], 1);
+    sign_out(&tab);
+    other.sees("Enter your token");
+}
