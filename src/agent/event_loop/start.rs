@@ -60,8 +60,7 @@ impl<'a> Agent<'a> {
         changed_settings: ChangedSettings<'a>,
     ) -> Result<Self, StartupError> {
         let (signals, files_max) = prepare_process()?;
-        let poll = Poll::new().map_err(failed("wait for events"))?;
-        let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(failed("make a waker"))?);
+        let (poll, waker) = event_queue()?;
         let (tls, certificate) = tls_server(settings, &waker)?.unzip();
         let opened = startup::directory(settings, opened)?;
         let conns = connections(settings, tls, files_max, &waker);
@@ -137,6 +136,13 @@ fn prepare_process() -> Result<(SignalPipe, u64), StartupError> {
 
 fn failed(what: &'static str) -> impl Fn(io::Error) -> StartupError {
     move |error| StartupError::of(what, &error)
+}
+
+/// The queue of the event loop, and the waker for other threads.
+fn event_queue() -> Result<(Poll, Arc<Waker>), StartupError> {
+    let poll = Poll::new().map_err(failed("wait for events"))?;
+    let waker = Waker::new(poll.registry(), DISK).map_err(failed("make a waker"))?;
+    Ok((poll, Arc::new(waker)))
 }
 
 /// Makes `poll` report `signals`, and returns the timer that it also reports.
