@@ -466,10 +466,13 @@ fn route(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Result<ApiActi
     let is_dry = found.route.changes && authorize::is_dry_run(request);
     let mut action = dispatch(view, request, peer, found, is_dry)?;
     if is_dry {
-        action = dry_run::planned(view, request, action);
+        dry_run::withhold(view, request, &mut action);
     }
     if wants_pretty(request) {
         pretty::indent_action(&mut action);
+    }
+    if is_dry {
+        action = dry_run::planned(view, action);
     }
     Ok(action)
 }

@@ -16,20 +16,25 @@ use crate::router::params::DRY_RUN;
 use crate::types::{DryRunKeys, JsonStr};
 use crate::{ApiAction, ApiView, ChangeRequest, NotificationTest, OnApplied, left};
 
-/// The same action without its change.
-pub(crate) fn planned(view: &ApiView<'_>, request: &Request, action: ApiAction) -> ApiAction {
+/// Gives an action that would commit a record the response to send instead.
+pub(crate) fn withhold(view: &ApiView<'_>, request: &Request, action: &mut ApiAction) {
+    let ApiAction::Change(change) = action else { return };
+    if change.instead.is_some() {
+        return;
+    }
+    let mut response = response(view, change);
+    if request.query.iter().any(|(key, value)| key == DRY_RUN.key && value == "effect")
+        && let Body::Bytes(body) = &mut response.body
+        && body.pop_if(|last| *last == b'}').is_some()
+    {
+        DryRunKeys { effect: Some(effect::of(view, change)) }.finish_object(body);
+    }
+    change.instead = Some(response);
+}
+
+/// The same action without its change, if that is one that needs no record.
+pub(crate) fn planned(view: &ApiView<'_>, action: ApiAction) -> ApiAction {
     match action {
-        ApiAction::Change(mut change) if change.instead.is_none() => {
-            let mut response = response(view, &change);
-            if request.query.iter().any(|(key, value)| key == DRY_RUN.key && value == "effect")
-                && let Body::Bytes(body) = &mut response.body
-                && body.pop_if(|last| *last == b'}').is_some()
-            {
-                DryRunKeys { effect: Some(effect::of(view, &change)) }.finish_object(body);
-            }
-            change.instead = Some(response);
-            ApiAction::Change(change)
-        }
         ApiAction::Leave => ApiAction::Now(left(view)),
         ApiAction::Transfer(to) => ApiAction::Now(crate::cluster::next_leader(view, to)),
         ApiAction::TestNotifications(test) => {

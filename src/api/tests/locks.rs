@@ -73,7 +73,10 @@ fn the_first_waiters_are_listed_in_order_and_no_change_hides_that_they_start() {
     world.talk(&[(&put("a", r#""lock":"db""#), "201"), (&put("b", r#""lock":"db""#), "201")]);
     world.talk(&[("POST /v1/jobs/a", "200"), ("POST /v1/jobs/b", "200")]);
     world.talk(&[("POST /v1/jobs/a", "200"); 20]);
-    let first = r#"[{"job":"b","run":"7-n1-1","node":"n1"},{"job":"a","run":"8-n1-1","#;
+    let first = concat!(
+        r#"[{"job":"b","run":"7-n1-1","node":"n1","since":"2026-06-01T12:00:00Z"},"#,
+        r#"{"job":"a","run":"8-n1-1","#
+    );
     let listed = format!("200 | ~ \"waiting\":21,\"waiters\":{first} | ~ 26-n1-1 | ! 27-n1-1");
     world.talk(&[
         ("GET /v1/locks", &listed),

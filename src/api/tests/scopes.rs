@@ -465,7 +465,7 @@ fn a_new_account_with_the_old_name_is_a_stranger_to_the_old_jobs() {
 fn each_list_of_several_jobs_selects_by_user_within_the_scope() {
     let takes_user = |route: &&Route| route.query.iter().any(|param| param.key == "user");
     let paths: Vec<&str> = table::ROUTES.iter().filter(takes_user).map(|it| it.path).collect();
-    assert_eq!(paths.len(), 11, "{paths:?}");
+    assert_eq!(paths.len(), 12, "{paths:?}");
     let mut world = planted();
     let mut body = |scope: &Scope, text: String| {
         world.peer.scope = scope.clone();

@@ -185,7 +185,7 @@ fn a_notification_that_was_given_up_is_shown_until_a_delivery_or_for_a_day() {
         office.wait(2);
         assert_eq!(office.node.state().notifications().recipients().count(), 0);
         assert_eq!(office.undelivered(), ["a tell"]);
-        assert_eq!(office.failure(true), "it exited with status 1");
+        assert_eq!(office.failure(true), "exit code 1: HTTP status 200");
         assert_eq!(office.failure(false), "", "the reason may quote a secret program");
         office.accepts = |_| true;
         if works_again {
