@@ -5,6 +5,7 @@ import { setToken } from "./api.js";
 import { showIdentity } from "./caller.js";
 import { enableShortcuts } from "./keys.js";
 import { $, notice, open } from "./page.js";
+import { countProblems } from "./title.js";
 
 // The first view does not wait for the modules of the others.
 const MODULES = {
@@ -64,6 +65,8 @@ async function route() {
   const { hash } = location;
   // The request overlaps with the loading of modules. `open` shows an error.
   showIdentity().catch(() => {});
+  // Meanwhile, the leader also builds the lists for Now.
+  if (!kind) countProblems();
   const view = await viewOf(hash).catch((error) => {
     notice("A part of the dashboard could not be loaded. Reload the page.", "bellwether status");
     throw error;

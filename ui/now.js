@@ -42,7 +42,8 @@ export function nowView() {
       nodeProblems(agent, health.value),
       summary.notify_warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(summary),
-      summary.jobs ? problems.render(summary) || allClear(agent, summary) : noJobs(),
+      !summary.jobs ? noJobs()
+        : problems.render(summary) || allClear(agent, summary.jobs, upcoming.first()),
       summary.open_runs > 0 && openRuns(summary),
       summary.jobs > 0 && [lanes.render(), upcoming.render()],
     ],
@@ -50,7 +51,7 @@ export function nowView() {
 }
 
 // Without a leader, nobody knows whether something has failed.
-const allClear = (agent, { jobs, next }) => agent.leader && banner("succeeded",
+const allClear = (agent, jobs, next) => agent.leader && banner("succeeded",
   h("b", "No job needs attention."), " ", h("a", { href: "#/jobs" }, count(jobs, "job")), ".",
   next && [" Next: ", jobLink(next.job_name), " ", time(next.next)]);
 

@@ -22,7 +22,7 @@ export async function readSummary() {
   clearTimeout(timer);
   timer = setTimeout(countProblems, MAX_AGE_MS, true);
   try {
-    const summary = await get("/summary");
+    const summary = await get("/summary?without-next");
     badge = badgeOf(summary);
     return summary;
   } catch (failure) {

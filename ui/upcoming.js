@@ -42,7 +42,7 @@ export function upcomingView({ start }) {
 
 /**
  * The first of these due times, for Now.
- * @returns {{poll: () => void, render: () => Element | null}}
+ * @returns {{poll: () => void, first: () => object | undefined, render: () => Element | null}}
  */
 export function upcomingCard() {
   const data = background(() => read(CARD_JOBS));
@@ -52,6 +52,7 @@ export function upcomingCard() {
     dueTable(dueTimes.slice(0, CARD_ROWS), total));
   return {
     poll: () => data.poll(CARD_MAX_AGE_MS),
+    first: () => data.value?.first,
     render: () => data.value && content(data.value),
   };
 }
@@ -70,7 +71,7 @@ async function read(jobsMax) {
     .sort((one, other) => one.at - other.at);
   const frequent = jobs.filter(isFrequent)
     .sort((one, other) => one.job_name.localeCompare(other.job_name));
-  return { dueTimes, frequent, total: jobs.total, cutAt };
+  return { first: jobs[0], dueTimes, frequent, total: jobs.total, cutAt };
 }
 
 function dueTable(dueTimes, total) {

@@ -197,6 +197,8 @@ pub(crate) const FREQUENT: Param = word(
     &["true", "false"],
     "Of all jobs, only those that run more often than hourly, or only the others",
 );
+pub(crate) const WITHOUT_NEXT: Param =
+    flag("without-next", "Leave next null, which saves sorting all jobs at the first request");
 pub(crate) const STEP: Param = text("step", "The length of a step, such as 15m, the default");
 
 pub(crate) const OUTPUT_MAX: Param =

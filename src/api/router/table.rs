@@ -19,7 +19,7 @@ use super::params::{
     MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX,
     OWED_SINCE, PAGE, PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE,
     RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP,
-    TIMEZONE, TO, UNTIL, VERSION, WAIT,
+    TIMEZONE, TO, UNTIL, VERSION, WAIT, WITHOUT_NEXT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -187,7 +187,7 @@ fn execution_routes() -> Vec<Route> {
             summary::show,
         )
         .does("Show the jobs that need attention, the open runs, and what is due next", Filtered)
-        .takes(&[OF_USER]),
+        .takes(&[OF_USER, WITHOUT_NEXT]),
         lists("/v1/executions/{job}")
             .does("List the executions of a job, as in Dkron 0.7", Filtered),
         reads("/v1/jobs/{job}/executions/{id}", ReplyBody::Execution, runs::show)

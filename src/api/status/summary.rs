@@ -22,6 +22,7 @@ use crate::response::incremental;
 use crate::response::incremental::once;
 use crate::response::paging::{JobQuery, Page};
 use crate::response::stream::ExecutionItem;
+use crate::router::params::WITHOUT_NEXT;
 use crate::runs::all_jobs::NewestRuns;
 use crate::runs::open_runs;
 use crate::runs::query::RunQuery;
@@ -36,6 +37,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let page = Page::first(SHOWN_MAX);
     let responder = Responder::of(call);
     let style = call.job_style();
+    let wants_next = !call.has(&WITHOUT_NEXT);
     let since = unaccounted_since(call.view);
     let mut runs = NewestRuns::new(RunQuery::unstarted(since), page);
     let mut alerts = AlertList::new(page);
@@ -51,15 +53,25 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         blocked.step(view, budget, SHOWN_MAX)?;
         let (problems, problem_jobs) =
             once(&mut problems, || examined.step(view, &mut blocked.affected, budget))?;
-        let by_next = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
-        let next = by_next.first().filter(|&(at, _)| at < Rank::LAST).and_then(|(at, id)| {
+        let mut jobs = view.state.jobs().len();
+        let mut first = None;
+        if wants_next || view.scope.is_limited() {
+            let by_next = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
+            if view.scope.is_limited() {
+                jobs = by_next.len();
+            }
+            if wants_next {
+                first = by_next.first();
+            }
+        }
+        let next = first.filter(|&(at, _)| at < Rank::LAST).and_then(|(at, id)| {
             Some(NextJob { job_name: (&*view.job(id)?.name).into(), next: Second(at).wall() })
         });
         let (open, open_runs) = open_runs(view);
         let open = open.take(SHOWN_MAX).map(|(run, job)| (job, ExecutionItem::Run(run)));
         let open: Vec<_> = open.collect();
         let summary = Summary {
-            jobs: if view.scope.is_limited() { by_next.len() } else { view.state.jobs().len() },
+            jobs,
             problems: Some(problems.iter().take(SHOWN_MAX).cloned().collect()),
             problem_jobs: blocked.count.max(*problem_jobs),
             attention: attention.iter().map(JobAlerts::object).collect(),

@@ -336,3 +336,12 @@ fn the_later_due_times_of_a_job_are_listed_on_request_unless_they_are_many() {
         ("GET /v1/upcoming?until=2026-06-01T14:00:00Z", "200 | ! later"),
     ]);
 }
+
+#[test]
+fn the_summary_can_do_without_the_next_job() {
+    why::world().talk(&[
+        (&why::hourly(""), "201"),
+        ("GET /v1/summary?without-next", r#"200 | ~ "jobs":1 | ~ "next":null"#),
+        ("GET /v1/summary", r#"200 | ~ "jobs":1 | ~ "next":{"job_name":"a""#),
+    ]);
+}

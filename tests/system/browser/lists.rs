@@ -75,7 +75,7 @@ fn many_problems_are_folded_and_counted() {
 /// Lets the page see that the job `report` is late. A real one takes longer than a test may.
 const LATE: &str = "const send = window.fetch;
     window.fetch = async (url, options) => {
-        if (!/summary$|fields=.*states/.test(url)) return send(url, options);
+        if (!/summary|fields=.*states/.test(url)) return send(url, options);
         const reason = 'it waits for the lock db';
         const states = ['late', 'queued'].map((state) => ({state, since: new Date(), reason}));
         const problems = [{job_name: 'report', states: states.slice(0, 1)}];

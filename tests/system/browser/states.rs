@@ -184,7 +184,7 @@ const OLD_LEADER: &str = "const send = window.fetch;
         const refuse = (status) => Response.json({error: 'unknown'}, {status});
         if (/fields=(states|.*unknown_since)/.test(url)) return refuse(400);
         if (url.includes('/outcomes')) return refuse(404);
-        if (!url.endsWith('summary')) return send(url, options);
+        if (!url.includes('summary')) return send(url, options);
         const {problems, problem_jobs, ...summary} = await (await send(url)).json();
         return Response.json(summary);
     };";
