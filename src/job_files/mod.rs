@@ -133,6 +133,9 @@ fn every_error(
         match error.field.as_deref().and_then(|field| field.split(['.', '[']).next()) {
             Some("name") => drop(keys.insert("name".into(), format!("line-{}", job.line).into())),
             Some("command") => drop(keys.insert("command".into(), "true".into())),
+            Some("unit") if !keys.contains_key("command") => {
+                keys.insert("unit".into(), "any.service".into());
+            }
             Some("schedule") => drop(keys.insert("schedule".into(), "@manually".into())),
             Some("parent_job") => {
                 keys.remove("parent_job");

@@ -130,7 +130,11 @@ impl<'a> Import<'a> {
 
     /// Adds a remark on `timer`.
     pub fn remark(&mut self, timer: &UnitName, text: &str) {
-        self.remarks.push(escape_control(&format!("{timer}: {text}")));
+        let remark = escape_control(&format!("{timer}: {text}"));
+        // The jobs of one timer often share a remark.
+        if !self.remarks.iter().rev().take(REMARKS_MAX).any(|known| *known == remark) {
+            self.remarks.push(remark);
+        }
     }
 
     /// The job file; empty without jobs.

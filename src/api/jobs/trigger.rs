@@ -318,6 +318,12 @@ fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<N
     }
     let message = if !why.is_empty() {
         format!("no node can run this job: {why}")
+    } else if spec.run_on == RunOn::Parent && rerun.is_some() {
+        let parent = quoted(&spec.parent_job);
+        format!(
+            "the job runs where {parent} had succeeded, but that node is not available, or the \
+             history of {parent} has dropped the success; a manual run follows the newest one"
+        )
     } else if spec.run_on == RunOn::Parent {
         let parent = quoted(&spec.parent_job);
         format!(

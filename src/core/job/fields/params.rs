@@ -137,7 +137,8 @@ impl Params {
                 Some(value) => param.check(value).map_err(|why| invalid(DEFAULT, why))?,
                 None if is_manual => {}
                 None => {
-                    let why = "is missing; only a job with the schedule @manually needs none";
+                    let why = "is missing; only a job with the schedule @manually and without a \
+                               parent_job needs none";
                     return Err(invalid(DEFAULT, why.into()));
                 }
             }
