@@ -6,8 +6,6 @@ set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh
 
-# block FILE HEADING: the first block of code after that heading of the manual.
-block() { sed -n "/^#* $2\$/,\$p" "$1" | awk '/^```/ { if (n++) exit; next } n'; }
 play() { ansible-playbook -i localhost, -c local "${1:-play.yml}"; }
 # changes COUNT [PLAYBOOK]: a handler counts as a change.
 changes() {

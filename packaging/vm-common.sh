@@ -30,3 +30,6 @@ fails() { ! "$@"; }
 
 # prints TEXT COMMAND...: whatever its exit code is.
 prints() { { "${@:2}" 2>&1 || :; } | tee /dev/stderr | grep -F -- "$1"; }
+
+# block FILE HEADING: the first block of code after that heading of the manual.
+block() { sed -n "/^#* $2\$/,\$p" "$1" | awk '/^```/ { if (n++) exit; next } n'; }

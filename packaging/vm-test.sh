@@ -15,7 +15,7 @@ dpkg-deb -R "$built" "$work/old"
 sed -i 's/^Version: .*/Version: 0.0.1-1/' "$work/old/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$work/old" "$work/test/old.deb" >/dev/null
 cp packaging/vm-*.sh tests/testdata/witness.sh docs/clusters.md docs/cron.md docs/data.md \
-    docs/files.md "$work/test"
+    docs/files.md docs/timers.md "$work/test"
 
 # build_released COMMIT: its package. RELEASED_PROGRAM may name its program, for a single script.
 build_released() {

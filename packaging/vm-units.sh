@@ -89,6 +89,27 @@ debian() {
     ends logrotate failed 1 'error: '
 }
 
+hand_over() {
+    step "a timer is handed over and taken back without a second run"
+    local file=/etc/bellwether/jobs.d/timers.conf warning='backup.timer is active'
+    printf '%s\n' '[Service]' Type=oneshot 'ExecStart=sh -c "echo >>/run/backups"' >$units/backup.service
+    printf '%s\n' '[Timer]' OnCalendar=yearly Persistent=true AccuracySec=1ms '[Install]' \
+        WantedBy=timers.target >$units/backup.timer
+    systemctl enable --quiet --now backup.timer
+    bellwether import timer backup >$file 2>/dev/null
+    check "reload" systemctl reload bellwether
+    until_true 30 "status names the forgotten timer" prints "$warning" bellwether status
+    systemctl disable --quiet --now backup.timer
+    until_true 30 "the warning ends" fails prints "$warning" bellwether status
+    check "run" bellwether run -f "$(bellwether jobs backup -o name)"
+    touch -d '2 years ago' /var/lib/systemd/timers/stamp-backup.timer
+    rm $file
+    check "reload" systemctl reload bellwether
+    check "the recipe" sh -ec "$(block timers.md 'Hand over')"
+    sleep 5
+    check "one run" test "$(wc -l </run/backups)" = 1
+}
+
 results() {
     step "a run has the result and the output of its unit"
     outcome sandbox succeeded 0 'Read-only file system' Type=oneshot DynamicUser=yes \
@@ -256,7 +277,7 @@ exit "$(cat "/run/go-$1")"
 SCRIPT
 chmod 755 /opt/wait
 check "install" dpkg -i old.deb
-echo 'units = logrotate.service, man-db.service, t-*' >>/etc/bellwether/launcher.conf
+echo 'units = logrotate.service, man-db.service, backup.service, t-*' >>/etc/bellwether/launcher.conf
 check "the policy is valid" bellwether check-config
 check "start" systemctl start bellwether
 until_true 20 "the agent is ready" bellwether status --quiet
@@ -264,6 +285,7 @@ results
 refusals
 stops
 debian
+hand_over
 measure
 faults
 step "a reboot ends the run of a unit like that of a command"

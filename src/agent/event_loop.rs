@@ -466,6 +466,7 @@ impl Agent<'_> {
             if let Some(status) = self.link.take_policy() {
                 has_policy = true;
                 self.input(Input::Policy(Box::new(status)));
+                self.show_active_timers();
             }
             if let Some(method) = self.link.take_tracking() {
                 self.input(Input::Tracking(method));

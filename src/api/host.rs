@@ -50,6 +50,7 @@ pub enum ProblemKind {
     AuditLog,
     JobFileInvalid,
     JobFilesPending,
+    TimerActive,
 }
 
 impl HostStatus {
@@ -173,6 +174,7 @@ impl ProblemKind {
             Self::AuditLog => "audit_log",
             Self::JobFileInvalid => "job_file_invalid",
             Self::JobFilesPending => "job_files_pending",
+            Self::TimerActive => "timer_active",
         }
     }
 
@@ -204,6 +206,7 @@ impl ProblemKind {
             Self::AuditLog => "the audit log of this node is not complete",
             Self::JobFileInvalid => "a file in jobs-dir or cron-dir has an error",
             Self::JobFilesPending => "the files in jobs-dir and cron-dir are not stored yet",
+            Self::TimerActive => "a timer of systemd also starts the unit of a job",
         }
     }
 }

@@ -72,6 +72,7 @@ impl Agent<'_> {
         }
         self.files.report = report;
         self.show_file_errors(Vec::new());
+        self.show_active_timers();
         if !self.files.is_awaited {
             self.send_report(|_| {});
         }
@@ -134,6 +135,20 @@ impl Agent<'_> {
         self.report(ProblemKind::JobFileInvalid, messages);
     }
 
+    /// Lets `/ready` show the jobs whose unit a timer starts, too.
+    pub(super) fn show_active_timers(&mut self) {
+        let mut messages = Vec::new();
+        for (path, line, spec) in self.files.reading.jobs() {
+            if !spec.disabled
+                && let Some(why) = self.node.host().timer_warning(spec)
+            {
+                messages.push(format!("{path}:{line}: {why}"));
+            }
+        }
+        messages.truncate(SHOWN_MAX);
+        self.report(ProblemKind::TimerActive, messages);
+    }
+
     /// A warning if the jobs of the files go to another cluster than the settings name.
     fn outside_cluster(&self) -> Option<String> {
         let why = self.node.host().problem(ProblemKind::NotJoined)?;
@@ -150,12 +165,10 @@ impl Agent<'_> {
         let mut places = BTreeMap::new();
         for (path, line, spec) in self.files.reading.jobs() {
             if let Some(why) = host.refusal_of_job(spec) {
-                places.entry(format!("the job would fail: {why}")).or_insert((path, line));
-            } else if let Some(why) = host.timer_warning(spec) {
                 places.entry(why).or_insert((path, line));
             }
         }
-        let warning = |(why, (path, line))| format!("{path}:{line}: {why}");
+        let warning = |(why, (path, line))| format!("{path}:{line}: the job would fail: {why}");
         places.into_iter().map(warning).collect()
     }
 }

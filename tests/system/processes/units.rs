@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -128,8 +129,12 @@ struct Node {
 
 impl Node {
     fn start() -> Option<Self> {
+        Self::with_flags(&[])
+    }
+
+    fn with_flags(flags: &[&str]) -> Option<Self> {
         let systemd = Arc::new(Mutex::new(Systemd::default()));
-        let (home, agent) = start_with(&[], &|home| prepare(home, Arc::clone(&systemd)))?;
+        let (home, agent) = start_with(flags, &|home| prepare(home, Arc::clone(&systemd)))?;
         let node = Self { agent, home, systemd };
         node.reset("", RUNNING);
         Some(node)
@@ -264,7 +269,14 @@ fn a_job_is_warned_and_fails_unless_the_policy_lists_its_unit() {
 
 #[test]
 fn a_job_and_its_runs_warn_while_the_timer_of_its_unit_is_active() {
-    let Some(node) = Node::start() else { return };
+    let dir = tempfile::tempdir().expect("a directory can be made");
+    let file = dir.path().join("a.conf");
+    fs::write(&file, "[c]\nschedule = @manually\nunit = a.service\n").expect("written");
+    for path in [dir.path(), &file] {
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("it is ours");
+    }
+    let flags = ["--jobs-dir", dir.path().to_str().expect("a path")];
+    let Some(node) = Node::with_flags(&flags) else { return };
     let warning = "a.timer is active and also starts a.service";
     for is_active in [true, false] {
         node.reset("", "InvocationID=1");
@@ -275,6 +287,8 @@ fn a_job_and_its_runs_warn_while_the_timer_of_its_unit_is_active() {
             let job = json!({"name": "b", "schedule": "@manually", "unit": "a.service"});
             (node.agent.post("/v1/jobs", job).text().contains(warning) == is_active).then_some(())
         });
+        let ready = node.agent.unix().get("/ready").text();
+        assert_eq!(ready.contains(&format!("a.conf:1: {warning}")), is_active, "{ready}");
         let run = run_with(&node.agent, &json!({"unit": "a.service"}));
         assert_eq!(text(&run, "output").contains(warning), is_active, "{run}");
     }
