@@ -45,7 +45,7 @@ pub(in crate::cli) fn history(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     cx.print(text.as_bytes()).map(|()| ExitCode::SUCCESS)
 }
 
-/// One line for a version, and one for each key that it has changed.
+/// One line for a version, and the diff of each key that it has changed.
 fn entry(cx: &Context<'_>, version: &JobVersion) -> String {
     let JobVersion { version: number, time, author, current, deleted, changes, .. } = version;
     let remark = match () {

@@ -12,7 +12,7 @@ use bellwether_api::types::RestoreResult::{
 use bellwether_api::types::RestoredJob;
 use bellwether_base::text::escape_control;
 use bellwether_core::job::FIELDS;
-use bellwether_core::job::fields::value::Word;
+use bellwether_core::job::fields::value::{MASK, Word};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::json::rfc3339;
 
@@ -71,8 +71,11 @@ impl<'a, 'b> Report<'a, 'b> {
         for change in changes {
             out += &match change.key.raw() {
                 "next" => {
-                    let time =
-                        |value: &Value| self.cx.time(rfc3339::deserialize(value).ok()).into();
+                    let time = |value: &Value| match self.cx.time(rfc3339::deserialize(value).ok())
+                    {
+                        time if time.is_empty() => Value::Null,
+                        time => time.into(),
+                    };
                     difference("next run", &time(&change.old), &time(&change.new))
                 }
                 key => difference(key, &change.old, &change.new),
@@ -140,8 +143,8 @@ pub(in crate::cli) fn confirm_removals(
     Ok(Some(names.len()))
 }
 
-/// A line for a changed key, or for each changed part of an object. Values that may be secret are
-/// left out, because this output often ends up in a log.
+/// The [`diff`] of a key, or of each changed part of an object. Values that may be secret are
+/// masked, because this output often ends up in a log.
 pub(in crate::cli) fn difference(key: &str, old: &Value, new: &Value) -> String {
     // Objects look the same if only their masked secrets differ.
     if let Some((before, after)) = old.as_object().zip(new.as_object())
@@ -152,20 +155,26 @@ pub(in crate::cli) fn difference(key: &str, old: &Value, new: &Value) -> String 
         let line = |part: &String| difference(&format!("{key}.{part}"), &old[part], &new[part]);
         return changed.map(line).collect();
     }
-    let shown = |value: &Value| match value {
-        _ if value.is_null() || value == "" => "none".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
     let is_secret =
         FIELDS.iter().any(|field| field.is_secret && key.split('.').next() == Some(field.key));
-    let change = match (old, new) {
-        _ if !is_secret => &format!("{} -> {}", shown(old), shown(new)),
-        (Value::Null, _) => "added",
-        (_, Value::Null) => "removed",
-        _ => "changed",
-    };
-    escape_control(&format!("    {key}: {change}")) + "\n"
+    let shown =
+        |value: &Value| if is_secret && !value.is_null() { MASK.into() } else { value.clone() };
+    diff(key, &shown(old), &shown(new))
+}
+
+/// The lines `- key = old` and `+ key = new`, as the dashboard has them. Null has no line.
+pub(in crate::cli) fn diff(key: &str, old: &Value, new: &Value) -> String {
+    let mut lines = String::new();
+    for (sign, value) in [('-', old), ('+', new)] {
+        let text = match value {
+            Value::Null => continue,
+            Value::String(text) if !text.is_empty() => text.clone(),
+            other => other.to_string(),
+        };
+        lines += &escape_control(&format!("    {sign} {key} = {text}"));
+        lines.push('\n');
+    }
+    lines
 }
 
 #[cfg(test)]
@@ -177,12 +186,27 @@ mod tests {
     #[test]
     fn a_difference_names_the_parts_that_change_and_no_secret() {
         for (key, old, new, wanted) in [
-            ("note", json!(""), json!("a\nb"), "note: none -> a\\nb"),
-            ("tags", json!({"a": "1", "b": "2"}), json!({"a": "1"}), "tags.b: 2 -> none"),
-            ("env", json!({"PW": "1"}), json!({"PW": "2"}), "env.PW: changed"),
-            ("env", json!({}), json!({"PW": "2"}), "env.PW: added"),
-            ("env", json!({"PW": "*"}), json!({"PW": "*"}), "env: changed"),
-            ("notify", json!([]), json!([{"webhook": "x"}]), "notify: changed"),
+            ("note", json!(""), json!("a\nb"), "- note = \"\"\n    + note = a\\nb"),
+            ("tags", json!({"a": "1", "b": "2"}), json!({"a": "1"}), "- tags.b = 2"),
+            (
+                "env",
+                json!({"PW": "1"}),
+                json!({"PW": "2"}),
+                "- env.PW = ********\n    + env.PW = ********",
+            ),
+            ("env", json!({}), json!({"PW": "2"}), "+ env.PW = ********"),
+            (
+                "env",
+                json!({"PW": "*"}),
+                json!({"PW": "*"}),
+                "- env = ********\n    + env = ********",
+            ),
+            (
+                "notify",
+                json!([]),
+                json!([{"webhook": "x"}]),
+                "- notify = ********\n    + notify = ********",
+            ),
         ] {
             assert_eq!(difference(key, &old, &new), format!("    {wanted}\n"));
         }

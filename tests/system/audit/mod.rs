@@ -89,8 +89,8 @@ fn the_log_says_who_changed_which_keys_and_what_was_refused() {
     let me = check(&agent, "id -un", 0, &[]);
     let me = me.trim();
     let changed = format!(
-        "  {me}  change  a1\n    command = \"false\" (was \"true\")\n    \
-         env.KEY = \"********\" (was \"********\")\n"
+        "  {me}  change  a1\n    - command = true\n    + command = false\n    \
+         - env.KEY = ********\n    + env.KEY = ********\n"
     );
     let parts = [
         &*changed,

@@ -48,8 +48,8 @@ fn a_bad_edit_and_a_deletion_are_undone() {
     let [history, dry_run, rollback] = recipe(INCIDENTS, "Undo a change")[..] else {
         panic!("the recipe has changed")
     };
-    follow(&agent, history, &["current", "command: report --all -> reprot --all"]);
-    follow(&agent, dry_run, &["reprot --all -> report --all"]);
+    follow(&agent, history, &["current", "- command = report --all\n    + command = reprot --all"]);
+    follow(&agent, dry_run, &["- command = reprot --all\n    + command = report --all"]);
     assert_eq!(job(&agent, "report")["command"], "reprot --all");
     follow(&agent, rollback, &[]);
     assert_eq!(job(&agent, "report")["command"], "report --all");
@@ -224,7 +224,7 @@ fn a_deployment_leaves_other_suspensions_alone() {
     assert_eq!((terms("a"), terms("b")), ([json!(false), json!(""), Value::Null], before));
     run("job disable b --for 1h", &[], &["b: this shortens the earlier suspension"]);
     write("disabled = false");
-    run(apply, &["disabled_until: 20"], &["b was disabled, and is now enabled"]);
+    run(apply, &["- disabled_until = 20"], &["b was disabled, and is now enabled"]);
 
     run("silence b --for 1w", &[], &[]);
     run("silence --all --for 1h", &["a is silenced"], &["b: this keeps the earlier silence"]);

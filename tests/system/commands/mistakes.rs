@@ -130,8 +130,11 @@ fn the_reason_for_disabling_is_shown_until_the_job_is_enabled() {
     succeed(&agent, "job disable a --note disk", &[], &[]);
     succeed(&agent, "jobs", &["disabled: disk\n"], &[]);
     succeed(&agent, "job show a", &["note = runbook\n", "disabled_reason = disk\n"], &[]);
-    let keys =
-        ["disabled: true -> false\n", "reason: disk -> none\n", "metadata.set: shop -> none"];
+    let keys = [
+        "- disabled = true\n    + disabled = false\n",
+        "- disabled_reason = disk\n    + disabled_reason = \"\"\n",
+        "- metadata.set = shop",
+    ];
     succeed(&agent, "job apply -f a.conf", &keys, &["a was disabled, and is now enabled"]);
     fs::write(agent.home().join("a.conf"), format!("{FILE}env.A = \"b\"\n")).expect("room");
     succeed(&agent, "job apply -f a.conf", &[], &["warning: a.conf:5: "]);

@@ -125,7 +125,8 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
     check(&agent, &["job", "enable", "--set", "x"], 1, &[], &["no job belongs to the set \"x\""]);
     check(&agent, &[&apply[..], &["--prune"]].concat(), 2, &[], &["only be used with --set"]);
     std::fs::write(&file, "[new]\nschedule = @hourly\ncommand = true\n").expect("room");
-    let moved = ["~ new  ", "    schedule: @daily -> @hourly\n", "    next run: "];
+    let moved =
+        ["~ new  ", "    - schedule = @daily\n    + schedule = @hourly\n", "    + next run = "];
     check(&agent, &dry, 1, &moved, &[]);
     std::fs::write(&file, "[new]\nschedule = 0 25 * * *\ncommand = true\n").expect("room");
     check(&agent, &apply, 1, &[], &["jobs.conf:2: ", "25 is out of range"]);
@@ -227,8 +228,8 @@ fn a_job_is_edited_as_text_and_a_refused_text_is_kept() {
         0,
         &[
             "~ a  next run: 20",
-            "    schedule: @manually -> @hourly\n",
-            "    command: echo hi -> echo ho\n",
+            "    - schedule = @manually\n    + schedule = @hourly\n",
+            "    - command = echo hi\n    + command = echo ho\n",
         ],
         &[],
     );
@@ -269,7 +270,8 @@ fn a_backup_is_a_private_file_that_is_restored_as_a_whole() {
     check(&agent, &["job", "delete", "a"], 0, &[], &[]);
     check(&agent, &["job", "disable", "b"], 0, &[], &[]);
     check(&agent, &["add", "c", "@manually", "--", "true"], 0, &[], &[]);
-    let changes = ["+ a\n", "~ b\n    disabled: true -> false\n", "1 created, 1 replaced"];
+    let changes =
+        ["+ a\n", "~ b\n    - disabled = true\n    + disabled = false\n", "1 created, 1 replaced"];
     check(&agent, &["restore", file, "--dry-run"], 0, &changes, &[]);
     check(&agent, &["restore", file, "--dry-run"], 0, &["0 removed, 0 unchanged; nothing"], &[]);
     check(&agent, &["restore", file, "--replace"], 0, &["- c\n", "1 removed, 0 unchanged\n"], &[]);

@@ -10,12 +10,11 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::process::ExitCode;
 
-use serde_json::Value;
-
 use super::follow::pause;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::NO_RESPONSE;
 use crate::cli::context::Context;
+use crate::cli::format::report::diff;
 use crate::cli::format::table::Format;
 use crate::cli::replace::replace;
 use bellwether_base::text::{escape_control, quoted};
@@ -257,7 +256,7 @@ fn write_cursor(path: &str, cursor: &Positions) -> Result<(), Failure> {
         .map_err(|error| Failure::refused(format!("{}: {error}", escape_control(path))))
 }
 
-/// An entry for people: one line, and one more for each changed key.
+/// An entry for people: one line, and the diff of each changed key.
 fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
     let time = entry.time.map_or("-".to_owned(), |time| civil::format_in(time.second(), cx.zone()));
     if entry.is_gap() {
@@ -304,17 +303,11 @@ fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
         details += &format!("\n    {job}{}", entry.reason);
     }
     let head = format!("{time}  {caller}  {action}  {object}{details}");
-    let changes = entry.changes.iter().map(|change| format!("\n    {}", key_change(change)));
-    head.trim_end().to_owned() + &changes.collect::<String>()
-}
-
-fn key_change(KeyChange { key, old, new }: &KeyChange) -> String {
-    let shown = |value: &Value| escape_control(&value.to_string());
-    match (old, new) {
-        (Value::Null, new) => format!("{key} = {}", shown(new)),
-        (old, Value::Null) => format!("{key} was {}", shown(old)),
-        (old, new) => format!("{key} = {} (was {})", shown(new), shown(old)),
+    let mut lines = format!("{}\n", head.trim_end());
+    for KeyChange { key, old, new } in &entry.changes {
+        lines += &diff(key.raw(), old, new);
     }
+    lines.trim_end_matches('\n').to_owned()
 }
 
 fn gap(entry: &LogEntry) -> String {
