@@ -134,11 +134,11 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             Err(failure) if failure.is(ErrorCode::BadQuery) => {}
             Err(failure) => return Err(failure),
         }
-        let [.., next, last, _] = job_row(cx, &job, Detail::Known);
+        let [.., next, last] = job_row(cx, &job);
         let mut lines = as_file(cx, &definition) + &format!("# next run: {next}\n");
         let mut outcome = last_outcome(&job);
         let mut states = String::new();
-        for state in job.states.iter().flatten() {
+        for state in job.states.iter().flatten().filter(|it| !it.state.is(JobStateName::Silenced)) {
             let clause = clause(cx, &name, state, Detail::Reason);
             let is_last = job.last_outcome.as_ref().is_some_and(|last| {
                 state.state.is(JobStateName::Failing) && last.execution_id == state.execution_id

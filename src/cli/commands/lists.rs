@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{
-    Execution, ExecutionState, Explanation, Job, JobStateName, Member, Offsets, PauseState,
-    SkippedCount, UpcomingJob,
+    DeletedJob, Execution, ExecutionState, Explanation, Job, JobStateName, Member, Offsets,
+    PauseState, SkippedCount, UpcomingJob,
 };
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::cron::{self, Zones};
@@ -16,7 +16,7 @@ use bellwether_core::job::{Feature, Status};
 use super::follow::{run_with_id, runs_of};
 use super::selection::user_to_send;
 use super::silence::until;
-use super::states::{Detail, clauses};
+use super::states::{CAUSES_MAX, Detail, clauses};
 use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::ClientResponse;
@@ -29,9 +29,6 @@ use crate::cli::format::table::{Format, Rows, copy, each, is_unstarted, names, t
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
                           timezone,zone,command,run_as_user";
 pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run,unit";
-const SILENCE_FIELDS: &str = "silence,planned_silences";
-/// For how many failing jobs of a list the cause is shown, which takes a request each.
-const CAUSES_MAX: usize = 50;
 /// Jobs that are due more often come last in the list of what is next. Otherwise, nobody would see
 /// the others.
 const OFTEN: u64 = 24;
@@ -44,9 +41,15 @@ const FAILED: [&str; 4] = ["failed", "timed_out", "killed", "lost"];
 
 /// Shows the jobs.
 pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    if cx.line.has("deleted") {
+        return deleted_jobs(cx);
+    }
     check_words(cx)?;
     let filter = |word: &String| match word.split_once('=') {
-        Some((key, value)) => format!("metadata[{}]={}&", in_path(key), in_path(value)),
+        Some((key, value)) => match key.strip_prefix("tags.") {
+            Some(tag) => format!("tags[{}]={}&", in_path(tag), in_path(value)),
+            None => format!("metadata[{}]={}&", in_path(key), in_path(value)),
+        },
         None => format!("q={}&", in_path(word)),
     };
     let mut filters: String = cx.line.args.iter().map(filter).collect();
@@ -56,24 +59,30 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if cx.line.args.iter().any(|word| word.starts_with("run_as_user=")) {
         log::warn!("KEY=VALUE selects by metadata; to select by user, use --user");
     }
-    let mut state = if cx.line.has("failing") { "status=failing&".into() } else { String::new() };
+    for (option, status) in [("failing", "failing"), ("never-ran", "untriggered")] {
+        if cx.line.has(option) {
+            filters += &format!("status={status}&");
+        }
+    }
+    if let Some(key) = cx.line.option("sort") {
+        filters += &format!("_sort={key}&");
+    }
     if let Some(word) = cx.line.option("state") {
         if JobStateName::from_word(word).is_none() {
             let words: Vec<_> = JobStateName::WORDS.iter().map(|(_, word)| *word).collect();
             return Err(Failure::usage(format!("--state must be one of {}", words.join(", "))));
         }
         cx.client.require_feature(Feature::Outcomes, "--state")?;
-        state += &format!("state={}&", in_path(word));
+        filters += &format!("state={}&", in_path(word));
     }
-    let open = |fields: &str| {
-        cx.client.open(format!("/v1/jobs?{filters}{state}{fields}").trim_end_matches('&'))
-    };
+    let open =
+        |fields: &str| cx.client.open(format!("/v1/jobs?{filters}{fields}").trim_end_matches('&'));
     match Format::of(cx) {
         Format::Json => copy(cx, open("")?)?,
         Format::Name => names(cx, open("fields=name")?, |job: Job| job.name)?,
         Format::Columns | Format::Wide => {
             let response =
-                match open(&format!("fields={JOB_FIELDS},{STATE_FIELDS},{SILENCE_FIELDS}")) {
+                match open(&format!("fields={JOB_FIELDS},{STATE_FIELDS},planned_silences")) {
                     // An older agent refuses a key that it does not have.
                     Err(failure) if failure.is(ErrorCode::BadQuery) => {
                         open(&format!("fields={JOB_FIELDS}"))
@@ -84,6 +93,36 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Shows the deleted jobs that can be restored.
+fn deleted_jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let word = cx.line.arg(0);
+    if has_filter(cx) || cx.line.has("sort") || cx.line.args.len() > 1 || word.contains('=') {
+        return Err(Failure::usage("--deleted can only be used with one WORD of a name"));
+    }
+    cx.client.require_feature(Feature::Outcomes, "--deleted")?;
+    let response = cx.client.open(&format!("/v1/deleted-jobs?q={}", in_path(word)))?;
+    match Format::of(cx) {
+        Format::Json => copy(cx, response)?,
+        Format::Name => names(cx, response, |job: DeletedJob| job.name)?,
+        Format::Columns | Format::Wide => {
+            let jobs: Vec<DeletedJob> = read_json(response)?;
+            let mut rows = Rows::new(cx, &["NAME", "DELETED", "BY"], "no such deleted job is kept");
+            for job in &jobs {
+                rows.push([job.name.to_string(), cx.time(job.deleted_at), job.author.to_string()])?;
+            }
+            rows.finish()?;
+            if cx.is_terminal && !jobs.is_empty() {
+                cx.print(b"To restore one: bellwether job rollback JOB\n")?;
+            }
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn has_filter(cx: &Context<'_>) -> bool {
+    ["failing", "never-ran", "state", "user"].into_iter().any(|option| cx.line.has(option))
 }
 
 /// Refuses `jobs delete backup`, which would succeed as a search for "delete". On its own, such a
@@ -126,23 +165,32 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
         _ => &[],
     };
     let mut head = vec!["NAME", "SCHEDULE", "NEXT", "LAST", "RESULT"];
+    if cx.is_fitted() {
+        head.insert(0, "STATE");
+    }
     head.extend(more.iter().map(|(name, _)| name));
-    let has_filter = ["failing", "state", "user"].into_iter().any(|option| cx.line.has(option));
-    let empty = if cx.line.args.is_empty() && !has_filter {
+    let empty = if cx.line.args.is_empty() && !has_filter(cx) {
         "there are no jobs yet; see: bellwether help add"
     } else {
         "there is no such job"
     };
-    let mut rows = Rows::new(cx, &head, empty);
+    let mut rows = Rows::new(cx, &head, empty).optional(&["LAST", "SCHEDULE"]);
     let mut all = 0;
     let mut failing = 0;
     each(response, &mut |job: Job| {
         all += 1;
-        if job.states.iter().flatten().any(|state| state.state.is(JobStateName::Failing)) {
+        if is_failing(&job) {
             failing += 1;
         }
         let detail = if failing <= CAUSES_MAX { Detail::Reason } else { Detail::Known };
-        let row = job_row(cx, &job, detail);
+        let mut row = Vec::from(job_row(cx, &job));
+        let remark = job_remark(cx, &job, detail);
+        if cx.is_fitted() {
+            row.insert(0, cx.marked(&worst_state(&job)));
+            row.push(outcome_word(&job).replace('_', " "));
+            return rows.push_with_remark(row, remark);
+        }
+        row.push(cx.marked(&remark));
         rows.push(row.into_iter().chain(more.iter().map(|(_, value)| value(&job))))
     })?;
     rows.finish()?;
@@ -198,9 +246,8 @@ fn readable(cx: &Context<'_>, job: &Job) -> String {
     }
 }
 
-/// The name of a job, its schedule, the next run, the end of the last one, and its states or else
-/// its last outcome.
-pub(super) fn job_row(cx: &Context<'_>, job: &Job, detail: Detail) -> [String; 5] {
+/// The name of a job, its schedule, the next run, and the end of the last one.
+pub(super) fn job_row(cx: &Context<'_>, job: &Job) -> [String; 4] {
     let parent = &job.parent_job;
     let schedule = if parent.is_empty() { readable(cx, job) } else { format!("after {parent}") };
     let counts = job.totals.counts;
@@ -217,25 +264,57 @@ pub(super) fn job_row(cx: &Context<'_>, job: &Job, detail: Detail) -> [String; 5
         _ if job.schedule == "@manually" => "manual".into(),
         _ => "never".into(),
     };
+    [job.name.to_string(), schedule, next, cx.time(last)]
+}
+
+fn is_failing(job: &Job) -> bool {
+    match &job.states {
+        Some(states) => states.iter().any(|state| state.state.is(JobStateName::Failing)),
+        None => !job.disabled && job.status.known().is_some_and(Status::is_failure),
+    }
+}
+
+/// Empty if an older agent does not tell.
+fn worst_state(job: &Job) -> String {
+    match job.states.as_deref() {
+        Some([worst, ..]) => worst.state.to_string(),
+        Some([]) => JobStateName::Idle.as_str().into(),
+        None if is_failing(job) => JobStateName::Failing.as_str().into(),
+        None => String::new(),
+    }
+}
+
+/// The states of a job with their causes. The last outcome comes first if no state is about a run,
+/// unless a column says all about it.
+fn job_remark(cx: &Context<'_>, job: &Job, detail: Detail) -> String {
     let states = job.states.as_deref().unwrap_or_default();
     let mut clauses = clauses(cx, job.name.raw(), states, detail);
-    if states.iter().all(|state| state.state.is(JobStateName::Suspended)) {
-        clauses.insert(0, last_outcome(job));
-        clauses.retain(|clause| !clause.is_empty());
+    let is_at_rest = states.iter().all(|it| {
+        matches!(it.state.known(), Some(JobStateName::Suspended | JobStateName::Silenced))
+    });
+    let outcome = last_outcome(job);
+    let is_shown = cx.is_fitted() && outcome == outcome_word(job);
+    if is_at_rest && !is_shown && !outcome.is_empty() {
+        clauses.insert(0, outcome);
     }
-    if job.totals.silence.is_some() {
-        clauses.push("silenced".into());
-    } else if !job.totals.planned_silences.is_empty() {
+    if !job.totals.planned_silences.is_empty() {
         clauses.push("silence planned".into());
     }
-    [job.name.to_string(), schedule, next, cx.time(last), cx.marked(&clauses.join("; "))]
+    clauses.join("; ")
+}
+
+/// The [`outcome_word`] with its reason.
+pub(super) fn last_outcome(job: &Job) -> String {
+    match &job.last_outcome {
+        Some(last) if !last.reason.is_empty() => format!("{}: {}", last.outcome, last.reason),
+        Some(_) | None => outcome_word(job),
+    }
 }
 
 /// The outcome of the last due time, or else the status that the counts of the job have.
-pub(super) fn last_outcome(job: &Job) -> String {
+fn outcome_word(job: &Job) -> String {
     match &job.last_outcome {
-        Some(last) if last.reason.is_empty() => last.outcome.to_string(),
-        Some(last) => format!("{}: {}", last.outcome, last.reason),
+        Some(last) => last.outcome.to_string(),
         None if job.status.is(Status::Success) => "succeeded".into(),
         None => job.status.to_string(),
     }
@@ -258,51 +337,64 @@ pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         target += &format!("&job={}", in_path(&cx.client.full_name(name)?));
     }
     let response = cx.client.open(&target)?;
-    let format = Format::of(cx);
-    match format {
+    match Format::of(cx) {
         Format::Json => copy(cx, response)?,
         Format::Name => names(cx, response, |run: Execution<'static>| run.id)?,
-        Format::Columns | Format::Wide => {
-            let is_wide = format == Format::Wide;
-            let more = if is_wide { &["TRIGGER", "EXIT"][..] } else { &[] };
-            let head = [&["ID", "JOB", "DUE", "STARTED", "TOOK", "NODE", "RESULT"], more].concat();
-            let empty = match cx.line.option("state") {
-                Some("failed") => {
-                    "there is no such run; --failed also lists timed-out and lost ones"
-                }
-                Some(_) | None => "there is no such run",
-            };
-            let mut rows = Rows::new(cx, &head, empty).optional(&["NODE", "STARTED"]);
-            each(response, &mut |run: Execution<'_>| {
-                let result = result_of(cx, &run);
-                let row = [
-                    run.id.to_string(),
-                    run.job_name.to_string(),
-                    cx.time(run.scheduled_for),
-                    cx.start(&run),
-                    took(&run),
-                    run.node_name.to_string(),
-                    cx.marked(&result),
-                ];
-                let mut row = Vec::from(row);
-                if is_wide {
-                    row.push(run.trigger.to_string());
-                    row.push(run.exit_code.map_or(String::new(), |code| code.to_string()));
-                }
-                rows.push(row)
-            })?;
-            rows.finish()?;
-        }
+        Format::Columns | Format::Wide => run_table(cx, response)?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// The state of a run with its reason.
-fn result_of(cx: &Context<'_>, run: &Execution<'_>) -> String {
-    let mut result = match run.unknown_since {
-        Some(since) => format!("unknown {}", cx.since(since)),
-        None => run.state.to_string(),
+fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
+    let is_wide = Format::of(cx) == Format::Wide;
+    let mut head = vec!["ID", "JOB", "DUE", "STARTED", "TOOK", "NODE"];
+    if cx.is_fitted() {
+        head.insert(0, "STATE");
+        head.push("TRIGGER");
+    } else {
+        head.push("RESULT");
+    }
+    if is_wide {
+        head.extend(["TRIGGER", "EXIT"]);
+    }
+    let empty = match cx.line.option("state") {
+        Some("failed") => "there is no such run; --failed also lists timed-out and lost ones",
+        Some(_) | None => "there is no such run",
     };
+    let mut rows = Rows::new(cx, &head, empty).optional(&["TOOK", "TRIGGER", "STARTED", "NODE"]);
+    each(response, &mut |run: Execution<'_>| {
+        let mut row = vec![
+            run.id.to_string(),
+            run.job_name.to_string(),
+            cx.time(run.scheduled_for),
+            cx.start(&run),
+            took(&run),
+            run.node_name.to_string(),
+        ];
+        let state = state_of(&run);
+        let rest = after_state(cx, &run);
+        if cx.is_fitted() {
+            row.insert(0, cx.marked(&state.replace('_', " ")));
+            row.push(run.trigger.to_string());
+            return rows.push_with_remark(row, rest.trim_start_matches([':', ' ']).into());
+        }
+        row.push(cx.marked(&(state + &rest)));
+        if is_wide {
+            row.push(run.trigger.to_string());
+            row.push(run.exit_code.map_or(String::new(), |code| code.to_string()));
+        }
+        rows.push(row)
+    })?;
+    rows.finish()
+}
+
+fn state_of(run: &Execution<'_>) -> String {
+    if run.unknown_since.is_some() { "unknown".into() } else { run.state.to_string() }
+}
+
+/// What follows the state of a run in a clause: since when or how often, and the reason.
+fn after_state(cx: &Context<'_>, run: &Execution<'_>) -> String {
+    let mut result = run.unknown_since.map_or(String::new(), |at| format!(" {}", cx.since(at)));
     match &run.skipped_count {
         Some(SkippedCount::Exact(count @ 2..)) => result += &format!(" {count} times"),
         Some(SkippedCount::Many(count)) => result += &format!(" {count} times"),

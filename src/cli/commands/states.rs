@@ -3,11 +3,12 @@
 
 use bellwether_api::types::{Execution, JobState, JobStateName};
 use bellwether_base::text::escape_control;
-use bellwether_base::time::Wall;
 
 use crate::cli::client::{in_path, job_path};
 use crate::cli::context::Context;
 
+/// For how many failing jobs of a list the output is read, which takes a request each.
+pub(super) const CAUSES_MAX: usize = 50;
 /// Most characters of the last line of an output.
 const LINE_MAX: usize = 60;
 
@@ -72,13 +73,13 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
         }
         Some(JobStateName::Lost | JobStateName::Missed) => {
             let last = if times.is_empty() { "" } else { ", last" };
-            format!("{}{times}{last} {}{on}", state.state, at(cx, state.scheduled_for))
+            format!("{}{times}{last} at {}{on}", state.state, cx.time(state.scheduled_for))
         }
         Some(JobStateName::Long) => return format!("running longer than usual{since}{on}"),
         Some(JobStateName::Late) => format!("late{since}"),
-        Some(JobStateName::Suspended) => match state.until {
-            Some(until) => format!("suspended, ends {}", at(cx, Some(until))),
-            None => "suspended".into(),
+        Some(JobStateName::Suspended | JobStateName::Silenced) => match state.until {
+            Some(until) => format!("{}, ends at {}", state.state, cx.time(until)),
+            None => state.state.to_string(),
         },
         _ => match state.count {
             Some(count @ 2..) => format!("{} ({count} runs){since}", state.state),
@@ -86,10 +87,6 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
         },
     };
     if reason.is_empty() { head } else { format!("{head}: {reason}") }
-}
-
-fn at(cx: &Context<'_>, time: Option<Wall>) -> String {
-    if cx.is_terminal { cx.time(time) } else { format!("at {}", cx.time(time)) }
 }
 
 /// Where a job has failed, if it has several nodes, and for which due time, unless it is the last.
@@ -101,7 +98,7 @@ fn place(cx: &Context<'_>, state: &JobState) -> String {
         _ => format!(" on {node_name} and others ({failed_nodes} of {nodes} nodes)"),
     };
     if state.overtaken {
-        place += &format!(" for the older due time {}", at(cx, state.scheduled_for));
+        place += &format!(" for the older due time at {}", cx.time(state.scheduled_for));
     }
     place
 }

@@ -236,7 +236,7 @@ fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
     for Suspension { job, kind, since, until, author, note } in &list {
         let head = match *since {
             Some(start) if kind.is(SuspensionKind::Planned) => {
-                format!("silence planned to begin {}", when(cx, start))
+                format!("silence planned to begin at {}", cx.time(start))
             }
             Some(since) => format!("{kind} {}", cx.since(since)),
             None => kind.to_string(),
@@ -258,8 +258,7 @@ fn details(
     note: &JsonStr<'_>,
 ) -> String {
     let by = if author.is_empty() { String::new() } else { format!(" by {author}") };
-    let at = if cx.is_terminal { "" } else { "at " };
-    let end = end.map_or(String::new(), |end| format!(", ends {at}{}", cx.time(end)));
+    let end = end.map_or(String::new(), |end| format!(", ends at {}", cx.time(end)));
     let note = if note.is_empty() { String::new() } else { format!(": {note}") };
     by + &end + &note
 }
@@ -321,7 +320,7 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
         let first = match cx.client.get::<Summary<'_>>("/v1/summary")?.next {
             // An older agent names a due time that the pause covers.
             Some(job) if pause.until.is_some_and(|until| until <= job.next) => {
-                format!("{} {}", job.job_name, when(cx, job.next))
+                format!("{} at {}", job.job_name, cx.time(job.next))
             }
             Some(_) | None => "nothing".into(),
         };
@@ -336,12 +335,8 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     };
     let more = counted(count, "job");
     let name = &job.job_name;
-    let at = when(cx, job.next);
-    Ok(cx.cut(format!("Next:    {name} {at}; {more} in the next 24 hours")) + "\n")
-}
-
-fn when(cx: &Context<'_>, at: Wall) -> String {
-    if cx.is_terminal { cx.time(at) } else { format!("at {}", cx.time(at)) }
+    let at = cx.time(job.next);
+    Ok(cx.cut(format!("Next:    {name} at {at}; {more} in the next 24 hours")) + "\n")
 }
 
 /// The servers and workers, which of them do not respond, and how many voters may fail.

@@ -15,11 +15,12 @@ const NONE: &str = "";
 
 /// The mark of each state, its colour, and the states. The last row is for all others, such as
 /// `killed` and `queued`.
-const MARKS: [(char, &str, &[&str]); 5] = [
+const MARKS: [(char, &str, &[&str]); 6] = [
     ('●', GREEN, &[Succeeded.name()]),
-    ('✕', RED, &[Failed.name(), TimedOut.name(), Lost.name()]),
+    ('✕', RED, &[Failed.name(), TimedOut.name(), "timed out", Lost.name(), "failing"]),
     ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late", "blocked", "unknown"]),
-    ('▶', BLUE, &[Starting.name(), Running.name(), Terminating.name()]),
+    ('▶', BLUE, &[Starting.name(), Running.name(), Terminating.name(), "long"]),
+    ('○', NONE, &["idle"]),
     ('◔', NONE, &[]),
 ];
 
@@ -43,20 +44,20 @@ impl Context<'_> {
     }
 
     /// `line` with colours, if the terminal shows them. The marked text begins at the character
-    /// `at`, and its mark and first word get the colour.
+    /// `at`, and its mark and state get the colour.
     pub(in crate::cli) fn painted(&self, line: String, at: usize) -> String {
         if self.has_colours { paint(line, at) } else { line }
     }
 }
 
 fn paint(mut line: String, at: usize) -> String {
-    let mut rest = line.char_indices().skip(at);
-    let Some((start, mark)) = rest.next() else { return line };
-    let colour = MARKS.iter().find(|(known, ..)| *known == mark).map_or(NONE, |found| found.1);
-    if colour != NONE {
-        // The word ends at a blank or a colon; the mark and a blank stand before it.
-        let end = rest.skip(1).find(|(_, c)| !c.is_alphanumeric() && *c != '_');
-        line.insert_str(end.map_or(line.len(), |(end, _)| end), "\x1b[0m");
+    let Some((start, mark)) = line.char_indices().nth(at) else { return line };
+    if let Some((_, colour, states)) = MARKS.iter().find(|(known, ..)| *known == mark)
+        && *colour != NONE
+    {
+        let mut marked = states.iter().map(|state| format!("{mark} {state}"));
+        let found = marked.find(|text| line[start..].starts_with(text));
+        line.insert_str(start + found.map_or(mark.len_utf8(), |text| text.len()), "\x1b[0m");
         line.insert_str(start, &format!("\x1b[{colour}m"));
     }
     line
@@ -72,6 +73,7 @@ mod tests {
             ("a  ✕ failed: it exited", 3, "a  \x1b[31m✕ failed\x1b[0m: it exited"),
             ("é  ● succeeded", 3, "é  \x1b[32m● succeeded\x1b[0m"),
             ("a  ✕ timed_out", 3, "a  \x1b[31m✕ timed_out\x1b[0m"),
+            ("✕ timed out  a", 0, "\x1b[31m✕ timed out\x1b[0m  a"),
             ("a  ◔ queued", 3, "a  ◔ queued"),
             ("a  -", 3, "a  -"),
             ("a  ◇", 3, "a  \x1b[33m◇\x1b[0m"),

@@ -10,7 +10,7 @@ use crate::cli::context::Context;
 use crate::cli::terminal::Content;
 use bellwether_api::types::{Execution, ExecutionState, JsonStr};
 use bellwether_base::time::Wall;
-use bellwether_core::cron::{civil, duration};
+use bellwether_core::cron::{Zone, civil, duration};
 use bellwether_sys::terminal_columns;
 use std::time::Duration;
 
@@ -20,10 +20,9 @@ const SAMPLE: usize = 200;
 const LINES_BYTES: usize = 32 * 1024;
 /// The columns of a terminal that does not say how many it has.
 const WIDTH: usize = 80;
-/// The width of the last column for which optional columns give way: a state and an exit status.
-const RESULT_WIDTH: usize = 35;
-/// The width to which a column of long names may be reduced.
-const NAME_WIDTH_MIN: usize = 12;
+/// The longest value that widens its column on a terminal, and on one that is too narrow for that.
+const CELL_MAX: usize = 48;
+const NARROW_CELL_MAX: usize = 20;
 /// What a line begins with that continues the one before it.
 const INDENT: &str = "    ";
 
@@ -52,19 +51,24 @@ impl Format {
 pub(in crate::cli) struct Rows<'a, 'b> {
     cx: &'a Context<'b>,
     head: Vec<&'static str>,
-    first: Vec<Vec<String>>,
+    first: Vec<Row>,
     /// The width of each column; 0 if it is left out.
     widths: Option<Vec<usize>>,
-    /// The columns that a narrow terminal does without, the least important first.
+    /// The columns that a narrow terminal does without, the most important first.
     optional: &'static [&'static str],
-    /// The column that was made narrower than its longest values. These get lines of their own.
-    narrowed: Option<usize>,
+    /// A longer value ends its line, and the row continues on the next one.
+    cell_max: usize,
     /// The column with the states of runs.
     result: Option<usize>,
     /// What a person reads in the place of an empty table.
     empty: &'static str,
     /// The lines after the first ones.
     lines: Lines,
+}
+
+struct Row {
+    cells: Vec<String>,
+    remark: String,
 }
 
 /// Lines that are printed together, because a long list has many.
@@ -101,7 +105,7 @@ impl<'a, 'b> Rows<'a, 'b> {
         head: &[&'static str],
         empty: &'static str,
     ) -> Self {
-        let result = head.iter().position(|name| *name == "RESULT");
+        let result = head.iter().position(|name| ["STATE", "RESULT"].contains(name));
         let head = head.to_vec();
         Self {
             cx,
@@ -109,7 +113,7 @@ impl<'a, 'b> Rows<'a, 'b> {
             first: Vec::new(),
             widths: None,
             optional: &[],
-            narrowed: None,
+            cell_max: usize::MAX,
             result,
             empty,
             lines: Lines::default(),
@@ -125,8 +129,17 @@ impl<'a, 'b> Rows<'a, 'b> {
         &mut self,
         row: impl IntoIterator<Item = String>,
     ) -> Result<(), Failure> {
+        self.push_with_remark(row, String::new())
+    }
+
+    /// Adds a row and a text that is never cut. It stands behind the row, or else below it.
+    pub(in crate::cli) fn push_with_remark(
+        &mut self,
+        row: impl IntoIterator<Item = String>,
+        remark: String,
+    ) -> Result<(), Failure> {
         let or_dash = |text: String| if text.is_empty() { "-".to_owned() } else { text };
-        let row: Vec<String> = row.into_iter().map(or_dash).collect();
+        let row = Row { cells: row.into_iter().map(or_dash).collect(), remark };
         match &self.widths {
             Some(widths) => {
                 let line = self.line(&row, widths);
@@ -153,64 +166,77 @@ impl<'a, 'b> Rows<'a, 'b> {
     fn begin(&mut self) -> Result<(), Failure> {
         let mut rows = std::mem::take(&mut self.first);
         if !self.cx.line.has("no-header") {
-            rows.insert(0, self.head.iter().map(|name| (*name).to_owned()).collect());
+            let cells = self.head.iter().map(|name| (*name).to_owned()).collect();
+            rows.insert(0, Row { cells, remark: String::new() });
         }
-        let mut widths = vec![0; rows.first().map_or(0, Vec::len)];
-        for row in &rows {
-            for (width, text) in widths.iter_mut().zip(row) {
-                *width = text.chars().count().max(*width);
-            }
+        if self.cx.is_fitted() {
+            let mut limits = NARROW_CELL_MAX..=CELL_MAX;
+            let fitting = limits.rfind(|max| self.fits(&self.required_widths(&rows, *max)));
+            self.cell_max = fitting.unwrap_or(NARROW_CELL_MAX);
         }
+        let mut widths = self.required_widths(&rows, self.cell_max);
         for name in self.optional {
-            let column = self.head.iter().position(|known| known == name);
-            if let Some(column) = column
-                && self.excess(&widths) > 0
-            {
+            let Some(column) = self.head.iter().position(|known| known == name) else { continue };
+            widths[column] = width_of(&rows, column, usize::MAX);
+            if !self.fits(&widths) {
                 widths[column] = 0;
             }
-        }
-        let widest = (0..widths.len().saturating_sub(1)).max_by_key(|column| widths[*column]);
-        let excess = self.excess(&widths);
-        self.narrowed = widest.filter(|column| excess > 0 && widths[*column] > 2 * NAME_WIDTH_MIN);
-        if let Some(column) = self.narrowed {
-            widths[column] = widths[column].saturating_sub(excess).max(NAME_WIDTH_MIN);
         }
         let text: String = rows.iter().map(|row| self.line(row, &widths)).collect();
         self.widths = Some(widths);
         self.cx.print_as(Content::Coloured, text.as_bytes())
     }
 
-    /// By how many characters the terminal is too narrow for columns of these `widths`.
-    fn excess(&self, widths: &[usize]) -> usize {
-        let (last, others) = widths.split_last().unwrap_or((&0, &[]));
-        (offset_after(others) + RESULT_WIDTH.min(*last)).saturating_sub(self.cx.columns())
-    }
-
-    /// One row. If a terminal is too narrow for a result, its cause follows on lines of its own.
-    fn line(&self, row: &[String], widths: &[usize]) -> String {
-        let mut above = String::new();
-        let mut line = String::new();
-        let cells = row.iter().zip(widths).enumerate().filter(|(_, (_, width))| **width > 0);
-        for (column, (text, width)) in cells {
-            line.push_str(text);
-            let length = text.chars().count();
-            if self.narrowed == Some(column) && length > *width {
-                above = line + "\n";
-                line = " ".repeat(offset_after(&widths[..=column]));
-            } else {
-                line.extend(std::iter::repeat_n(' ', width.saturating_sub(length) + 2));
+    /// The widths without the optional columns, and without values longer than `cell_max`.
+    fn required_widths(&self, rows: &[Row], cell_max: usize) -> Vec<usize> {
+        let mut widths = vec![0; self.head.len()];
+        for (column, name) in self.head.iter().enumerate() {
+            if !self.optional.contains(name) {
+                widths[column] = width_of(rows, column, cell_max);
             }
         }
-        line.truncate(line.trim_end().len());
-        let Some(column) = self.result else { return above + &self.cx.cut(line) + "\n" };
-        let is_long = line.chars().count() > self.cx.columns();
-        let cause = if is_long { row[column].trim_end().split_once(": ") } else { None };
-        let below = cause.map_or(String::new(), |(_, cause)| {
-            line.truncate(line.len() - cause.len() - 1);
-            self.cx.wrap(format!("{INDENT}{cause}"))
-        });
-        above + &self.cx.painted(self.cx.cut(line), offset_after(&widths[..column])) + "\n" + &below
+        widths
     }
+
+    fn fits(&self, widths: &[usize]) -> bool {
+        offset_after(widths).saturating_sub(2) <= self.cx.columns()
+    }
+
+    /// The lines of one row.
+    fn line(&self, Row { cells, remark }: &Row, widths: &[usize]) -> String {
+        let mut lines = String::new();
+        let mut line = String::new();
+        let mut is_full = false;
+        let cells = cells.iter().zip(widths).enumerate().filter(|(_, (_, width))| **width > 0);
+        for (column, (text, width)) in cells {
+            if is_full {
+                lines.extend([line.trim_end(), "\n"]);
+                line = " ".repeat(offset_after(&widths[..column]));
+            }
+            let length = text.chars().count();
+            line.push_str(text);
+            line.extend(std::iter::repeat_n(' ', width.saturating_sub(length) + 2));
+            is_full = length > self.cell_max.max(*width);
+        }
+        let mut below = String::new();
+        if line.chars().count() + remark.chars().count() <= self.cx.columns() {
+            line.push_str(remark);
+        } else if !remark.is_empty() {
+            below = self.cx.wrap(format!("{INDENT}{remark}"));
+        }
+        line.truncate(line.trim_end().len());
+        lines.extend([&self.cx.cut(line), "\n", &below]);
+        match self.result {
+            Some(column) => self.cx.painted(lines, offset_after(&widths[..column])),
+            None => lines,
+        }
+    }
+}
+
+/// The length of the longest value in `column` that has at most `max` characters.
+fn width_of(rows: &[Row], column: usize, max: usize) -> usize {
+    let lengths = rows.iter().filter_map(|row| Some(row.cells.get(column)?.chars().count()));
+    lengths.filter(|length| *length <= max).max().unwrap_or(1)
 }
 
 /// Where the column after those of these `widths` begins.
@@ -298,10 +324,14 @@ pub(in crate::cli) fn copy_as(
 }
 
 impl Context<'_> {
-    /// Most characters in a line. There is no limit in a pipe, or with `-o wide`.
+    /// Whether lines are fitted to a terminal. They are not in a pipe, or with `-o wide`.
+    pub(in crate::cli) fn is_fitted(&self) -> bool {
+        self.is_terminal && Format::of(self) != Format::Wide
+    }
+
+    /// Most characters in a line.
     fn columns(&self) -> usize {
-        let is_limited = self.is_terminal && Format::of(self) != Format::Wide;
-        if is_limited { terminal_columns().unwrap_or(WIDTH) } else { usize::MAX }
+        if self.is_fitted() { terminal_columns().unwrap_or(WIDTH) } else { usize::MAX }
     }
 
     /// `line` with a newline, and on a terminal broken to its width.
@@ -342,7 +372,7 @@ impl Context<'_> {
         }
     }
 
-    /// A time: on a terminal how far away it is, such as `in 4m` or `9h ago`, or with `-o wide` the
+    /// A time: on a terminal with its distance, such as `23:30 (in 9h)`, or with `-o wide` the full
     /// local time; elsewhere in UTC. Empty for `None` and Go's zero time.
     pub(in crate::cli) fn time(&self, at: impl Into<Option<Wall>>) -> String {
         match at.into().filter(|at| *at > civil::FIRST.wall()) {
@@ -351,8 +381,28 @@ impl Context<'_> {
             Some(at) if Format::of(self) == Format::Wide => {
                 civil::format_in(at.second(), self.zone())
             }
-            Some(at) => distance(at, self.now),
+            Some(at) => {
+                format!("{} ({})", clock_time(at, self.now, self.zone()), distance(at, self.now))
+            }
         }
+    }
+}
+
+/// The time of day in `zone`, after the day of the week or the date unless that is today.
+fn clock_time(at: Wall, now: Wall, zone: &Zone) -> String {
+    const DAY_MS: i64 = 86_400_000;
+    const FROM_EPOCH: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
+    let full = civil::format_in(at.second(), zone);
+    let (date, rest) = full.split_once('T').unwrap_or_default();
+    let time = rest.get(..5).unwrap_or_default();
+    if civil::format_in(now.second(), zone).starts_with(date) {
+        return time.to_owned();
+    }
+    match civil::parse_rfc3339(&format!("{date}T00:00:00Z")) {
+        Some(day) if at.ms_since(now).abs() < 6 * DAY_MS => {
+            format!("{} {time}", FROM_EPOCH[(day.0 / DAY_MS).rem_euclid(7) as usize])
+        }
+        Some(_) | None => format!("{date} {time}"),
     }
 }
 
@@ -385,6 +435,15 @@ pub(in crate::cli) fn is_unstarted(run: &Execution<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_clock_time_has_a_date_unless_it_is_today() {
+        for (hours, text) in
+            [(23, "23:00"), (24, "Fri 00:00"), (-1, "Wed 23:00"), (7 * 24, "1970-01-08 00:00")]
+        {
+            assert_eq!(clock_time(Wall(3_600_000 * hours), Wall(0), &Zone::utc()), text);
+        }
+    }
 
     #[test]
     fn a_time_is_shown_by_its_distance() {

@@ -76,8 +76,13 @@ not complete. It says nothing about runs, and needs no role.",
             Opt::flag("failing").help("Only enabled jobs whose last run has failed on some node."),
             Opt::value("state", "STATE").help(
                 "Only jobs that are blocked, unknown, failing, lost, missed, late, long, running, \
-                 queued, suspended or idle.",
+                 queued, suspended, silenced or idle.",
             ),
+            Opt::flag("never-ran").excludes("failing").help("Only jobs that have never run."),
+            Opt::flag("deleted").help("Lists the deleted jobs that job rollback can restore."),
+            Opt::value("sort", "KEY")
+                .kind(Kind::Choice(&["name", "next"]))
+                .help("name, or next for the next run. Default: name"),
             OF_USER,
             OUTPUT,
             NO_HEADER,
@@ -85,8 +90,8 @@ not complete. It says nothing about runs, and needs no role.",
         .aliases(&["ls", "list", "job list", "job ls"])
         .guesses(&["get"])
         .help(
-            "Lists the jobs. A WORD selects those with this substring in their names, and KEY=VALUE
-those with this label in their metadata:
+            "Lists the jobs. A WORD selects those with this substring in their names, KEY=VALUE
+those with this label in their metadata, and tags.KEY=VALUE those with this tag:
   bellwether jobs
   bellwether jobs backup team=shop
   bellwether jobs --failing -o name | xargs -r bellwether run",

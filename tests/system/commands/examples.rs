@@ -14,13 +14,14 @@ const PAGE: &str = include_str!("../../../man/bellwether.1");
 const ID: &str = "8123-db1-1";
 
 /// What differs from run to run, and what the record has instead.
-const VARIES: [(&str, &str); 15] = [
+const VARIES: [(&str, &str); 16] = [
     // Someone may run the tests with sudo.
     (r"(root\)?) for (uid \d+ \(\S+\)|\S+)|login    uid .*\n", "$1"),
     // The width of its time and duration decides at which word this sentence is wrapped.
     (r"(It ran at .*)\n    (.*)", "$1 $2 (WRAPPED)"),
     (r"\x1b\[(\d+)m", "<$1>"),
     (r"127\.0\.0\.1:\d+", "ADDRESS"),
+    (r"(\b[A-Z][a-z]{2} |\d{4}-\d\d-\d\d )?\d\d:\d\d \((in |\d)", "CLOCK ($2"),
     (r"\d{4}-\d\d-\d\d[T ][\d:.]+Z?", "TIME"),
     (r"uid \d+( \(\S+\))?", "USER"),
     (r"(?m)(^|>|version )\d+((<0>)? +TIME|;|$|\r)", "${1}V$2"),
@@ -197,7 +198,7 @@ fn colours_can_be_turned_off() {
         jobs.arg("jobs").env_clear().env("TERM", "xterm").env(name, value);
         jobs.env("BELLWETHER_ADDR", stage.agent.data_dir().join("api.sock"));
         let (_, text) = at_terminal(&mut jobs, 80);
-        assert!(text.contains("✕ failed"), "{name}={value}: {text}");
+        assert!(text.contains("✕ failing"), "{name}={value}: {text}");
         assert_eq!(text.contains('\x1b'), has_colours, "{name}={value}: {text}");
     }
 }
