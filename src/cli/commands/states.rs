@@ -112,13 +112,41 @@ fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> Stri
     let path = format!("{}/executions/{id}?output_size_limit=400", job_path(name));
     let Ok(run) = cx.client.get::<Execution<'_>>(&path) else { return state.reason.to_string() };
     let reason = run.reason.to_string();
-    let mut lines = run.output.raw().lines().map(str::trim);
-    let line = escape_control(lines.rfind(|line| !line.is_empty()).unwrap_or_default());
+    let line = last_line(run.output.raw());
     if detail == Detail::Reason || reason.contains(&line) {
         return reason;
     }
     match line.char_indices().nth(LINE_MAX) {
         Some((end, _)) => format!("{reason}: \"{}…\"", &line[..end]),
         None => format!("{reason}: \"{line}\""),
+    }
+}
+
+/// The last line of `output` that has text, without the sequences for colours and the cursor.
+fn last_line(output: &str) -> String {
+    let output = output.replace("\x1b(B", "");
+    let mut pieces = output.split("\x1b[");
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        text.extend(piece.chars().skip_while(|c| matches!(c, ' '..='?')).skip(1));
+    }
+    let mut lines = text.split(['\n', '\r']).map(str::trim);
+    escape_control(lines.rfind(|line| !line.is_empty()).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::last_line;
+
+    #[test]
+    fn the_last_line_has_text_and_no_escapes() {
+        for (output, wanted) in [
+            ("a\n\x1b[1;31m1 of 6 failed\n\x1b[0m\n", "1 of 6 failed"),
+            ("1%\r\x1b[2K2%\r\n\x1b(B\x1b[m\x1b[?25h", "2%"),
+            ("a\x1b]0;b\x07\x1b[", r"a\x1b]0;b\x07"),
+            ("", ""),
+        ] {
+            assert_eq!(last_line(output), wanted);
+        }
     }
 }

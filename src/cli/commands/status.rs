@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use bellwether_api::host::ProblemKind;
 use bellwether_api::types::{
-    AgentStatus, Execution, ExecutionState, JobProblems, JsonStr, Member, MemberRole, MemberStatus,
-    NodeStatus, PauseState, Readiness, Summary, Suspension, SuspensionKind, UpcomingJob, VoterList,
+    AgentStatus, Execution, ExecutionState, Job, JobProblems, JobStateName, JsonStr, Member,
+    MemberRole, MemberStatus, NodeStatus, PauseState, Readiness, Summary, Suspension,
+    SuspensionKind, UpcomingJob, VoterList,
 };
 use bellwether_api::{ErrorCode, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST, listed};
 use bellwether_base::english::{counted, plural};
@@ -16,20 +17,20 @@ use bellwether_base::time::Wall;
 use bellwether_core::job::UndeliveredNotification;
 use bellwether_core::store::Impairment;
 
-use super::states::{Detail, clauses};
+use super::states::{CAUSES_MAX, Detail, clauses};
 use super::voters;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, read_json};
 use crate::cli::context::Context;
-use crate::cli::format::table::{Format, copy, length};
+use crate::cli::format::table::{Format, copy, each, length};
 use crate::cli::terminal::Content;
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How many jobs that need someone are shown, and how many runs, impaired nodes and invalid files.
+/// How many jobs, runs, impaired nodes and invalid files a part shows without `--all`.
 const JOBS_SHOWN: usize = 10;
-const RUNS_SHOWN: usize = 3;
+const RUNS_SHOWN: usize = 10;
 const NODES_SHOWN: usize = 5;
 const FILES_SHOWN: usize = 5;
 /// How many of the oldest open runs are sorted into the lines.
@@ -84,7 +85,8 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if cx.line.has("quiet") {
         return Ok(code);
     }
-    let parts: [Part<'_>; 5] = [&needs, &suspended, &running, &next, &|cx| cluster(cx, &ready)];
+    let parts: [Part<'_>; 6] =
+        [&paused, &needs, &suspended, &running, &next, &|cx| cluster(cx, &ready)];
     for (at, part) in parts.into_iter().enumerate() {
         match part(cx) {
             Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,
@@ -105,6 +107,19 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     Ok(code)
+}
+
+/// How many items a part shows that has this `limit`.
+fn shown_max(cx: &Context<'_>, limit: usize) -> usize {
+    if cx.line.has("all") { usize::MAX } else { limit }
+}
+
+/// The line that ends a part which shows only some of its `count` items.
+fn rest_line(count: usize, shown: usize) -> String {
+    match count.saturating_sub(shown) {
+        0 => String::new(),
+        more => format!("  and {more} more; see: bellwether status --all\n"),
+    }
 }
 
 fn is_denied(failure: &Failure) -> bool {
@@ -143,20 +158,55 @@ fn problems(ready: &Readiness<'_>, codes: &[JsonStr<'_>]) -> Vec<String> {
     messages
 }
 
+fn paused(cx: &Context<'_>) -> Result<String, Failure> {
+    let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
+    if !pause.paused {
+        return Ok(String::new());
+    }
+    let since = pause.since.flatten().map_or(String::new(), |since| cx.since(since));
+    let details = details(cx, pause.until, &pause.author, &pause.note.unwrap_or_default());
+    let line = format!("All schedules have been paused {since}{details}");
+    Ok(cx.wrap(line) + "  To resume: bellwether unpause\n")
+}
+
 /// The jobs that need someone, and why.
 fn needs(cx: &Context<'_>) -> Result<String, Failure> {
-    let summary: Summary<'_> = cx.client.get("/v1/summary")?;
-    let jobs = match &summary.problems {
-        Some(jobs) => jobs.iter().take(JOBS_SHOWN).map(|job| problem_line(cx, job)).collect(),
-        None => named_by_older_agent(&summary),
-    };
+    let mut summary: Summary<'_> = cx.client.get("/v1/summary")?;
+    let mut jobs = Vec::new();
+    if let Some(mut problems) = summary.problems.take() {
+        if cx.line.has("all") && summary.problem_jobs > problems.len() {
+            problems.extend(further_problems(cx, &problems)?);
+            summary.problem_jobs = problems.len();
+        }
+        for job in problems.iter().take(shown_max(cx, JOBS_SHOWN)) {
+            let detail = if jobs.len() < CAUSES_MAX { Detail::LastLine } else { Detail::Known };
+            jobs.push(problem_line(cx, job, detail));
+        }
+    } else {
+        jobs = named_by_older_agent(&summary);
+    }
     let lines = attention_lines(cx, &jobs, summary.problem_jobs.max(jobs.len()));
     Ok(notification_lines(cx, &summary.undelivered, &summary.notify_warnings) + &lines)
 }
 
+/// The jobs with a problem besides the `known` ones, for which the summary has no room.
+fn further_problems(cx: &Context<'_>, known: &[JobProblems]) -> Result<Vec<JobProblems>, Failure> {
+    let mut found = Vec::new();
+    each(cx.client.open("/v1/jobs?fields=name,states,silence")?, &mut |job: Job| {
+        let mut states = job.states.unwrap_or_default();
+        states.retain(|it| it.state.known().is_some_and(JobStateName::is_problem));
+        if !states.is_empty() && known.iter().all(|it| it.job_name != job.name) {
+            let silenced_until = job.totals.silence.map(|silence| silence.until);
+            found.push(JobProblems { job_name: job.name, states, silenced_until });
+        }
+        Ok(())
+    })?;
+    Ok(found)
+}
+
 /// The name of a job, and its problems.
-fn problem_line(cx: &Context<'_>, job: &JobProblems) -> (String, String) {
-    let mut clauses = clauses(cx, job.job_name.raw(), &job.states, Detail::LastLine);
+fn problem_line(cx: &Context<'_>, job: &JobProblems, detail: Detail) -> (String, String) {
+    let mut clauses = clauses(cx, job.job_name.raw(), &job.states, detail);
     if job.silenced_until.is_some() {
         clauses.push("silenced".into());
     }
@@ -185,14 +235,15 @@ fn notification_lines(
     undelivered: &[UndeliveredNotification],
     warnings: &[JsonStr<'_>],
 ) -> String {
-    let about = |UndeliveredNotification { job_name, to, since, .. }: &UndeliveredNotification| {
+    let about = |UndeliveredNotification { job_name, to, since, reason }: &_| {
+        let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
         let (subject, test) = if job_name.is_empty() {
             ("a node".to_owned(), "the log of the leader".to_owned())
         } else {
             (job_name.to_string(), format!("bellwether job notify-test {job_name}"))
         };
         let since = cx.since(*since);
-        format!("a notification to {to} about {subject} is undelivered {since}; see {test}")
+        format!("a notification to {to} about {subject} is undelivered {since}{why}; see {test}")
     };
     let all = warnings.iter().map(ToString::to_string).chain(undelivered.iter().map(about));
     all.map(|text| cx.wrap(format!("Warning: {text}"))).collect()
@@ -203,7 +254,7 @@ fn attention_lines(cx: &Context<'_>, jobs: &[(String, String)], count: usize) ->
     if jobs.is_empty() {
         return "No job needs attention.\n".into();
     }
-    let shown = || jobs.iter().take(JOBS_SHOWN);
+    let shown = || jobs.iter().take(shown_max(cx, JOBS_SHOWN));
     let width = shown().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
     let mut lines = match count {
         1 => "1 job needs attention:\n".to_owned(),
@@ -213,9 +264,7 @@ fn attention_lines(cx: &Context<'_>, jobs: &[(String, String)], count: usize) ->
         let line = cx.wrap(format!("  {name:width$}  {}", cx.marked(about)));
         lines += &cx.painted(line, width + 4);
     }
-    if let Some(more) = count.checked_sub(JOBS_SHOWN).filter(|more| *more > 0) {
-        lines += &format!("  and {more} more\n");
-    }
+    lines += &rest_line(count, shown().count());
     lines + "  See: bellwether why JOB, bellwether output JOB\n"
 }
 
@@ -226,8 +275,16 @@ fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
         Err(failure) if failure.is(ErrorCode::NotFound) => return Ok(String::new()),
         response => response?,
     };
-    let count = response.total.unwrap_or(0);
-    let list: Vec<Suspension<'_>> = read_json(response)?;
+    let count = response.total.unwrap_or(0) as usize;
+    let mut list: Vec<Suspension<'_>> = read_json(response)?;
+    while cx.line.has("all") && list.len() < count {
+        let page: Vec<_> =
+            cx.client.get(&format!("/v1/suspensions?_start={}&_end={count}", list.len()))?;
+        if page.is_empty() {
+            break;
+        }
+        list.extend(page);
+    }
     let width = list.iter().map(|one| one.job.to_string().chars().count()).max().unwrap_or(0);
     let mut lines = String::new();
     if !list.is_empty() {
@@ -244,10 +301,7 @@ fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
         let about = head + &details(cx, *until, author, note);
         lines += &cx.wrap(format!("  {:width$}  {about}", job.to_string()));
     }
-    if let more @ 1.. = count.saturating_sub(list.len() as u64) {
-        lines += &format!("  and {more} more\n");
-    }
-    Ok(lines)
+    Ok(lines + &rest_line(count, list.len()))
 }
 
 /// Who has suspended something, when that ends, and why.
@@ -265,41 +319,41 @@ fn details(
 
 /// The open runs: those with a process, and the time that each usually takes; then the others.
 fn running(cx: &Context<'_>) -> Result<String, Failure> {
+    let end = if cx.line.has("all") { String::new() } else { format!("&_end={RUNS_READ}") };
     // An agent of an older version would refuse `fields` with a key that it does not know.
-    let response = cx.client.open(&format!("/v1/busy?_end={RUNS_READ}&output_size_limit=0"))?;
-    let count = response.total.unwrap_or(0);
-    let runs: Vec<Execution<'_>> = read_json(response)?;
+    let response = cx.client.open(&format!("/v1/busy?output_size_limit=0{end}"))?;
+    let count = response.total.unwrap_or(0) as usize;
     let mut running = Vec::new();
     let mut waiting = Vec::new();
     let mut unknown = Vec::new();
-    for run in &runs {
-        let Execution { job_name, node_name, state, .. } = run;
+    each(response, &mut |run: Execution<'_>| {
+        let Execution { job_name, node_name, state, reason, .. } = &run;
         let head = format!("{job_name} on {node_name}");
         let since = cx.since(run.started_at);
         match (run.unknown_since, state.known()) {
             (Some(since), _) => unknown.push(format!("{head} {}", cx.since(since))),
-            (_, Some(ExecutionState::Claimed | ExecutionState::Queued)) => waiting.push(head),
-            (_, Some(ExecutionState::Running)) => {
-                running.push(format!("{head} {since}{}", usual(run)));
+            (_, Some(ExecutionState::Claimed | ExecutionState::Queued)) => {
+                waiting.push(if reason.is_empty() { head } else { format!("{head}: {reason}") });
             }
-            _ => running.push(format!("{head} {since} ({state}){}", usual(run))),
+            (_, Some(ExecutionState::Running)) => {
+                running.push(format!("{head} {since}{}", usual(&run)));
+            }
+            _ => running.push(format!("{head} {since} ({state}){}", usual(&run))),
+        }
+        Ok(())
+    })?;
+    let mut lines = String::new();
+    if running.is_empty() {
+        lines += "Running: nothing\n";
+    }
+    let mut shown = 0;
+    for (label, runs) in [("Running", running), ("Waiting", waiting), ("Unknown", unknown)] {
+        for run in runs.iter().take(shown_max(cx, RUNS_SHOWN)) {
+            lines += &cx.wrap(format!("{label}: {run}"));
+            shown += 1;
         }
     }
-    let mut lines = String::new();
-    for (label, runs) in [("Running", running), ("Waiting", waiting), ("Unknown", unknown)] {
-        let shown = runs[..runs.len().min(RUNS_SHOWN)].join(", ");
-        let line = match runs.len() {
-            0 if label == "Running" => "Running: nothing".to_owned(),
-            0 => continue,
-            1..=RUNS_SHOWN => format!("{label}: {shown}"),
-            all => format!("{label}: {shown}, and {} more", all - RUNS_SHOWN),
-        };
-        lines += &(cx.cut(line) + "\n");
-    }
-    if let more @ 1.. = count.saturating_sub(runs.len() as u64) {
-        lines += &format!("         and {more} further open runs\n");
-    }
-    Ok(lines)
+    Ok(lines + &rest_line(count, shown))
 }
 
 /// How long the job of a run usually takes, if enough of its runs have succeeded.
@@ -315,8 +369,6 @@ fn usual(run: &Execution<'_>) -> String {
 fn next(cx: &Context<'_>) -> Result<String, Failure> {
     let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
     if pause.paused {
-        let since = pause.since.flatten().map_or(String::new(), |since| cx.since(since));
-        let details = details(cx, pause.until, &pause.author, &pause.note.unwrap_or_default());
         let first = match cx.client.get::<Summary<'_>>("/v1/summary")?.next {
             // An older agent names a due time that the pause covers.
             Some(job) if pause.until.is_some_and(|until| until <= job.next) => {
@@ -324,8 +376,7 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
             }
             Some(_) | None => "nothing".into(),
         };
-        let line = format!("Next:    {first}; the schedules have been paused {since}{details}");
-        return Ok(cx.wrap(line) + "         To resume: bellwether unpause\n");
+        return Ok(cx.wrap(format!("Next:    {first}; the schedules are paused")));
     }
     let response = cx.client.open("/v1/upcoming?_end=1")?;
     let count = response.total.unwrap_or(0);
@@ -336,7 +387,7 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     let more = counted(count, "job");
     let name = &job.job_name;
     let at = cx.time(job.next);
-    Ok(cx.cut(format!("Next:    {name} at {at}; {more} in the next 24 hours")) + "\n")
+    Ok(cx.wrap(format!("Next:    {name} at {at}; {more} in the next 24 hours")))
 }
 
 /// The servers and workers, which of them do not respond, and how many voters may fail.
@@ -404,12 +455,12 @@ fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
         let what = Impairment::NoResponse.said_of(failed.len());
         notes.push(format!("{} {what}", escape_control(&listed(&failed))));
     }
-    for (node, cause, since) in others.iter().take(NODES_SHOWN) {
+    for (node, cause, since) in others.iter().take(shown_max(cx, NODES_SHOWN)) {
         let name = node.name.to_string();
         let remedy = cause.remedy(&name).unwrap_or_default();
         notes.push(format!("{name} {} ({}). {remedy}", cause.predicate(), cx.since(*since)));
     }
-    if let more @ 1.. = others.len().saturating_sub(NODES_SHOWN) {
+    if let more @ 1.. = others.len().saturating_sub(shown_max(cx, NODES_SHOWN)) {
         notes.push(format!("and {more} more; see: bellwether nodes"));
     }
     notes
@@ -431,9 +482,9 @@ fn invalid_files(
             nodes.entry(path.to_string()).or_default().push(node.name.raw());
         }
     }
-    let more = nodes.len().saturating_sub(FILES_SHOWN);
+    let more = nodes.len().saturating_sub(shown_max(cx, FILES_SHOWN));
     let mut notes = Vec::new();
-    for (path, mut names) in nodes.into_iter().take(FILES_SHOWN) {
+    for (path, mut names) in nodes.into_iter().take(shown_max(cx, FILES_SHOWN)) {
         names.sort_unstable();
         let names = escape_control(&listed(&names));
         notes.push(format!("{path} has an error on {names}; the log there names it"));

@@ -51,14 +51,15 @@ pub(super) const INSPECT: &[Row] = &[
             Opt::flag("quiet")
                 .short('q')
                 .help("Prints nothing if the exit code is 0. For health checks."),
+            Opt::flag("all").help("Shows all problems, suspensions and open runs."),
             OUTPUT_JSON.help("json for the response to GET /v1/summary; on a worker, to GET /v1."),
         ])
         .guesses(&["ps", "top", "health", "info"])
         .for_one_job("job show")
         .help(
-            "Shows the problems of this node; the jobs that fail, are late, hang, are blocked by
-a node that does not respond, or have missed a run within 24 hours; the jobs that are silenced or
-disabled; what runs; what is due next; and the nodes of the cluster:
+            "Shows the problems of this node; a pause; the jobs that fail, are late, hang, are
+blocked by a node that does not respond, or have missed a run within 24 hours; the jobs that are
+silenced or disabled; the open runs; what is due next; and the nodes of the cluster:
   bellwether status
   watch -n 5 bellwether status
 
