@@ -92,7 +92,7 @@ impl Context<'_> {
         }
     }
 
-    /// Whether a deletion needs confirmation, which only a person at a terminal can give.
+    /// Whether a wide change needs confirmation, which only a person at a terminal can give.
     pub(super) fn must_confirm(&self) -> bool {
         is_interactive() && !self.line.has("yes") && !self.line.is_dry_run()
     }

@@ -4,12 +4,12 @@ use std::process::ExitCode;
 
 use bellwether_api::types::PauseState;
 use bellwether_base::ident::check_job_name;
-use bellwether_base::text::escape_control;
+use bellwether_base::text::{escape_control, nearest};
 
 use super::silence::{Ending, change, until};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, in_path};
-use crate::cli::context::Context;
+use crate::cli::context::{Context, confirm, is_interactive};
 
 /// Words that follow `pause` in the belief that they are subcommands.
 const NO_NOTES: [&str; 8] = ["help", "status", "show", "list", "off", "stop", "end", "resume"];
@@ -17,32 +17,10 @@ const NO_NOTES: [&str; 8] = ["help", "status", "show", "list", "off", "stop", "e
 pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let words = cx.line.args.join(" ");
     let note = cx.line.option("note");
-    // The first word is enough: `pause nightly until monday` is about one job, too.
-    let first = cx.line.arg(0);
-    if check_job_name(first).is_ok() && cx.client.has_job(first)? {
-        return Err(Failure::usage(format!(
-            "{first} is a job, but pause suspends all jobs; nothing was changed\n\
-             to suspend this job: bellwether job disable {first}\n\
-             to suspend all jobs: bellwether pause --note TEXT"
-        )));
-    }
-    if NO_NOTES.contains(&words.as_str()) {
-        return Err(Failure::usage(format!(
-            "pause takes \"{words}\" as its note, and suspends all jobs; nothing was changed\n\
-             to see whether the cluster is paused: bellwether status\n\
-             to end a pause: bellwether unpause\n\
-             to suspend all jobs: bellwether pause --note TEXT"
-        )));
-    }
-    if bellwether_core::cron::duration::parse_with_days(first).is_some() {
-        return Err(Failure::usage(format!(
-            "pause takes \"{first}\" as its note, and would not end; nothing was changed\n\
-             to pause for that time: bellwether pause --for {first}"
-        )));
-    }
     if note.is_some() && !cx.line.args.is_empty() {
         return Err(Failure::usage("NOTE cannot be used with --note"));
     }
+    check_note(cx, &words)?;
     // Without a note, an earlier pause keeps its own.
     let note = if words.is_empty() { note } else { Some(words.as_str()) };
     let keys = note.map(|note| ("note".to_owned(), note.into())).into_iter().collect();
@@ -59,6 +37,51 @@ pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let planned = format!("suspend the schedules of all jobs{until}");
     cx.report(&done, if is_changed { &planned } else { "not change the pause" })?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Refuses arguments of `pause` that were not meant as its note.
+fn check_note(cx: &Context<'_>, words: &str) -> Result<(), Failure> {
+    // The first word is enough: `pause nightly until monday` is about one job, too.
+    let first = cx.line.arg(0);
+    if let Some(job) = job_meant(cx, first)? {
+        return Err(Failure::usage(format!(
+            "{job} is a job, but pause suspends all jobs; nothing was changed\n\
+             to suspend this job: bellwether job disable {job}\n\
+             to suspend all jobs: bellwether pause --reason TEXT"
+        )));
+    }
+    if NO_NOTES.contains(&words) {
+        return Err(Failure::usage(format!(
+            "pause takes \"{words}\" as its note, and suspends all jobs; nothing was changed\n\
+             to see whether the cluster is paused: bellwether status\n\
+             to end a pause: bellwether unpause\n\
+             to suspend all jobs: bellwether pause --reason TEXT"
+        )));
+    }
+    if bellwether_core::cron::duration::parse_with_days(first).is_some() {
+        return Err(Failure::usage(format!(
+            "pause takes \"{first}\" as its note, and would not end; nothing was changed\n\
+             to pause for that time: bellwether pause --for {first}"
+        )));
+    }
+    if cx.must_confirm() && check_job_name(words).is_ok() {
+        confirm(&format!("there is no job {words}; suspend all jobs, with this as the note"))
+            .map_err(Failure::refused)?;
+    }
+    Ok(())
+}
+
+/// The job that `word` names. A person may have mistyped it; the note of a script must not be
+/// refused because somebody adds a job with a similar name.
+fn job_meant(cx: &Context<'_>, word: &str) -> Result<Option<String>, Failure> {
+    if check_job_name(word).is_ok() && cx.client.has_job(word)? {
+        return Ok(Some(word.into()));
+    }
+    if word.is_empty() || !is_interactive() {
+        return Ok(None);
+    }
+    let names = cx.client.names("")?;
+    Ok(nearest(word, names.iter().map(String::as_str)).map(str::to_owned))
 }
 
 pub(in crate::cli) fn unpause(cx: &Context<'_>) -> Result<ExitCode, Failure> {

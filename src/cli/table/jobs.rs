@@ -303,7 +303,8 @@ times during the pause are not caught up:
   bellwether pause 'until the migration is done'
   bellwether pause --for 30m 'kernel update'
 
-The name of a job is refused as the first argument. To suspend single jobs, use job disable.",
+The name of a job is refused as the first argument. At a terminal, so is a similar word, and any
+other single word needs confirmation; --reason never does. To suspend single jobs, use job disable.",
         )
         .remote(cluster::pause),
     changes("unpause", "end a pause")
