@@ -55,6 +55,8 @@ pub struct Arg {
     /// Whether it takes all remaining words.
     pub repeats: bool,
     pub(super) kind: Kind,
+    /// The option for which the argument is a short form.
+    pub(super) option: Option<&'static Opt>,
 }
 
 /// An option.
@@ -238,7 +240,11 @@ impl Command {
 
 impl Arg {
     pub(super) const fn new(name: &'static str, kind: Kind) -> Self {
-        Self { name, is_required: true, repeats: false, kind }
+        Self { name, is_required: true, repeats: false, kind, option: None }
+    }
+
+    pub(super) const fn for_option(name: &'static str, option: &'static Opt) -> Self {
+        Self { option: Some(option), ..Self::new(name, option.kind).optional() }
     }
 
     pub(super) const fn optional(self) -> Self {

@@ -41,6 +41,11 @@ pub(super) fn find(first: &str, rest: &[String]) -> Result<Named, UsageError> {
     }
     let family = actions(first).next().map(Command::family);
     match (table::find(first), family, action) {
+        (Some(row), Some(family), Some((_, word)))
+            if !row.command.args.is_empty() && meant(&format!("{family} {word}")).is_empty() =>
+        {
+            Ok(Named::Command(row, rest.to_vec()))
+        }
         (_, Some(family), Some((_, word))) => {
             // The word may be the value of a misspelt option.
             let message = match tokens.first() {
@@ -156,6 +161,9 @@ fn add_arg(line: &mut CommandLine, word: &str, is_adjacent: bool) -> Result<(), 
         (None, _) => return Err(unexpected_arg(line.command, word)),
     };
     check_value(arg.kind, word).map_err(|why| format!("{}: {why}", arg.name))?;
+    if let Some(option) = arg.option {
+        add_option(line, option, word.to_owned())?;
+    }
     line.args.push(word.to_owned());
     Ok(())
 }
@@ -234,7 +242,7 @@ fn unknown_command(word: &str) -> String {
         return format!("{shown} is not an option here; options follow the command");
     }
     let hint = match word {
-        "leave" => "; to let a node leave: bellwether api POST /v1/leave".into(),
+        "leave" => "; stop the agent, then see: bellwether help node remove".into(),
         _ => did_you_mean(meant(word)),
     };
     format!("{shown} is not a command{hint}")

@@ -333,7 +333,7 @@ pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if !cx.line.has("count") {
         target += &format!("&_end={RUNS}");
     }
-    if let Some(name) = cx.line.args.first() {
+    if let Some(name) = cx.line.option("job") {
         target += &format!("&job={}", in_path(&cx.client.full_name(name)?));
     }
     let response = cx.client.open(&target)?;

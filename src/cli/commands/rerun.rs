@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use bellwether_api::types::{
-    Backfill, Execution, ExecutionState, PauseState, RerunPlan, RerunPreview,
+    Backfill, Execution, ExecutionState, Job, JobStateName, PauseState, RerunPlan, RerunPreview,
 };
 use bellwether_api::{ErrorCode, listed};
 use bellwether_base::english::counted;
@@ -35,27 +35,49 @@ pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let code = match (run_with_id(cx, word)?, has_time) {
         (Some(_), true) => return Err(Failure::usage("--since and --at need a JOB, not a RUN")),
-        (Some(run), false) => {
-            let name = run.job_name.raw();
-            warn_of(cx, name);
-            // The rerun itself says what is wrong, and an older agent does not know `at`.
-            if let Ok(preview) = cx.client.get(&due_path(name, run.scheduled_for)) {
-                warn_of_nodes(&preview);
-                warn_of_success(&run, &preview.plan);
-            }
-            let due = shown(cx, run.scheduled_for);
-            let target = format!("{}/executions/{}/rerun?", job_path(name), in_path(run.id.raw()));
-            conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)?
-        }
+        (Some(run), false) => repeat(cx, &run)?,
         (None, true) => by_time(cx, word)?,
-        (None, false) => {
-            let name = cx.client.job(word)?.name;
-            return Err(Failure::usage(format!(
-                "rerun needs a RUN, or a JOB with --since or --at; see: bellwether runs {name}"
-            )));
-        }
+        (None, false) => repeat(cx, &last_failure(cx, word)?)?,
     };
     Ok(ExitCode::from(code))
+}
+
+/// Reruns the due time of `run`. Returns the exit code.
+fn repeat(cx: &Context<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
+    let name = run.job_name.raw();
+    warn_of(cx, name);
+    // The rerun itself says what is wrong, and an older agent does not know `at`.
+    if let Ok(preview) = cx.client.get(&due_path(name, run.scheduled_for)) {
+        warn_of_nodes(&preview);
+        warn_of_success(run, &preview.plan);
+    }
+    let due = shown(cx, run.scheduled_for);
+    let target = format!("{}/executions/{}/rerun?", job_path(name), in_path(run.id.raw()));
+    conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)
+}
+
+/// The failed run that no success has followed. One that is lost or killed must be named: it may
+/// have done its work, or be unwanted.
+fn last_failure(cx: &Context<'_>, name: &str) -> Result<Execution<'static>, Failure> {
+    let job = match cx.client.get(&format!("{}?fields=states,last_outcome", job_path(name))) {
+        // An older agent does not have these keys.
+        Err(failure) if failure.is(ErrorCode::BadQuery) => Job::default(),
+        job => job.map_err(|failure| cx.client.or_unknown(name, failure))?,
+    };
+    let failing = job.states.into_iter().flatten().find(|it| it.state.is(JobStateName::Failing));
+    // A disabled job is not failing.
+    let id = failing.map(|it| it.execution_id).or(job.last_outcome.map(|it| it.execution_id));
+    if let Some(run) = run_with_id(cx, id.unwrap_or_default().raw())?
+        && let Some(ExecutionState::Ended(FinalState::Failed | FinalState::TimedOut)) =
+            run.state.known()
+    {
+        return Ok(run);
+    }
+    let name = escape_control(name);
+    Err(Failure::usage(format!(
+        "no present failure of {name} is known, so rerun needs a RUN, --since or --at; see: \
+         bellwether runs {name}"
+    )))
 }
 
 /// Warns of what may surprise about a rerun of the job `name`.

@@ -20,14 +20,21 @@ use crate::cli::format::table::{Format, copy};
 pub(in crate::cli) fn history(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     let wanted = version(cx)?;
+    let count = cx.line.number("count", u64::MAX).map_err(Failure::usage)?;
     let response = cx.client.open(&format!("{}/versions", job_path(name)));
     let response = response.map_err(|failure| cx.client.or_unknown(name, failure))?;
     let is_json = Format::of(cx) == Format::Json;
     let Some(wanted) = wanted else {
-        if is_json {
+        if is_json && count.is_none() {
             return copy(cx, response).map(|()| ExitCode::SUCCESS);
         }
-        let versions: Vec<JobVersion> = read_json(response)?;
+        let mut versions: Vec<JobVersion> = read_json(response)?;
+        versions.truncate(count.map_or(usize::MAX, |count| count as usize));
+        if is_json {
+            return cx
+                .print(format!("{}\n", json!(versions)).as_bytes())
+                .map(|()| ExitCode::SUCCESS);
+        }
         for version in &versions {
             cx.print(entry(cx, version).as_bytes())?;
         }

@@ -4,6 +4,8 @@ use super::{OUTPUT_JSON, Row, reads};
 use crate::cli::command::{Arg, Kind, Opt};
 use crate::cli::commands::audit;
 
+const JOB: Opt =
+    Opt::value("job", "JOB").kind(Kind::Job).sent().help("Only entries about this job.");
 const LOG: Opt =
     Opt::value("log", "LOG").kind(Kind::Choice(&["changes", "runs", "refusals", "node"])).help(
         "Only this part of the audit log: changes, runs, refusals or node. A worker has only the \
@@ -12,9 +14,10 @@ const LOG: Opt =
 
 pub(super) const AUDIT: &[Row] = &[
     reads("audit", "show who has changed what, and what was refused")
+        .args(&[Arg::for_option("JOB", &JOB)])
         .takes(&[
             LOG,
-            Opt::value("job", "JOB").kind(Kind::Job).sent().help("Only entries about this job."),
+            JOB,
             Opt::value("user", "USER")
                 .sent_as("who")
                 .help("Only requests of this user or token, or from this address."),
@@ -34,7 +37,7 @@ pub(super) const AUDIT: &[Row] = &[
         .help(
             "Shows entries of the audit log, oldest first. Entries that are missing are shown as a
 gap, whatever the filters are:
-  bellwether audit --job backup
+  bellwether audit backup
   bellwether audit --log refusals --since yesterday
   bellwether audit -o json --cursor-file audit.cursor >> audit.jsonl
 

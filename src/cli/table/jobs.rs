@@ -18,6 +18,7 @@ const SET: Opt =
 const USER: Opt = Opt::value("user", "USER")
     .kind(Kind::Name)
     .help("Selects all jobs that run as this user instead of JOB, or only those of the set.");
+const OF_JOB: Opt = Opt::value("job", "JOB").kind(Kind::Job).help("Only runs of this job.");
 const OF_USER: Opt = USER.help("Only jobs that run as this user.");
 const ALL: Opt = Opt::flag("all").excludes("set").help("Selects all jobs instead of JOB.");
 const FILE: Opt = Opt::value("file", "PATH").short('f').kind(Kind::File);
@@ -99,8 +100,9 @@ those with this label in their metadata, and tags.KEY=VALUE those with this tag:
         )
         .remote(lists::jobs),
     reads("runs", "list the runs of a job, or of all jobs")
-        .args(&[JOB.optional()])
+        .args(&[Arg::for_option("JOB", &OF_JOB)])
         .takes(&[
+            OF_JOB,
             Opt::value("state", "STATE")
                 .help("Only these states, such as failed,lost, or open. Default: all"),
             Opt::flag("failed")
@@ -261,7 +263,8 @@ counts; one of skip_codes only if no node has had work. Ctrl-C ends only the com
         .guesses(&["retry", "repeat", "backfill", "replay", "job retry"])
         .help(
             "Starts a new run with the due time of RUN in BELLWETHER_SCHEDULED_FOR, and with the
-definition that the job has now:
+definition that the job has now. JOB alone stands for the run with which it has last failed, unless
+it has succeeded since:
   bellwether rerun 8123-db1-1 -f
   bellwether rerun invoices --since 3d --dry-run
 
@@ -392,8 +395,7 @@ stored, the edits are kept in a file:
         )
         .remote(edit::edit),
     reads("job history", "show the versions of a job")
-        .args(&[JOB, VERSION])
-        .takes(&[OUTPUT_JSON])
+        .args(&[JOB, VERSION]).takes(&[Opt::value("count", "N").short('n').help("Lists only the newest N versions."),OUTPUT_JSON])
         .aliases(&["job versions"])
         .guesses(&["versions", "diff", "job diff"])
         .help(

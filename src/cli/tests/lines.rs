@@ -66,7 +66,7 @@ fn a_wrong_line_is_refused_with_one_clause() {
         (&["output", "a", "b"], "unexpected argument \"b\""),
         (
             &["leave"],
-            "\"leave\" is not a command; to let a node leave: bellwether api POST /v1/leave",
+            "\"leave\" is not a command; stop the agent, then see: bellwether help node remove",
         ),
         (&["keygen", "x"], "\"x\" is not an action of keygen, which has: token"),
         (

@@ -92,6 +92,16 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             feed.is_at_end = false;
         }
     }
+    if shown == 0
+        && let Some(name) = cx.line.args.first()
+        && !cx.client.has_job(name)?
+    {
+        // `audit check` must not pass for a successful `audit verify`.
+        return Err(Failure::usage(format!(
+            "{} is neither an action of audit nor a job with such entries",
+            quoted(name)
+        )));
+    }
     // An export is silent while there is nothing new.
     let is_search = filter.is_some() && Format::of(cx) != Format::Json;
     if shown == 0 && (cx.is_terminal || is_search) {
