@@ -417,7 +417,12 @@ fn exit_code(run: &Execution) -> u8 {
 /// Shows what a run has printed.
 pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let tail = cx.line.number("tail", TAIL_MAX).map_err(Failure::usage)?;
-    let (path, id) = run_named(cx, cx.line.arg(0))?;
+    let named = run_named(cx, cx.line.arg(0))?;
+    let path = job_path(named.job_name.raw());
+    let id = named.id.to_string();
+    if waits(&named) || is_unstarted(&named) {
+        log::info!("{id} is {}: {}", named.state, named.reason);
+    }
     let run = format!("{path}/executions/{}", in_path(&id));
     let open = || cx.client.open(&format!("{run}/output"));
     let mut offset = match tail {
@@ -556,18 +561,15 @@ pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution
     Err(Failure::refused(format!("no run {} is kept; see: bellwether runs", escape_control(id))))
 }
 
-/// The path of the job and the id of the run that a word means: a run, or the newest of a job.
-fn run_named(cx: &Context<'_>, word: &str) -> Result<(String, String), Failure> {
+/// The run that a word means: the one with this id, or the newest of a job.
+fn run_named(cx: &Context<'_>, word: &str) -> Result<Execution, Failure> {
     if let Some(run) = run_with_id(cx, word)? {
-        return Ok((job_path(run.job_name.raw()), run.id.to_string()));
+        return Ok(run);
     }
     let path = job_path(&cx.client.full_name(word)?);
     let newest: Vec<Execution> =
         cx.client.get(&format!("{path}/executions?output_size_limit=0&_end=1"))?;
-    match newest.first() {
-        Some(run) => Ok((path, run.id.to_string())),
-        None => Err(Failure::refused(format!("{word} has not run yet"))),
-    }
+    newest.into_iter().next().ok_or_else(|| Failure::refused(format!("{word} has not run yet")))
 }
 
 #[cfg(test)]

@@ -533,17 +533,25 @@ fn understood(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     format!("{} ({})", cron::civil::format_in(why.at.second(), zone), zone.name())
 }
 
-/// The ids of the runs in `why`, without those that are known not to have started.
+/// The ids of the runs in `why`, without those that are known not to have started. Each of several
+/// has its result in a comment.
 fn started(cx: &Context<'_>, why: &Explanation<'_>) -> Vec<String> {
-    let mut ids: Vec<String> = why.executions.iter().map(ToString::to_string).collect();
+    let ids = &why.executions;
     let groups: BTreeSet<u64> =
-        ids.iter().filter_map(|id| id.split('-').next()?.parse().ok()).collect();
+        ids.iter().filter_map(|id| id.raw().split('-').next()?.parse().ok()).collect();
+    let mut runs = Vec::new();
     for group in groups {
-        for run in runs_of(cx, &job_path(why.job_name.raw()), group).unwrap_or_default() {
-            if is_unstarted(&run) || run.state.is(ExecutionState::Queued) {
-                ids.retain(|id| *id != run.id.to_string());
+        runs.extend(runs_of(cx, &job_path(why.job_name.raw()), group).unwrap_or_default());
+    }
+    let mut lines = Vec::new();
+    for id in ids {
+        match runs.iter().find(|run| run.id == *id) {
+            Some(run) if is_unstarted(run) || run.state.is(ExecutionState::Queued) => {}
+            Some(run) if ids.len() > 1 => {
+                lines.push(format!("{id}  # {} on {}", state_of(run), run.node_name));
             }
+            Some(_) | None => lines.push(id.to_string()),
         }
     }
-    ids
+    lines
 }

@@ -13,11 +13,12 @@ pub(in crate::cli) fn locks(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if Format::of(cx) == Format::Json {
         return copy(cx, response).map(|()| ExitCode::SUCCESS);
     }
-    let head = ["LOCK", "SCOPE", "HELD", "WAITING", "HOLDERS", "WAITERS"];
-    // A terminal would cut the last column, so it gets the waiters below the table.
-    let columns = if cx.is_terminal { head.len() - 1 } else { head.len() };
-    let mut rows = Rows::new(cx, &head[..columns], "no lock is held");
-    let mut below = String::new();
+    let mut head = vec!["LOCK", "SCOPE", "HELD", "WAITING"];
+    if !cx.is_terminal {
+        head.extend(["HOLDERS", "WAITERS"]);
+    }
+    head.push("SINCE");
+    let mut rows = Rows::new(cx, &head, "no lock is held");
     let mut left = response.total.unwrap_or(0);
     each(response, &mut |lock: HeldLock<'_>| {
         left = left.saturating_sub(1);
@@ -25,10 +26,8 @@ pub(in crate::cli) fn locks(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         if !waiters.is_empty() && lock.waiting > lock.waiters.len() {
             waiters += &format!(" and {} more", lock.waiting - lock.waiters.len());
         }
-        if cx.is_terminal && !waiters.is_empty() {
-            let node = lock.node.as_ref().map_or(String::new(), |node| format!(" on {node}"));
-            below += &cx.wrap(format!("Next for {}{node}: {waiters}", lock.name));
-        }
+        let holders = listed(&lock.holders);
+        let since = cx.time(lock.holders.first().and_then(|oldest| oldest.since));
         let row = [
             lock.name.to_string(),
             lock.node
@@ -36,13 +35,14 @@ pub(in crate::cli) fn locks(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                 .map_or_else(|| lock.scope.to_string(), |node| format!("node:{node}")),
             format!("{}/{}", lock.holders.len(), lock.slots),
             lock.waiting.to_string(),
-            listed(&lock.holders),
-            waiters,
         ];
-        rows.push(row.into_iter().take(columns))
+        if !cx.is_terminal {
+            return rows.push(row.into_iter().chain([holders, waiters, since]));
+        }
+        let next = if waiters.is_empty() { waiters } else { format!("; next: {waiters}") };
+        rows.push_with_remark(row.into_iter().chain([since]), format!("held by {holders}{next}"))
     })?;
     rows.finish()?;
-    cx.print(below.as_bytes())?;
     if left > 0 {
         log::warn!("{left} more locks are held");
     }
