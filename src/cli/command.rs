@@ -86,10 +86,12 @@ pub struct Opt {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
     Text,
-    /// The name of a node or a set, which is never empty.
+    /// A name, which is never empty.
     Name,
-    /// The name of a job, which is never empty.
-    Job,
+    /// The same, for which the completion offers these values.
+    NameOf(&'static [Values]),
+    /// Any text, for which the completion offers these values.
+    TextOf(&'static [Values]),
     /// A schedule, which needs quotes in a shell.
     Schedule,
     File,
@@ -104,6 +106,31 @@ pub(super) enum Kind {
     Program,
     /// The name of one of these commands.
     Command,
+}
+
+/// What the completion asks this program for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Values {
+    Jobs,
+    DisabledJobs,
+    SilencedJobs,
+    DeletedJobs,
+    Runs,
+    OpenRuns,
+    /// Those of the job in the first argument.
+    Versions,
+    Nodes,
+    Sets,
+    JobStates,
+    /// Several, separated by commas.
+    RunStates,
+    AuditActions,
+}
+
+impl Kind {
+    pub(super) const JOB: Self = Self::NameOf(&[Values::Jobs]);
+    pub(super) const JOB_OR_DELETED: Self = Self::NameOf(&[Values::Jobs, Values::DeletedJobs]);
+    pub(super) const NODE: Self = Self::NameOf(&[Values::Nodes]);
 }
 
 /// All values of `--output`.
@@ -245,6 +272,10 @@ impl Arg {
 
     pub(super) const fn for_option(name: &'static str, option: &'static Opt) -> Self {
         Self { option: Some(option), ..Self::new(name, option.kind).optional() }
+    }
+
+    pub(super) const fn kind(self, kind: Kind) -> Self {
+        Self { kind, ..self }
     }
 
     pub(super) const fn optional(self) -> Self {

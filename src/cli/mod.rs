@@ -13,6 +13,7 @@
 //! pass through a [`Stream`], which protects a terminal.
 
 mod args;
+mod candidates;
 mod client;
 pub mod command;
 pub mod commands;
@@ -100,8 +101,8 @@ pub enum Invocation {
     ExampleConfig,
     /// Print the completion for a shell.
     Completion(InteractiveShell),
-    /// Print the names of jobs, for the completion.
-    JobNames(CommandLine),
+    /// Print the values that complete a command line.
+    Candidates(CommandLine),
     /// Send the request of an HTTP job.
     JobRequest,
     /// Print the version.
@@ -205,7 +206,7 @@ pub fn run(
         Invocation::MakeToken(command) => keygen::make_token(&command, out, err),
         Invocation::ExampleConfig => Ok(print(&help::example_config(), out)),
         Invocation::Completion(shell) => Ok(print(&completion::text(shell), out)),
-        Invocation::JobNames(line) => Ok(commands::print_names(line, world, out)),
+        Invocation::Candidates(line) => Ok(print(&candidates::lines(line, world), out)),
         Invocation::JobRequest => Ok(request::run(out)),
         Invocation::Version => {
             Ok(print(concat!("bellwether ", env!("CARGO_PKG_VERSION"), "\n"), out))
@@ -319,11 +320,11 @@ fn check_config_action(line: &CommandLine) -> Result<Invocation, String> {
 }
 
 fn completion_action(line: &CommandLine) -> Result<Invocation, String> {
-    match (InteractiveShell::from_name(line.arg(0)), line.has("job-names")) {
-        (Some(shell), false) => Ok(Invocation::Completion(shell)),
-        (None, true) => Ok(Invocation::JobNames(line.clone())),
-        (Some(_), true) => Err("SHELL cannot be used with --job-names".into()),
-        (None, false) => Err("the shell must be bash, zsh or fish".into()),
+    match (InteractiveShell::from_name(line.arg(0)), line.options.first()) {
+        (Some(shell), None) => Ok(Invocation::Completion(shell)),
+        (None, Some(_)) => Ok(Invocation::Candidates(line.clone())),
+        (Some(_), Some((option, _))) => Err(format!("SHELL cannot be used with --{}", option.name)),
+        (None, None) => Err("the shell must be bash, zsh or fish".into()),
     }
 }
 

@@ -170,7 +170,7 @@ fn add_arg(line: &mut CommandLine, word: &str, is_adjacent: bool) -> Result<(), 
 
 fn check_value(kind: Kind, value: &str) -> Result<(), String> {
     match kind {
-        Kind::Name | Kind::Job if value.is_empty() => Err("must not be empty".into()),
+        Kind::Name | Kind::NameOf(_) if value.is_empty() => Err("must not be empty".into()),
         Kind::Choice(words) | Kind::Format(words) if !words.contains(&value) => Err(match words {
             [only] => format!("{} is not {only}", quoted(value)),
             _ => format!("{} is none of {}", quoted(value), words.join(", ")),

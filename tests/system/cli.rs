@@ -285,7 +285,7 @@ fn bash_completes_verbs_options_and_values() {
 }
 
 /// Whether this shell can be tested. Few machines have all of them.
-fn is_installed(shell: &str) -> bool {
+pub(crate) fn is_installed(shell: &str) -> bool {
     Command::new(shell).arg("--version").stdout(Stdio::null()).status().is_ok()
 }
 
@@ -329,6 +329,28 @@ fn zsh_completes_verbs_options_and_values() {
         return;
     }
     let home = tempfile::tempdir().expect("a directory can be made");
+    for (line, completed) in [
+        ("bellwether che", "check-config\n"),
+        ("bellwether agent --max", "--max-connections --max-running\n"),
+        ("bellwether agent --anonymous r", "read run\n"),
+        ("bellwether launcher --i", "--idle-exit\n"),
+        ("bellwether help nex", "next\n"),
+        ("bellwether journal ver", "verify\n"),
+        ("bellwether job --addr x delete --d", "--dry-run\n"),
+        ("bellwether help job del", "delete\n"),
+        ("bellwether ls -o w", "wide\n"),
+    ] {
+        check(
+            zsh_completing(home.path(), line).env("BELLWETHER_ADDR", home.path().join("none")),
+            0,
+            completed,
+            "",
+        );
+    }
+}
+
+/// A command that prints what zsh offers at the end of `line`.
+pub(crate) fn zsh_completing(home: &Path, line: &str) -> Command {
     // Only an interactive zsh completes, so one runs at a terminal of its own. It prints the words
     // that it would add, and ends after the first completion.
     let script = r#"
@@ -357,27 +379,9 @@ fn zsh_completes_verbs_options_and_values() {
         bindkey '^I' complete-word
         print load''ed
     "#;
-    let inner = file(home.path(), "inner.zsh", inner);
-    for (line, completed) in [
-        ("bellwether che", "check-config\n"),
-        ("bellwether agent --max", "--max-connections --max-running\n"),
-        ("bellwether agent --anonymous r", "read run\n"),
-        ("bellwether launcher --i", "--idle-exit\n"),
-        ("bellwether help nex", "next\n"),
-        ("bellwether journal ver", "verify\n"),
-        ("bellwether job --addr x delete --d", "--dry-run\n"),
-        ("bellwether help job del", "delete\n"),
-        ("bellwether ls -o w", "wide\n"),
-    ] {
-        let mut zsh = Command::new("zsh");
-        zsh.args(["-f", "-c", script, "zsh", "", &inner, line]);
-        check(
-            zsh.env("HOME", home.path())
-                .env("BELLWETHER_ADDR", home.path().join("none"))
-                .env("PROGRAM", env!("CARGO_BIN_EXE_bellwether")),
-            0,
-            completed,
-            "",
-        );
-    }
+    let inner = file(home, "inner.zsh", inner);
+    let mut zsh = Command::new("zsh");
+    zsh.args(["-f", "-c", script, "zsh", "", &inner, line]);
+    zsh.env("HOME", home).env("PROGRAM", env!("CARGO_BIN_EXE_bellwether"));
+    zsh
 }

@@ -36,7 +36,7 @@ use http::{Client, ClientResponse, NO_RESPONSE, RequestBody};
 /// The longest response that is read as a whole. A list is read piece by piece.
 const RESPONSE_MAX_BYTES: u64 = 16 * 1024 * 1024;
 /// How many names are searched for one that is similar to an unknown one.
-const NAMES_MAX: usize = 10_000;
+pub(super) const NAMES_MAX: usize = 10_000;
 /// How long the agent may be silent, unless a command sets another time.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -48,7 +48,8 @@ pub(super) struct ApiClient<'a> {
     /// Where the first connection was accepted. What was checked there holds for no other agent.
     endpoint: OnceCell<Endpoint>,
     connector: RefCell<Connector<'a>>,
-    has_dry_runs: OnceCell<bool>,
+    /// The agent's description of its API.
+    document: OnceCell<Value>,
     /// The schema of records that all servers read.
     schema: OnceCell<u16>,
     has_warned: Cell<bool>,
@@ -120,7 +121,7 @@ impl<'a> ApiClient<'a> {
             timeout: TIMEOUT.into(),
             endpoint: OnceCell::new(),
             connector: Connector::new(line, world).into(),
-            has_dry_runs: OnceCell::new(),
+            document: OnceCell::new(),
             schema: OnceCell::new(),
             has_warned: false.into(),
         }
@@ -247,19 +248,31 @@ impl<'a> ApiClient<'a> {
         Ok(feature.is_in(schema))
     }
 
-    /// Whether the agent's description of its API has the parameter `dry-run`.
     fn has_dry_runs(&self) -> Result<bool, Failure> {
-        if let Some(known) = self.has_dry_runs.get() {
-            return Ok(*known);
+        Ok(!self.parameter("post", "/v1/restore", "dry-run")?.is_null())
+    }
+
+    /// How the agent describes a parameter of a route; null if it does not have it.
+    pub(super) fn parameter(
+        &self,
+        method: &str,
+        path: &str,
+        name: &str,
+    ) -> Result<&Value, Failure> {
+        let all = self.document()?["paths"][path][method]["parameters"].as_array();
+        Ok(all.into_iter().flatten().find(|known| known["name"] == name).unwrap_or(&Value::Null))
+    }
+
+    fn document(&self) -> Result<&Value, Failure> {
+        if let Some(known) = self.document.get() {
+            return Ok(known);
         }
         let response = self.exchange(Request::get("/v1/openapi.json"))?;
         let document = match response.status {
             404 | 501 => Value::Null,
             _ => read_json(self.accepted(response)?)?,
         };
-        let parameters = &document["paths"]["/v1/restore"]["post"]["parameters"];
-        let mut parameters = parameters.as_array().into_iter().flatten();
-        Ok(*self.has_dry_runs.get_or_init(|| parameters.any(|known| known["name"] == "dry-run")))
+        Ok(self.document.get_or_init(|| document))
     }
 
     fn accepted(&self, response: ClientResponse) -> Result<ClientResponse, Failure> {

@@ -33,11 +33,7 @@ pub(super) mod voters;
 pub(super) mod whoami;
 
 use std::cell::{Cell, OnceCell};
-use std::io::Write;
 use std::process::ExitCode;
-use std::sync::mpsc;
-use std::thread;
-use std::time::Duration;
 
 use bellwether_sys::clock;
 
@@ -49,9 +45,6 @@ pub use super::crontab;
 use super::format::color;
 use super::terminal::Stream;
 use crate::config::World;
-
-/// How long the completion waits for the names of jobs.
-const NAMES_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The implementation of a command.
 pub(super) type Handler = fn(&Context<'_>) -> Result<ExitCode, Failure>;
@@ -90,18 +83,4 @@ pub(super) fn run<'a>(
         }
         ExitCode::from(failure.code)
     })
-}
-
-/// Prints the names of the jobs for `completion --job-names`. Whoever presses the tab key does not
-/// wait for an agent that is slow or away.
-pub(super) fn print_names(line: CommandLine, world: &World, out: &mut dyn Write) -> ExitCode {
-    let (sender, receiver) = mpsc::channel();
-    let world = World { variables: world.variables.clone(), ..World::real() };
-    thread::spawn(move || {
-        let prefix = line.option("job-names").unwrap_or_default();
-        let _ = sender.send(ApiClient::new(&line, &world).names(prefix));
-    });
-    let names = receiver.recv_timeout(NAMES_TIMEOUT).ok().and_then(Result::ok);
-    let lines = names.unwrap_or_default().into_iter().map(|name| name + "\n");
-    super::print(&lines.collect::<String>(), out)
 }

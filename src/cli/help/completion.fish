@@ -13,10 +13,10 @@ function __bellwether_is
     contains -- $name $argv
 end
 
-function __bellwether_jobs
+function __bellwether_values
     set -l words (commandline -opc)
     set -l start (commandline -ct)
-    type -q -- $words[1]; and $words[1] completion --job-names "$start" 2>/dev/null
+    type -q -- $words[1]; and $words[1] completion --word=$words[2..-1] --word="$start" 2>/dev/null
 end
 
 complete -c bellwether -f

@@ -37,7 +37,8 @@ enum Candidates {
     Words(&'static [&'static str]),
     Files,
     Directories,
-    Jobs,
+    /// What `completion --word` prints.
+    Values,
 }
 
 impl InteractiveShell {
@@ -137,7 +138,7 @@ fn candidates(kind: Kind) -> Candidates {
         Kind::Choice(words) | Kind::Format(words) => Candidates::Words(words),
         Kind::File => Candidates::Files,
         Kind::Directory => Candidates::Directories,
-        Kind::Job => Candidates::Jobs,
+        Kind::NameOf(_) | Kind::TextOf(_) => Candidates::Values,
         Kind::Text | Kind::Name | Kind::Schedule | Kind::Part | Kind::Program | Kind::Command => {
             Candidates::Words(&[])
         }
@@ -150,7 +151,7 @@ fn bash(scope: &Scope) -> String {
         Candidates::Words(words) => list(words),
         Candidates::Files => "-f".into(),
         Candidates::Directories => "-d".into(),
-        Candidates::Jobs => list(&["$(_bellwether_jobs)"]),
+        Candidates::Values => list(&["$(_bellwether_values)"]),
     };
     let options: Vec<_> = scope.options.iter().map(|option| format!("--{}", option.name)).collect();
     let mut text = format!("        {})\n", scope.names.join(" | "));
@@ -162,7 +163,11 @@ fn bash(scope: &Scope) -> String {
         let _ = writeln!(text, "                {short}--{}) words=({words}) ;;", option.name);
     }
     let subcommands: Vec<_> = scope.subcommands.iter().map(|(word, _)| *word).collect();
-    let words = if subcommands.is_empty() { generator(scope.args) } else { list(&subcommands) };
+    let words = match scope.args {
+        _ if subcommands.is_empty() => generator(scope.args),
+        Candidates::Values => list(&[&subcommands.join(" "), "$(_bellwether_values)"]),
+        _ => list(&subcommands),
+    };
     text + &format!("                *) words=({words}) ;;\n            esac ;;\n")
 }
 
@@ -172,7 +177,7 @@ fn zsh(scope: &Scope) -> String {
         Candidates::Words(words) => format!("({})", words.join(" ")),
         Candidates::Files => "_files".into(),
         Candidates::Directories => "_files -/".into(),
-        Candidates::Jobs => "_bellwether_jobs".into(),
+        Candidates::Values => "_bellwether_values".into(),
     };
     let quoted = |text: String| format!("'{}'", text.replace('\'', "'\\''"));
     let mut text = format!("        {})\n", scope.names.join(" | "));
@@ -194,8 +199,11 @@ fn zsh(scope: &Scope) -> String {
         specs.push(format!("{many}--{}{equals}[{about}]{value}", option.name));
         specs.extend(option.short.map(|letter| format!("-{letter}[{about}]{value}")));
     }
-    let is_menu = !scope.subcommands.is_empty();
-    let args = if is_menu { "_bellwether_commands".into() } else { action(scope.args) };
+    let args = match scope.args {
+        _ if scope.subcommands.is_empty() => action(scope.args),
+        Candidates::Values => "{_bellwether_commands; _bellwether_values}".into(),
+        _ => "_bellwether_commands".into(),
+    };
     specs.push(format!("*: :{args}"));
     text.push_str("            _arguments :");
     for spec in specs {
@@ -209,7 +217,7 @@ fn fish(scope: &Scope) -> String {
         Candidates::Words(words) => format!("-f -a '{}'", words.join(" ")),
         Candidates::Files => "-F".into(),
         Candidates::Directories => "-f -a '(__fish_complete_directories)'".into(),
-        Candidates::Jobs => "-f -a '(__bellwether_jobs)'".into(),
+        Candidates::Values => "-f -a '(__bellwether_values)'".into(),
     };
     let quoted = |text: &str| format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"));
     let start = format!("complete -c bellwether -n '__bellwether_is {}'", scope.names.join(" "));

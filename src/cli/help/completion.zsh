@@ -1,7 +1,7 @@
 #compdef bellwether
 # Completion for zsh; made by: bellwether completion zsh
-_bellwether_jobs() {
-    local -a names=(${(f)"$($program completion --job-names "$PREFIX" 2>/dev/null)"})
+_bellwether_values() {
+    local -a names=(${(f)"$($program completion --word=${^typed} 2>/dev/null)"})
     compadd -a names
 }
 _bellwether_commands() {
@@ -9,7 +9,7 @@ _bellwether_commands() {
 }
 _bellwether() {
     local program=$words[1] command=bellwether word
-    local -a subcommands
+    local -a subcommands typed=("${(@)words[2,CURRENT-1]}" "$PREFIX")
     for word in "${(@)words[2,CURRENT-1]}"; do
         case "$command $word" in
             {names}) command+=" $word" ;;

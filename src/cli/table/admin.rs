@@ -8,7 +8,7 @@ use crate::cli::commands::{api, backup, cluster, keygen, lists, reload, voters, 
 use crate::cli::datadir::journal::JournalCommand;
 use crate::cli::datadir::{journal, reset};
 
-const NODE: Arg = Arg::new("NODE", Kind::Name);
+const NODE: Arg = Arg::new("NODE", Kind::NODE);
 const FILE: Arg = Arg::new("FILE", Kind::File);
 const DIR: &[Arg] = &[Arg::new("DIR", Kind::Directory)];
 
@@ -76,7 +76,7 @@ Each change of the voters waits up to a minute until it is complete. After that,
         )
         .remote(voters::remove),
     changes("voters replace", "replace a voter by another server")
-        .args(&[Arg::new("OLD", Kind::Name), Arg::new("NEW", Kind::Name)])
+        .args(&[Arg::new("OLD", Kind::NODE), Arg::new("NEW", Kind::NODE)])
         .help(
             "Replaces the voter OLD with the server NEW:
   bellwether voters replace n2 n4
@@ -314,15 +314,22 @@ when your token expires:
         .remote(whoami::whoami),
     reads("completion", "print the completion for bash, zsh or fish")
         .args(&[Arg::new("SHELL", Kind::Choice(&["bash", "zsh", "fish"])).optional()])
-        .takes(&[Opt::value("job-names", "PREFIX")
-            .help("Prints the names of the jobs that begin with PREFIX, for the completions.")])
+        .takes(&[
+            Opt::value("word", "WORD")
+                .repeated()
+                .excludes("job-names")
+                .help("The words of a command line. Prints the values that complete the last."),
+            Opt::value("job-names", "PREFIX")
+                .help("Prints the names of the jobs that begin with PREFIX."),
+        ])
         .help(
             "Prints the completion for bash, zsh or fish. To use it in the current shell:
   source <(bellwether completion bash)
   source <(bellwether completion zsh)
   bellwether completion fish | source
 
-It also proposes the names of jobs, if an agent responds within 200 ms.",
+It also proposes jobs, runs, versions, nodes, sets and the actions of the audit log, if the agent
+of $BELLWETHER_ADDR or of this host responds within 500 ms.",
         )
         .local(cli::completion_action),
     reads("version", "print the version")

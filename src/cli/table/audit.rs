@@ -1,11 +1,11 @@
 //! The rows of the commands that read the audit log.
 
 use super::{OUTPUT_JSON, Row, reads};
-use crate::cli::command::{Arg, Kind, Opt};
+use crate::cli::command::{Arg, Kind, Opt, Values};
 use crate::cli::commands::audit;
 
 const JOB: Opt =
-    Opt::value("job", "JOB").kind(Kind::Job).sent().help("Only entries about this job.");
+    Opt::value("job", "JOB").kind(Kind::JOB_OR_DELETED).sent().help("Only entries about this job.");
 const LOG: Opt =
     Opt::value("log", "LOG").kind(Kind::Choice(&["changes", "runs", "refusals", "node"])).help(
         "Only this part of the audit log: changes, runs, refusals or node. A worker has only the \
@@ -21,7 +21,10 @@ pub(super) const AUDIT: &[Row] = &[
             Opt::value("user", "USER")
                 .sent_as("who")
                 .help("Only requests of this user or token, or from this address."),
-            Opt::value("action", "ACTION").sent().help("Only this action, such as delete."),
+            Opt::value("action", "ACTION")
+                .kind(Kind::TextOf(&[Values::AuditActions]))
+                .sent()
+                .help("Only this action, such as delete."),
             Opt::value("since", "TIME").sent().help("All entries from this time on."),
             Opt::value("until", "TIME").sent().help("Only entries up to this time."),
             Opt::value("count", "N").short('n').help("Shows the last N entries. Default: 50"),

@@ -2,28 +2,30 @@
 
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::cli::Invocation;
-use crate::cli::command::{Arg, DRY_RUN, Kind, Opt};
+use crate::cli::command::{Arg, DRY_RUN, Kind, Opt, Values};
 use crate::cli::commands::{
     apply, cluster, edit, follow, jobs, leftovers, lists, locks, rerun, silence, status, ui,
     versions,
 };
 use crate::cli::crontab::{self, migrate};
 
-const JOB: Arg = Arg::new("JOB", Kind::Job);
-const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::Job);
+const JOB: Arg = Arg::new("JOB", Kind::JOB);
+const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::NameOf(&[Values::Jobs, Values::Runs]));
+const JOB_OR_DELETED: Arg = JOB.kind(Kind::JOB_OR_DELETED);
 /// Jobs that [`SET`] and [`USER`] can select instead.
 const JOBS: &[Arg] = &[JOB.optional().repeated()];
-const SET: Opt =
-    Opt::value("set", "NAME").kind(Kind::Name).help("Selects all jobs of this set instead of JOB.");
+const SET: Opt = Opt::value("set", "NAME")
+    .kind(Kind::NameOf(&[Values::Sets]))
+    .help("Selects all jobs of this set instead of JOB.");
 const USER: Opt = Opt::value("user", "USER")
     .kind(Kind::Name)
     .help("Selects all jobs that run as this user instead of JOB, or only those of the set.");
-const OF_JOB: Opt = Opt::value("job", "JOB").kind(Kind::Job).help("Only runs of this job.");
+const OF_JOB: Opt = Opt::value("job", "JOB").kind(Kind::JOB).help("Only runs of this job.");
 const OF_USER: Opt = USER.help("Only jobs that run as this user.");
 const ALL: Opt = Opt::flag("all").excludes("set").help("Selects all jobs instead of JOB.");
 const FILE: Opt = Opt::value("file", "PATH").short('f').kind(Kind::File);
 const FOLLOW: Opt = Opt::flag("follow").short('f');
-const VERSION: Arg = Arg::new("VERSION", Kind::Text).optional();
+const VERSION: Arg = Arg::new("VERSION", Kind::TextOf(&[Values::Versions])).optional();
 const FOR: Opt = Opt::value("for", "DURATION")
     .excludes("until")
     .help("Ends by itself after this time, such as 90m, 2d or 1w.");
@@ -76,7 +78,7 @@ not complete. It says nothing about runs, and needs no role.",
         .args(&[Arg::new("WORD|KEY=VALUE", Kind::Text).optional().repeated()])
         .takes(&[
             Opt::flag("failing").help("Only enabled jobs whose last run has failed on some node."),
-            Opt::value("state", "STATE").help(
+            Opt::value("state", "STATE").kind(Kind::TextOf(&[Values::JobStates])).help(
                 "Only jobs that are blocked, unknown, failing, lost, missed, late, long, running, \
                  queued, suspended, silenced or idle.",
             ),
@@ -104,13 +106,17 @@ those with this label in their metadata, and tags.KEY=VALUE those with this tag:
         .takes(&[
             OF_JOB,
             Opt::value("state", "STATE")
+                .kind(Kind::TextOf(&[Values::RunStates]))
                 .help("Only these states, such as failed,lost, or open. Default: all"),
             Opt::flag("failed")
                 .excludes("state")
                 .help("Only runs that failed, timed out, were killed or are lost."),
             Opt::value("since", "TIME").sent().help("Only runs after this time."),
             Opt::value("until", "TIME").sent().help("Only runs before this time."),
-            Opt::value("node", "NODE").sent().help("Only runs on this node."),
+            Opt::value("node", "NODE")
+                .kind(Kind::TextOf(&[Values::Nodes]))
+                .sent()
+                .help("Only runs on this node."),
             OF_USER.sent().help("Only runs of jobs that run as this user."),
             Opt::value("count", "N")
                 .short('n')
@@ -146,7 +152,10 @@ in bellwether(1).",
         )
         .remote(follow::output),
     reads("why", "say why a job did or did not run")
-        .args(&[JOB_OR_RUN, Arg::new("TIME", Kind::Text).optional().repeated()])
+        .args(&[
+            JOB_OR_RUN.kind(Kind::NameOf(&[Values::Jobs, Values::DeletedJobs, Values::Runs])),
+            Arg::new("TIME", Kind::Text).optional().repeated(),
+        ])
         .takes(&[OUTPUT_JSON])
         .aliases(&["job why"])
         .guesses(&["explain"])
@@ -276,7 +285,7 @@ are too many, it prints the command with which to continue.",
         )
         .remote(rerun::rerun),
     changes("kill", "end a run, or all runs of a job")
-        .args(&[JOB_OR_RUN.repeated()])
+        .args(&[JOB_OR_RUN.kind(Kind::NameOf(&[Values::Jobs, Values::OpenRuns])).repeated()])
         .takes(&[Opt::flag("forget")
             .help("Abandons a run on a node that will not return, instead of ending it.")])
         .aliases(&["job kill"])
@@ -307,7 +316,8 @@ times during the pause are not caught up:
   bellwether pause --for 30m 'kernel update'
 
 The name of a job is refused as the first argument. At a terminal, so is a similar word, and any
-other single word needs confirmation; --reason never does. To suspend single jobs, use job disable.",
+other single word needs confirmation; --reason never does. To suspend single jobs, use
+job disable.",
         )
         .remote(cluster::pause),
     changes("unpause", "end a pause")
@@ -341,7 +351,7 @@ A job that still fails when its silence ends is reported:
         )
         .remote(silence::silence),
     changes("unsilence", "end the silence of a job")
-        .args(JOBS)
+        .args(&[JOB.kind(Kind::NameOf(&[Values::SilencedJobs])).optional().repeated()])
         .takes(&[SET, USER, ALL])
         .aliases(&["job unsilence"])
         .guesses(&["unmute"])
@@ -395,7 +405,11 @@ stored, the edits are kept in a file:
         )
         .remote(edit::edit),
     reads("job history", "show the versions of a job")
-        .args(&[JOB, VERSION]).takes(&[Opt::value("count", "N").short('n').help("Lists only the newest N versions."),OUTPUT_JSON])
+        .args(&[JOB_OR_DELETED, VERSION])
+        .takes(&[
+            Opt::value("count", "N").short('n').help("Lists only the newest N versions."),
+            OUTPUT_JSON,
+        ])
         .aliases(&["job versions"])
         .guesses(&["versions", "diff", "job diff"])
         .help(
@@ -406,7 +420,7 @@ were deleted recently:
         )
         .remote(versions::history),
     changes("job rollback", "store an earlier version of a job again")
-        .args(&[JOB, VERSION])
+        .args(&[JOB_OR_DELETED, VERSION])
         .aliases(&["rollback"])
         .guesses(&["undo", "revert", "undelete", "job undo", "job revert", "job undelete"])
         .help(
@@ -417,7 +431,7 @@ deleted job is created again. An existing job stays enabled or disabled as it is
         )
         .remote(versions::rollback),
     changes("job clear-versions", "delete the former versions of a job")
-        .args(&[JOB])
+        .args(&[JOB_OR_DELETED])
         .takes(&[YES.help("Deletes the versions without confirmation.")])
         .help(
             "Deletes the former versions of a job, and all that is kept of deleted jobs of this
@@ -519,7 +533,7 @@ stays so, unless its file has the key disabled.",
         )
         .remote(jobs::disable),
     changes("job enable", "resume the schedule of a job")
-        .args(JOBS)
+        .args(&[JOB.kind(Kind::NameOf(&[Values::DisabledJobs])).optional().repeated()])
         .takes(&[
             SET,
             USER,
@@ -635,7 +649,7 @@ other. To replace the jobs of an earlier import, use job apply with --set and --
                  and exits with 1 if there is one.",
             ),
             Opt::flag("undo").help("Gives the lines back to cron, and deletes their jobs."),
-            Opt::value("node", "NODE").kind(Kind::Name).help(
+            Opt::value("node", "NODE").kind(Kind::NODE).help(
                 "The name of this host in the cluster. Default: that of the agent at --addr.",
             ),
             Opt::value("save-dir", "DIR").kind(Kind::Directory).help(

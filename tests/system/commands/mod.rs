@@ -1,5 +1,6 @@
 //! The commands of daily use against a real agent, as a person and as a script uses them.
 
+mod completion;
 mod dry_run;
 mod examples;
 mod hostile;
@@ -296,58 +297,6 @@ fn the_voters_of_a_node_alone_cannot_be_removed() {
     check(&agent, &["voters", "transfer"], 1, &[], &["there is no other voter"]);
     check(&agent, &["voters", "replace", "n1"], 2, &[], &["replace needs OLD NEW"]);
     check(&agent, &["voters", "sack", "n1"], 2, &[], &["which has: add, remove"]);
-}
-
-/// The names come from the agent. Without one, the completion adds nothing and says nothing.
-#[test]
-fn the_shells_complete_names_of_jobs_and_actions() {
-    let agent = Agent::start();
-    for name in ["backup", "bread"] {
-        check(&agent, &["add", name, "@manually", "--", "true"], 0, &[], &[]);
-    }
-    let program = env!("CARGO_BIN_EXE_bellwether");
-    let bash = r#"
-        source <("$0" completion bash)
-        COMP_WORDS=("$0" $1) COMP_CWORD=$(set -- $1; echo $#)
-        _bellwether && printf '%s\n' "${COMPREPLY[@]}"
-    "#;
-    let fish = r#"
-        $argv[1] completion fish | source
-        complete -C "$argv[1] $argv[2]" | string replace -r '\t.*' ''
-    "#;
-    let is_there = |shell: &str| Command::new(shell).arg("--version").output().is_ok();
-    for (shell, options, script) in
-        [("bash", &["--norc", "-c"][..], bash), ("fish", &["--no-config", "-c"], fish)]
-    {
-        if !is_there(shell) {
-            continue;
-        }
-        for (line, wanted) in [
-            ("run ba", "backup\n"),
-            ("job show br", "bread\n"),
-            ("job ed", "edit\n"),
-            ("node un", "undrain\n"),
-        ] {
-            let mut complete = command(&agent, &[]);
-            let with = |complete: &Command| {
-                let mut shell = Command::new(shell);
-                shell.args(options).args([script, program, line]).env_clear();
-                shell.env("PATH", "/usr/bin:/bin").env("HOME", agent.home());
-                shell.envs(complete.get_envs().filter_map(|(key, value)| Some((key, value?))));
-                shell.output().expect("the shell runs")
-            };
-            let found = with(&complete);
-            assert_eq!(
-                String::from_utf8_lossy(&found.stdout),
-                wanted,
-                "{shell}: {line}: {found:?}"
-            );
-            complete.env("BELLWETHER_ADDR", "/nowhere/api.sock");
-            let found = with(&complete);
-            let is_quiet = found.stderr.is_empty() && !found.stdout.starts_with(b"b");
-            assert!(is_quiet, "{shell}: {line}: {found:?}");
-        }
-    }
 }
 
 /// A job must not run twice because an answer was lost.
