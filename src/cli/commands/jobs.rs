@@ -50,6 +50,14 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
     keys.insert("command".into(), command(line.args.get(2..).unwrap_or_default()).into());
     for (option, value) in &line.options {
         let Some(key) = option.job_key else { continue };
+        if key == "processors"
+            && let Some((name, options)) = processor(value)
+        {
+            // This refuses a name that is given twice.
+            file::add(&mut keys, &format!("{key}.{name}"), "{}".into())?;
+            keys[key][name] = options.into();
+            continue;
+        }
         let is_part = option.kind == Kind::Part && !value.starts_with(['{', '[']);
         let (key, value) = match value.split_once('=') {
             _ if option.value.is_none() => (key.to_owned(), "true"),
@@ -69,6 +77,15 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
     }
     keys.entry("shell").or_insert(true.into());
     Ok(keys.into())
+}
+
+/// A processor that is given as `NAME`, or as `NAME=OBJECT` with its options.
+fn processor(text: &str) -> Option<(&str, Map<String, Value>)> {
+    let (name, options) = text.split_once('=').unwrap_or((text, "{}"));
+    if name.is_empty() || !name.chars().all(char::is_alphanumeric) {
+        return None;
+    }
+    Some((name, serde_json::from_str(options).ok()?))
 }
 
 /// The words after `--` as one shell command. A single word is the command as it stands.
@@ -349,6 +366,17 @@ mod tests {
             ("--env A=1=2 --env.B 3 --env.C=", "env", json!({"A": "1=2", "B": "3", "C": ""})),
             (r#"--tags {"a":"b=c"}"#, "tags", json!({"a": "b=c"})),
             ("--notify mail=a@b", "notify", json!({"mail": "a@b"})),
+            (
+                "--processors syslog --processors log={}",
+                "processors",
+                json!({"syslog": {}, "log": {}}),
+            ),
+            ("--processors files.log_dir=/a", "processors", json!({"files": {"log_dir": "/a"}})),
+            (
+                r#"--processors files={"log_dir":"/a"}"#,
+                "processors",
+                json!({"files": {"log_dir": "/a"}}),
+            ),
             ("--notify none", "notify", json!("none")),
             ("-- df -h --dry-run", "command", json!("df -h --dry-run x")),
         ] {

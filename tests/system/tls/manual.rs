@@ -23,17 +23,31 @@ pub(crate) fn examples(site: &Site) -> Vec<String> {
 #[test]
 fn the_recipes_work() {
     let site = Site::new();
-    let examples = <[String; 11]>::try_from(examples(&site)).expect("each example is tested");
-    let [make, settings, restart, ask, prometheus, renew, own, collect, gate, ask_with_own, _] =
-        examples;
+    let examples = <[String; 12]>::try_from(examples(&site)).expect("each example is tested");
+    let [
+        make,
+        token,
+        settings,
+        restart,
+        ask,
+        prometheus,
+        renew,
+        own,
+        collect,
+        gate,
+        ask_with_own,
+        _,
+    ] = examples;
     let config = site.file("bellwether.conf");
     let at =
         |agent: &Agent, text: &str| text.replace("127.0.0.1:8443", &agent.address().to_string());
 
-    site.check(&format!("rm tls.*\n{make}"), 0, "");
+    site.check(&format!("rm tls.*; mv tokens known\n{make}{token}"), 0, "");
     site.write("bellwether.conf", &settings);
     let check = restart.replace("&& systemctl restart bellwether", "bellwether.conf");
     site.check(&check, 0, "OK");
+    // The clients of this test have a token already.
+    site.check("mv known tokens", 0, "");
     let mut agent = Agent::builder().flag("--config", &config).start();
     let job = serde_json::json!({"name": "backup", "schedule": "@manually", "command": "true"});
     agent.unix().post("/v1/jobs", job).expect(201);
