@@ -7,14 +7,14 @@ use crate::common::{Agent, at_terminal, typing_at_terminal};
 
 const FILE: &str = "[a]\nschedule = @manually\ncommand = true\nnote = runbook\n";
 
-fn line(agent: &Agent, words: &str) -> std::process::Command {
+pub(super) fn line(agent: &Agent, words: &str) -> std::process::Command {
     let mut command = command(agent, &words.split(' ').collect::<Vec<_>>());
     command.current_dir(agent.home());
     command
 }
 
 #[track_caller]
-fn succeed(agent: &Agent, words: &str, out: &[&str], err: &[&str]) {
+pub(super) fn succeed(agent: &Agent, words: &str, out: &[&str], err: &[&str]) {
     check_command(&mut line(agent, words), 0, out, err);
 }
 
@@ -61,6 +61,10 @@ fn a_mistake_changes_nothing_and_is_explained_in_terms_of_the_command_line() {
         ("pause status", 2, "whether the cluster is paused: bellwether status"),
         ("jobs delete a", 2, "bellwether job delete"),
         ("jobs show a", 2, "bellwether job show"),
+        ("jobs --deleted --failing", 2, "--deleted can only be used with"),
+        ("audit check", 2, "neither an action of audit nor a job"),
+        ("audit verfy", 2, "did you mean audit verify"),
+        ("runs a --job b", 2, "more than once"),
         ("jobs list", 2, "did you mean: bellwether jobs"),
         ("next a", 2, "bellwether job show a"),
         ("add x @daily rsync --timeout 5s a b", 2, "which words belong to COMMAND"),
@@ -82,7 +86,10 @@ fn a_mistake_changes_nothing_and_is_explained_in_terms_of_the_command_line() {
         assert!(found.status.code() == Some(code) && err.contains(wanted), "{words}: {err}");
         let is_message = |line: &str| line.starts_with("bellwether: ") || line.starts_with("See: ");
         assert!(err.lines().all(is_message), "{words}: {err}");
-        assert!(!err.contains(" ?") && !err.contains("(line"), "{words}: {err}");
+        assert!(
+            !err.contains(" ?") && !err.contains("/v1") && !err.contains("(line"),
+            "{words}: {err}"
+        );
         assert!(!err.contains("partial") || words.starts_with("restore"), "{words}: {err}");
         assert_eq!(state(), before, "{words}");
     }

@@ -7,6 +7,7 @@ mod hostile;
 mod incidents;
 mod migrate;
 mod mistakes;
+mod on_call;
 mod starts;
 mod verbose;
 
@@ -426,6 +427,17 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
         agents[0].post("/v1/jobs", json!(job)).expect(201);
         check(&agents[1], &["run", name, "-f"], code, &[], err);
     }
+    check(&agents[1], &["status"], 0, &["on n3 (1 of 3 nodes): it exited with status 125"], &[]);
+    check(&agents[1], &["jobs", "--failing", "-o", "name"], 0, &["own\n"], &[]);
+    check(
+        &agents[1],
+        &["why", "own"],
+        0,
+        &["-n1-1  # succeeded on n1\n", "-n3-1  # failed on n3\n"],
+        &[],
+    );
+    check(&agents[1], &["why", "again"], 0, &["succeeded", "attempt 2"], &[]);
+    check(&agents[1], &["runs", "slow", "--failed"], 0, &["timed_out"], &[]);
     check(&agents[2], &["voters"], 0, &["n3    yes    "], &["one of the voters may fail"]);
     check(&agents[2], &["voters", "remove", "n3"], 0, &["The voters are n1, n2"], &["two voters"]);
     check(&agents[2], &["status"], 0, &["need attention:\n", "Cluster: 3 servers, n"], &[]);
@@ -491,6 +503,7 @@ fn status_and_voters_count_the_nodes_that_respond() {
     for part in ["a  blocked: run ", " --forget, or bellwether node remove n4\n", "2 of 3 voters"] {
         assert!(text.contains(part), "{part}: {text}");
     }
+    check(&agents[leader], &["runs", "--state", "open"], 0, &["unknown since 20"], &[]);
     check(&agents[leader], &["why", "a"], 0, &["The job is blocked", " --forget"], &[]);
     check(&agents[leader], &["voters"], 0, &["failed\n"], &["if another fails, nothing is"]);
     agents[(leader + 2) % 3].kill9();

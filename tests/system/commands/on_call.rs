@@ -1,0 +1,172 @@
+//! What the person on call reads and types at a terminal.
+
+use regex_lite::Regex;
+use serde_json::{Value, json};
+
+use super::mistakes::{line, succeed};
+use super::{check_command, status_with};
+use crate::common::{Agent, at_terminal, typing_at_terminal};
+
+fn add(agent: &Agent, name: &str, keys: Value) {
+    let mut job = json!({"name": name, "schedule": "@manually", "command": "true", "shell": true});
+    for (key, value) in keys.as_object().expect("an object") {
+        job[key] = value.clone();
+    }
+    agent.unix().post("/v1/jobs", job).expect(201);
+}
+
+fn piped(agent: &Agent, words: &str) -> String {
+    let found = line(agent, words).output().expect("it starts");
+    assert!(found.status.success(), "{words}: {found:?}");
+    String::from_utf8(found.stdout).expect("UTF-8")
+}
+
+/// Checks that a command fits `columns` and matches each pattern, in which `DAY ` may be a day.
+#[track_caller]
+fn check_seen(agent: &Agent, words: &str, columns: u16, patterns: &[&str]) {
+    let (_, text) = at_terminal(line(agent, words).env("TZ", "UTC"), columns);
+    let fits = |line: &str| line.chars().count() <= columns.into() && !line.contains('…');
+    assert!(text.lines().all(fits), "{words}:\n{text}");
+    for pattern in patterns {
+        let regex = Regex::new(&format!("(?m){}", pattern.replace("DAY ", r"(\w{3} )?")));
+        assert!(regex.expect("a pattern").is_match(&text), "{words}: no {pattern} in\n{text}");
+    }
+}
+
+#[test]
+fn lists_begin_with_the_state_and_have_the_clock_time_with_the_distance() {
+    let agent = Agent::start();
+    add(&agent, "night", json!({"schedule": "30 8 * * *", "timezone": "Asia/Tokyo"}));
+    add(&agent, "tests", json!({"command": r"printf '\033[31m1 of 6 failed\n\033[0m'; exit 3"}));
+    add(&agent, "slow", json!({"command": "sleep 60", "timeout": "100ms"}));
+    add(&agent, &"n".repeat(66), json!({}));
+    check_command(&mut line(&agent, "run tests tests slow -f"), 3, &[], &[]);
+    succeed(&agent, "silence night --for 1h --reason disk", &[], &[]);
+    succeed(&agent, "job disable slow --for 1h", &[], &[]);
+    check_seen(
+        &agent,
+        "jobs",
+        80,
+        &[
+            r"^◔ silenced +night .* 23:30 \(in \w+\)",
+            r"silenced, ends at DAY \d\d:\d\d \(in \d+m\): .*disk",
+            r"^✕ failing +tests .*\s+failed, 2 in a row: it exited with status 3$",
+            r"^◔ suspended +slow ",
+            r"ends\s+at",
+        ],
+    );
+    check_seen(&agent, "jobs", 160, &["^STATE +NAME   SCHEDULE", r"\(Asia/Tokyo\)"]);
+    check_seen(&agent, "runs", 80, &[r"^✕ timed out +\S+\s+slow +DAY \d\d:\d\d \(\d+s ago\)"]);
+    check_seen(&agent, "upcoming", 80, &[r"^DAY 23:30 \(in \w+\) +night"]);
+    check_seen(&agent, "why night", 80, &["Asia/Tokyo", r"Next run: DAY 23:30 \(in"]);
+    succeed(&agent, "status", &["status 3: \"1 of 6 failed\"\n"], &[]);
+}
+
+#[test]
+fn the_commands_select_what_the_dashboard_selects() {
+    let agent = Agent::start();
+    add(&agent, "a", json!({"schedule": "@every 2h"}));
+    add(&agent, "b", json!({"schedule": "@every 1h", "tags": {"role": "db"}}));
+    add(&agent, "gone", json!({}));
+    for words in ["run a -f", "job delete gone", "silence a --for 1h"] {
+        succeed(&agent, words, &[], &[]);
+    }
+    for (options, wanted) in [
+        ("--sort next", "b\na\n"),
+        ("--never-ran", "b\n"),
+        ("--state silenced", "a\n"),
+        ("tags.role=db", "b\n"),
+        ("--deleted", "gone\n"),
+        ("--deleted x", ""),
+    ] {
+        assert_eq!(piped(&agent, &format!("jobs -o name {options}")), wanted, "{options}");
+    }
+    check_seen(&agent, "jobs --deleted", 80, &[r"^gone +DAY \d\d:", "bellwether job rollback"]);
+    succeed(&agent, "jobs a", &["succeeded; silenced, ends at 20"], &[]);
+    assert_eq!(piped(&agent, "runs --state missed,skipped"), "");
+    assert_eq!(piped(&agent, "runs --job a"), piped(&agent, "runs a"));
+    assert_eq!(piped(&agent, "runs --job b"), "");
+    assert_eq!(piped(&agent, "audit b"), piped(&agent, "audit --job b"));
+    let newest = piped(&agent, "job history gone -n 1");
+    assert!(newest.ends_with("deleted\n") && newest.lines().count() == 1, "{newest}");
+}
+
+#[test]
+fn status_shows_with_all_what_it_otherwise_counts() {
+    let agent = Agent::start();
+    for number in 0..23 {
+        add(&agent, &format!("bad{number}"), json!({"command": "false"}));
+        add(&agent, &format!("busy{number}"), json!({"command": "exec sleep 600", "lock": "db"}));
+        succeed(&agent, &format!("run bad{number} busy{number}"), &[], &[]);
+    }
+    succeed(&agent, "silence --all --for 1h", &[], &[]);
+    let short = status_with(&agent, "23 jobs need attention");
+    let all = piped(&agent, "status --all");
+    for (part, shown, count) in [
+        ("  failed since", 10, 23),
+        ("silenced since", 10, 46),
+        ("Waiting: ", 10, 22),
+        ("more; see: bellwether status --all", 3, 0),
+    ] {
+        assert_eq!(short.matches(part).count(), shown, "{part}: {short}");
+        assert_eq!(all.matches(part).count(), count, "{part}: {all}");
+    }
+}
+
+#[test]
+fn each_view_says_what_a_queued_job_waits_for() {
+    let agent = Agent::start();
+    add(&agent, "first", json!({"command": "exec sleep 600", "lock": "db"}));
+    add(&agent, "second", json!({"lock": "db"}));
+    succeed(&agent, "run first second", &[], &[]);
+    let cause = "waits for the lock db";
+    let status = status_with(&agent, "Running: first");
+    assert!(
+        status.lines().any(|it| it.starts_with("Waiting: second") && it.contains(cause)),
+        "{status}"
+    );
+    succeed(&agent, "job show second", &["# state: queued", cause], &[]);
+    succeed(&agent, "output second", &[], &["is queued: ", cause]);
+    check_seen(&agent, "jobs", 80, &["^▶ running +first", "^◔ queued +second"]);
+    check_seen(
+        &agent,
+        "locks",
+        80,
+        &[r"\d\d:\d\d \(\d+s ago\)\s+held by first", r"next:\s+second"],
+    );
+}
+
+#[test]
+fn a_mistyped_name_pauses_nothing_and_a_pause_is_shown_first() {
+    let agent = Agent::start();
+    add(&agent, "report", json!({}));
+    for (words, reply, code, wanted) in [
+        ("pause report", "y\n", 2, "job disable report"),
+        ("pause reprot", "y\n", 2, "job disable report"),
+        ("pause reprot until monday", "y\n", 2, "job disable report"),
+        ("pause rep --for 1h", "\n", 1, "nothing was changed"),
+        ("pause upgrade", "y\n", 0, "[y/N]"),
+        ("pause kernel update", "n\n", 0, "No job is started"),
+        ("pause --reason reprot --for 1h", "n\n", 0, "No job is started"),
+    ] {
+        let (found, text) = typing_at_terminal(&mut line(&agent, words), 80, Some(reply));
+        assert!(found == Some(code) && text.contains(wanted), "{words}: {text}");
+        assert_eq!(agent.get("/v1/pause").json()["paused"], code == 0, "{words}");
+        succeed(&agent, "unpause", &[], &[]);
+    }
+    succeed(&agent, "pause reprot", &[], &[]);
+    let first = r"\A(Warning: .*\n( .*\n)*)*All schedules have been paused .*reprot\n  To resume";
+    check_seen(&agent, "status", 80, &[first]);
+    succeed(&agent, "jobs", &["the cluster is paused: reprot"], &[]);
+}
+
+#[test]
+fn a_rerun_of_a_job_repeats_its_failure_and_no_success() {
+    let agent = Agent::start();
+    add(&agent, "a", json!({"command": "false"}));
+    check_command(&mut line(&agent, "rerun a"), 2, &[], &["no present failure"]);
+    check_command(&mut line(&agent, "run a -f"), 1, &[], &[]);
+    add(&agent, "a", json!({"command": "echo $BELLWETHER_TRIGGER"}));
+    succeed(&agent, "rerun a -f", &["rerun\n"], &[]);
+    check_command(&mut line(&agent, "rerun a"), 2, &[], &["no present failure"]);
+}
