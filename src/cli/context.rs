@@ -81,7 +81,12 @@ impl Context<'_> {
     pub(super) fn report(&self, done: &str, planned: &str) -> Result<(), Failure> {
         let line =
             if self.line.is_dry_run() { format!("would {planned}\n") } else { format!("{done}\n") };
-        self.print(line.as_bytes()).or_else(Failure::unless_closed_pipe)
+        self.print(line.as_bytes()).or_else(Failure::unless_closed_pipe)?;
+        // Programs count one line of standard output for each change.
+        for consequence in self.client.consequences.take() {
+            log::info!("{}", consequence.text);
+        }
+        Ok(())
     }
 
     /// Makes the next message begin a line where both streams meet. Standard output gets no byte

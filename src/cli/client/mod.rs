@@ -19,7 +19,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use bellwether_api::types::{Explanation, Job, Member};
+use bellwether_api::types::{Consequence, DryRunKeys, Explanation, Job, Member};
 use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
 use bellwether_base::english::did_you_mean;
 use bellwether_core::job::Draft;
@@ -53,6 +53,8 @@ pub(super) struct ApiClient<'a> {
     /// The schema of records that all servers read.
     schema: OnceCell<u16>,
     has_warned: Cell<bool>,
+    /// What the last change of a dry run would cause, until that is reported.
+    pub(super) consequences: Cell<Vec<Consequence>>,
 }
 
 /// A request that has not been sent yet.
@@ -64,6 +66,7 @@ pub(super) struct Request {
     header: Option<(&'static str, String)>,
     may_change: bool,
     is_dry_run: bool,
+    wants_effect: bool,
     has_timeout: bool,
 }
 
@@ -82,6 +85,7 @@ impl Request {
             header: None,
             may_change: true,
             is_dry_run: false,
+            wants_effect: false,
             has_timeout: true,
         }
     }
@@ -107,6 +111,11 @@ impl Request {
         Self { header: Some((name, value)), ..self }
     }
 
+    /// Makes `--dry-run` report the consequences, too. An older agent names none.
+    pub(super) fn with_effect(self) -> Self {
+        Self { wants_effect: true, ..self }
+    }
+
     /// Waits for the response however long it takes.
     pub(super) fn without_timeout(self) -> Self {
         Self { has_timeout: false, ..self }
@@ -124,6 +133,7 @@ impl<'a> ApiClient<'a> {
             document: OnceCell::new(),
             schema: OnceCell::new(),
             has_warned: false.into(),
+            consequences: Cell::default(),
         }
     }
 
@@ -134,9 +144,10 @@ impl<'a> ApiClient<'a> {
             assert!(command.effect == Effect::Changes, "{} must change nothing", command.name);
             if request.is_dry_run || self.line.is_dry_run() {
                 self.require_support("--dry-run")?;
+                let dry_run = if request.wants_effect { "dry-run=effect" } else { "dry-run" };
                 request.target = match request.target.split_once('?') {
-                    Some((path, query)) => format!("{path}?dry-run&{query}"),
-                    None => format!("{}?dry-run", request.target),
+                    Some((path, query)) => format!("{path}?{dry_run}&{query}"),
+                    None => format!("{}?{dry_run}", request.target),
                 };
             }
         }
@@ -170,7 +181,13 @@ impl<'a> ApiClient<'a> {
 
     /// Sends a request, and returns the response unless it is an error.
     pub(super) fn send(&self, request: Request) -> Result<ClientResponse, Failure> {
-        self.accepted(self.exchange(request)?)
+        let has_effect = request.wants_effect && self.line.is_dry_run();
+        let mut response = self.accepted(self.exchange(request)?)?;
+        if has_effect {
+            let keys: DryRunKeys = serde_json::from_slice(&response.buffer()?).unwrap_or_default();
+            self.consequences.set(keys.effect.unwrap_or_default().consequences);
+        }
+        Ok(response)
     }
 
     /// Sends a request, and reads the JSON of the response.
@@ -360,11 +377,18 @@ pub(super) fn read_json<T: DeserializeOwned>(response: ClientResponse) -> Result
 
 impl ClientResponse {
     /// The same response with its body in memory, so that its connection is closed.
-    pub(super) fn buffered(self) -> Result<Self, Failure> {
+    pub(super) fn buffered(mut self) -> Result<Self, Failure> {
+        self.buffer()?;
+        Ok(self)
+    }
+
+    /// Moves the body into memory, and returns a copy.
+    fn buffer(&mut self) -> Result<Vec<u8>, Failure> {
         let mut bytes = Vec::new();
-        let read = self.body.take(RESPONSE_MAX_BYTES).read_to_end(&mut bytes);
+        let read = self.body.by_ref().take(RESPONSE_MAX_BYTES).read_to_end(&mut bytes);
         read.map_err(|error| incomplete(serde_json::Error::io(error)))?;
-        Ok(Self { body: Box::new(Cursor::new(bytes)), ..self })
+        self.body = Box::new(Cursor::new(bytes.clone()));
+        Ok(bytes)
     }
 }
 

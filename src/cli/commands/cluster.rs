@@ -24,7 +24,7 @@ pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     // Without a note, an earlier pause keeps its own.
     let note = if words.is_empty() { note } else { Some(words.as_str()) };
     let keys = note.map(|note| ("note".to_owned(), note.into())).into_iter().collect();
-    let request = Ending::of(cx, keys, false)?.request("/v1/pause");
+    let request = Ending::of(cx, keys, false)?.request("/v1/pause").with_effect();
     let (pause, is_changed) = change::<PauseState<'_>>(cx, request)?;
     for warning in &pause.warnings {
         log::warn!("{warning}");
@@ -112,7 +112,7 @@ fn change_node(
     done: &str,
     planned: &str,
 ) -> Result<ExitCode, Failure> {
-    cx.client.send(request)?;
+    cx.client.send(request.with_effect())?;
     let name = escape_control(cx.line.arg(0));
     cx.report(&format!("{name} {done}"), &format!("{planned} {name}"))?;
     Ok(ExitCode::SUCCESS)

@@ -153,7 +153,10 @@ pub(super) fn start(
     let key = random::u64().map_err(|error| Failure::refused(error.to_string()))?;
     let mut unknown = None;
     for _ in 0..TRIES {
-        match cx.client.send(request().header("Idempotency-Key", format!("{key:016x}"))) {
+        match cx
+            .client
+            .send(request().with_effect().header("Idempotency-Key", format!("{key:016x}")))
+        {
             Err(failure) if failure.code == UNKNOWN => unknown = Some(failure),
             // The agent that got the first request may be starting again.
             Err(failure) if failure.code == NO_RESPONSE && unknown.is_some() => {}
@@ -508,7 +511,8 @@ pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let id = run.id.to_string();
         let request =
             Request::post(&format!("{}/executions/{}/{action}", job_path(&job), in_path(&id)));
-        let after: Execution = cx.client.fetch(request).map_err(|failure| failure.about(&id))?;
+        let after: Execution =
+            cx.client.fetch(request.with_effect()).map_err(|failure| failure.about(&id))?;
         let planned = if is_open(run) { action } else { "stop no process for the ended run" };
         let done = format!("{id} of {job}: {}", after.state);
         cx.report(&done, &format!("{planned} {id} of {job}"))?;

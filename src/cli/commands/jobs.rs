@@ -261,7 +261,7 @@ pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         cx.confirm_deletion(&named_jobs(&names))?;
     }
     for name in &names {
-        match cx.client.send(request(name)) {
+        match cx.client.send(request(name).with_effect()) {
             Ok(_) => {}
             // The child jobs would be gone by now.
             Err(failure) if cx.line.is_dry_run() && failure.is(ErrorCode::HasDependents) => {}

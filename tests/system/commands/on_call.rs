@@ -170,3 +170,21 @@ fn a_rerun_of_a_job_repeats_its_failure_and_no_success() {
     succeed(&agent, "rerun a -f", &["rerun\n"], &[]);
     check_command(&mut line(&agent, "rerun a"), 2, &[], &["no present failure"]);
 }
+
+#[test]
+fn a_dry_run_names_the_consequences() {
+    let agent = Agent::start();
+    add(&agent, "a", json!({"command": "false"}));
+    add(&agent, "child", json!({"parent_job": "a", "command": "exec sleep 600"}));
+    check_command(&mut line(&agent, "run a -f"), 1, &[], &[]);
+    succeed(&agent, "run child", &[], &[]);
+    for (words, wanted) in [
+        ("run a", "also starts child"),
+        ("rerun a", "also starts child"),
+        ("kill child", "will be terminated"),
+        ("job delete child", "1 open run will continue"),
+        ("pause", "suspends 2 jobs"),
+    ] {
+        succeed(&agent, &format!("{words} --dry-run"), &["would "], &[wanted]);
+    }
+}
