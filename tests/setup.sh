@@ -79,6 +79,7 @@ need prometheus "promtool" command -v promtool
 need prometheus-alertmanager "Alertmanager" command -v prometheus-alertmanager
 need faketime "faketime" command -v faketime
 need systemd "systemd-analyze" command -v systemd-analyze
+need "zsh fish" "the shells that have a completion" sh -c "command -v zsh && command -v fish"
 need shellcheck "shellcheck" command -v shellcheck
 need eslint "eslint" command -v eslint
 has_axe || install_axe

@@ -61,9 +61,7 @@ export function actionOn(kind, names, then) {
     title: `${verb} ${areMany ? count(names.length, "job") : names[0]}`,
     text: [areMany && `${listed(names, NAMED_MAX)}.`, text].filter(Boolean).join(" "),
     fields,
-    command: (values) => (areMany && kind === "run"
-      ? `echo ${names.join(" ")} | xargs -n1 bellwether run`
-      : `bellwether ${command} ${names.join(" ")}${options(values)}`),
+    command: (values) => `bellwether ${command} ${names.join(" ")}${options(values)}`,
     changes: (values) => names.map((name) => ({
       subject: name,
       path: path("jobs", name, kind),
