@@ -148,7 +148,13 @@ fn sent_config(
     stored: Option<&Spec>,
     spec: &Spec,
 ) -> Option<Map<String, Value>> {
-    if request.is_none() && stored.is_none() {
+    let stays_canonical = match stored {
+        Some(stored) => {
+            stored.sent.config().is_none() && request.iter().flatten().all(Option::is_none)
+        }
+        None => request.is_none(),
+    };
+    if stays_canonical {
         return None;
     }
     let mut sent = Vec::new();

@@ -909,6 +909,22 @@ fn a_sent_value_is_shown_only_while_it_has_the_stored_meaning() {
     assert_eq!(received(&zone)["timezone"], "Asia/Tokyo");
 }
 
+#[test]
+fn a_change_without_dkrons_keys_gives_the_job_that_a_whole_definition_gives() {
+    let first = parsed(&job(""), None, Mode::Replace).spec;
+    for change in [
+        r#""timeout":"5m""#,
+        r#""cwd":"/tmp""#,
+        r#""env":{"A":"1"}"#,
+        r#""payload":"a""#,
+        r#""run_as_user":"ann""#,
+        r#""limits":{"total_memory":"1GiB"}"#,
+    ] {
+        let changed = parsed(&format!(r#"{{"name":"a",{change}}}"#), Some(&first), Mode::Merge);
+        assert_eq!(changed.spec, parsed(&job(change), None, Mode::Replace).spec, "{change}");
+    }
+}
+
 /// Older versions stored processors only as they were sent, and the history kept the output.
 #[test]
 fn processors_that_were_stored_without_effect_get_one_when_they_are_sent_again() {
