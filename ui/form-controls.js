@@ -1,6 +1,7 @@
 // The kinds of controls in the form for a job. form-fields.js says which key has which.
 
 import { h } from "./dom.js";
+import { count } from "./text.js";
 
 /**
  * @typedef {object} Control Edits one value of a job. Its state is what the user has entered.
@@ -9,6 +10,8 @@ import { h } from "./dom.js";
  * @property {(slot: Slot) => any} render
  * @property {(state: any) => ?string} [mistake] What is wrong in a way that the API cannot see.
  * @property {(state: any, zone: string) => string} [brief] The state in a word or two.
+ * @property {(state: any) => any} [meaning] What the state stands for, if that is not obvious.
+ * @property {boolean} [isSecret] Whether its values are masked until they are clicked.
  * @property {"inline" | "group"} [layout] Whether the label follows it, or is a legend.
  *
  * @typedef {object} Slot The place of a control in the form.
@@ -18,6 +21,7 @@ import { h } from "./dom.js";
  * @property {?string} placeholder What an empty input stands for.
  * @property {object} schema The JSON Schema of the value.
  * @property {?string} wrongPath What the API has refused, such as "env.PATH".
+ * @property {Set<string>} unmasked The rows of the form whose secret values are shown.
  * @property {string} zone The time zone of the job.
  * @property {{zones: string[][], jobs: string[][]}} names Suggestions, once they are needed.
  */
@@ -75,10 +79,17 @@ export const lines = ({ isCode } = {}) => ({
     state),
 });
 
+const isBareNumber = (state) => /^\s*\d+\s*$/.test(state);
+// The agent takes a bare number for seconds, and would show it everywhere as it was sent.
+const withUnit = (state) => (isBareNumber(state) ? `${state.trim()}s` : state);
+
 /** @type {Control} A duration, without the zeros that the API appends as in "2h0m0s". */
 export const duration = {
   ...text(),
-  read: (value) => asText(value).replace(/(?<=[hm])(0m)?0s$/, ""),
+  read: (value) => withUnit(asText(value)).replace(/(?<=[hm])(0m)?0s$/, ""),
+  write: (state) => withUnit(state) || null,
+  brief: withUnit,
+  meaning: (state) => isBareNumber(state) && count(Number(state), "second"),
 };
 
 /** @type {Control} Numbers with commas between them. */
@@ -266,14 +277,33 @@ const valueCell = (slot, row, change) => h("textarea.edit-code", {
   oninput: onValue((value) => change({ value })),
 }, row.value);
 
+function maskedCell(slot, row, change) {
+  const id = `${slot.attributes.name} ${row.id}`;
+  // What is being typed into an empty cell stays in sight.
+  if (!row.value) slot.unmasked.add(id);
+  if (slot.unmasked.has(id)) return valueCell(slot, row, change);
+  const unmask = ({ target: { parentElement: pair } }) => {
+    slot.unmasked.add(id);
+    change({});
+    pair.querySelector("textarea").focus();
+  };
+  return button("•••••••• Show", unmask, {
+    class: "edit-masked",
+    name: `${slot.attributes.name}.${row.name}`,
+    "aria-label": `Show the value of ${row.name}`,
+  });
+}
+
 const filled = (rows) => rows.filter(({ name, value }) => name || value);
 
 /**
  * An object of strings, with a row for each name.
  * @param {string} noun What a row is, such as "variable".
+ * @param {{isSecret?: boolean}} [settings]
  * @returns {Control}
  */
-export const pairs = (noun) => ({
+export const pairs = (noun, { isSecret } = {}) => ({
+  isSecret,
   layout: "group",
   read: (object) => Object.entries(object ?? {}).map(([name, value], id) => ({ id, name, value })),
   write: (rows) => Object.fromEntries(filled(rows).map(({ name, value }) => [name, value])),
@@ -285,7 +315,8 @@ export const pairs = (noun) => ({
     return repeated && `Two rows have the name ${repeated}.`;
   },
   render: (slot) => itemList(slot, noun, { [`Add ${noun}`]: { name: "", value: "" } },
-    (row, change) => h("div.edit-pair", nameCell(row, change), valueCell(slot, row, change))),
+    (row, change) => h("div.edit-pair", nameCell(row, change),
+      (isSecret ? maskedCell : valueCell)(slot, row, change))),
 });
 
 const headerRow = (line, id) => {
@@ -295,7 +326,7 @@ const headerRow = (line, id) => {
 
 /** @type {Control} The headers of a request, which the API has as JSON in a string. */
 export const headers = {
-  ...pairs("header"),
+  ...pairs("header", { isSecret: true }),
   read(json) {
     try {
       return JSON.parse(json).map(headerRow);
@@ -381,7 +412,7 @@ const EVENTS = {
   failure: "Failure",
   recovery: "Recovery",
   missed: "Missed run",
-  late: "Overdue",
+  late: "Late",
   long: "Long run",
   start: "Start",
   success: "Success",

@@ -105,7 +105,7 @@ export const GROUPS = [
       field("cwd", "Working directory", code, { empty: "The home of the user" }),
       field("shell", "Shell", shellPath,
         { name: "shell_path", empty: "/bin/sh", when: (job) => isCommand(job) && job.shell }),
-      field("env", "Variables", pairs("variable")),
+      field("env", "Variables", pairs("variable", { isSecret: true })),
       field("params", "Parameters", controls.params,
         { when: isCommand, hint: "Manual runs may set them. Each is in $BELLWETHER_PARAM_NAME." }),
       field("secrets", "Secrets", controls.secrets,
@@ -290,13 +290,18 @@ export function withEntries(source, entered, isShown) {
     const { read, write } = field.control;
     const before = valueOf(source, field);
     if (!isShown(field, definition) || isSame(entered.get(field), read(before))) continue;
-    const value = write(entered.get(field), before);
-    const [key, part] = field.path.split(".");
-    definition = part
-      ? patched(definition, { [key]: { [part]: value } })
-      : { ...definition, [key]: value };
+    definition = withValue(definition, field.path, write(entered.get(field), before));
   }
   return definition;
+}
+
+/**
+ * A definition with another value at the path of a field.
+ * @type {(definition: object, path: string, value: any) => object}
+ */
+export function withValue(definition, path, value) {
+  const [key, part] = path.split(".");
+  return part ? patched(definition, { [key]: { [part]: value } }) : { ...definition, [key]: value };
 }
 
 /** The entries of `after` that differ from `before`, and null for those that it lacks. */

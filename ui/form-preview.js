@@ -2,6 +2,7 @@
 
 import { now } from "./api.js";
 import { h } from "./dom.js";
+import { inWords, labelOf } from "./form-errors.js";
 import { byPath, fieldAt, isSame } from "./form-fields.js";
 import { away, count, ownZone } from "./text.js";
 
@@ -103,21 +104,6 @@ export function preview(checked, definition, zone, stored) {
     h("div", { role: "status" }, warnings.map((warning) => h("p.edit-warning", warning))));
 }
 
-/** What the form calls the value at a path, such as "Variables (PATH)". */
-function labelOf(path) {
-  const field = fieldAt(path);
-  if (!field) return path;
-  // The label of this checkbox is a sentence.
-  const label = field.path === "shell" ? "Shell" : field.label;
-  return field.path === path ? label : `${label} (${path.slice(field.path.length + 1)})`;
-}
-
-/** A message of the agent, with the label of a field in place of its key. */
-function inWords(message) {
-  const [, path, rest] = message.match(/^([\w.]+): ([^]*)/) ?? [];
-  return path ? `${labelOf(path)}: ${rest}` : message[0].toUpperCase() + message.slice(1);
-}
-
 /**
  * Compares the changes of two users who have edited the same version of a job.
  * @param {object} mine The body of a PATCH.
@@ -131,7 +117,9 @@ export function conflict(mine, theirs, merge) {
     if (!side.has(path)) return h("td.edit-quiet", "unchanged");
     const value = side.get(path) ?? "";
     if (value === "") return h("td.edit-quiet", "removed");
-    return h("td.edit-code", typeof value === "string" ? value : JSON.stringify(value));
+    const text = typeof value === "string" ? value : JSON.stringify(value);
+    return h("td.edit-code",
+      fieldAt(path)?.control.isSecret ? h("details", h("summary", "Show"), text) : text);
   };
   const isClash = (path) =>
     sides.every((side) => side.has(path)) && !isSame(...sides.map((side) => side.get(path)));

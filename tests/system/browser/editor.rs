@@ -1,5 +1,7 @@
 //! The editor of a job, as a form and as text.
 
+mod input;
+
 use super::driver::{Browser, Tab};
 use super::{Cluster, add_job, open};
 use crate::common::Agent;
@@ -245,13 +247,14 @@ fn every_control_stores_its_value_shows_it_again_and_is_duplicated() {
 
     unfold(&tab, "#/new?from=all");
     assert_eq!(value(&tab, "name"), "");
+    check_looks(&tab, "form");
+    tick(&tab, "env.A");
     let typed = TYPED.iter().map(|&(name, text, _)| (name, text));
     let parts = [("env.A", "b=c, d"), ("secrets.pw", "PASSWORD"), ("notify[1].after", "2")];
     for (name, text) in typed.chain(others).chain(parts) {
         assert_eq!(value(&tab, name), text, "{name}");
     }
     TICKED.iter().for_each(|name| assert_eq!(value(&tab, name), true, "{name}"));
-    check_looks(&tab, "form");
     fill(&tab, "name", "all");
     click(&tab, "Save");
     tab.sees("A job of this name already exists");
@@ -296,9 +299,9 @@ fn parameters_are_declared_in_the_form_and_asked_for_before_a_run() {
     assert_eq!(save(&tab, &agent, "report")["params"], json!({"DAY": {"default": "today"}}));
 }
 
-/// Checks a filled form, narrow and dark, and wide and light. Leaves pictures of it.
+/// Checks the page, narrow and dark, and wide and light. Leaves pictures of it.
 #[track_caller]
-fn check_looks(tab: &Tab<'_>, name: &str) {
+pub(super) fn check_looks(tab: &Tab<'_>, name: &str) {
     const VIOLATIONS: &str = "window.axe?.run({
         preload: false, resultTypes: ['violations'], rules: {'target-size': {enabled: true}},
     }).then(({violations}) => violations.map(({id, nodes}) => `${id}: ${nodes[0].html}`)) ?? []";
@@ -309,7 +312,7 @@ fn check_looks(tab: &Tab<'_>, name: &str) {
     for (width, is_dark) in [(360, true), (1280, false)] {
         tab.resize(width, is_dark);
         tab.eval("scrollTo(0, 0)");
-        tab.shoot(&format!("{name}-unfolded-{width}"));
+        tab.shoot(&format!("{name}-{width}"));
         assert_eq!(tab.eval(VIOLATIONS), json!([]), "{width}");
         let page = "document.documentElement";
         assert_eq!(tab.eval(&format!("{page}.scrollWidth <= {page}.clientWidth")), true, "{width}");

@@ -1,0 +1,142 @@
+//! What becomes of typed input: drafts, errors, and the changes that are stored.
+
+use super::super::{TROUBLE, address};
+use super::{Browser, Cluster, Tab, add_job, open};
+use super::{check_keys, check_looks, click, fill, find, save, tick, turn, unfold, value};
+use crate::common::Agent;
+use serde_json::{Value, json};
+
+const EDIT: &str = "#/jobs/backup/edit";
+const RESTORED: &str = "Your unsaved changes were restored.";
+const ASKS_BEFORE_CLOSING: &str = "!dispatchEvent(new Event('beforeunload', {cancelable: true}))";
+
+/// The page gets no real key or click, after which the browser would ask before a reload.
+#[test]
+fn input_is_kept_checked_and_stored_as_it_was_meant() {
+    let Some(browser) = Browser::start() else { return };
+    let mut cluster = Cluster::start();
+    let agent = cluster.follower();
+    add_job(agent, "backup", json!({"command": "true", "env": {"PASSWORD": "hunter2"}}));
+    let tab = open(&browser, agent, EDIT);
+    only_the_timeout_changes(&tab, agent);
+    a_draft_survives_and_notices_other_changes(&tab, agent);
+    a_draft_is_discarded_or_outlives_its_job(&tab, agent);
+    all_errors_are_shown_at_once(&tab, agent);
+
+    unfold(&tab, EDIT);
+    turn(&tab, "As text", "file");
+    fill(&tab, "file", "wrong");
+    tab.sees("Line 1");
+    let served_at = address(agent);
+    cluster.servers.iter_mut().find(|one| address(one) == served_at).expect("a server").kill9();
+    tab.eval("document.dispatchEvent(new Event('visibilitychange'))");
+    tab.wait(&format!("{TROUBLE}.includes('does not respond')"));
+    assert_eq!(tab.events("Runtime.exceptionThrown"), Vec::<Value>::new());
+}
+
+fn only_the_timeout_changes(tab: &Tab<'_>, agent: &Agent) {
+    let file = || agent.get("/v1/jobs/backup?fields=file").json()["file"].to_string();
+    let before = file();
+    unfold(tab, EDIT);
+    assert_eq!(tab.eval(ASKS_BEFORE_CLOSING), false);
+    assert_eq!(tab.eval("document.body.outerHTML.includes('hunter2')"), false);
+    tick(tab, "env.PASSWORD");
+    assert_eq!(tab.eval("document.activeElement.value"), "hunter2");
+    assert_eq!(tab.eval(ASKS_BEFORE_CLOSING), false);
+    fill(tab, "timeout", "30");
+    tab.sees("30 seconds");
+    assert_eq!(save(tab, agent, "backup")["timeout"], "30s");
+    assert_eq!(file().replace(r"timeout = 30s\n", ""), before);
+    assert_eq!(tab.eval(ASKS_BEFORE_CLOSING), false);
+}
+
+fn a_draft_survives_and_notices_other_changes(tab: &Tab<'_>, agent: &Agent) {
+    unfold(tab, EDIT);
+    fill(tab, "command", "echo mine");
+    tick(tab, "[href='#/new?from=backup']");
+    tab.sees("This duplicate has your unsaved changes to backup.");
+    fill(tab, "name", "copy");
+    assert_eq!(save(tab, agent, "copy")["command"], "echo mine");
+    assert_eq!(tab.eval(ASKS_BEFORE_CLOSING), true);
+    tab.sees("Not saved yet: Edit backup");
+    tab.eval("history.go(-2)");
+    tab.sees(RESTORED);
+
+    let theirs = json!({"PASSWORD": "hunter3"});
+    agent.unix().patch("/v1/jobs/backup", json!({"env": theirs})).expect(201);
+    tab.load(&format!("{}?again{EDIT}", address(agent)));
+    tab.sees("The job was changed in the meantime");
+    click(tab, "Save");
+    tab.sees("Variables (PASSWORD)");
+    assert!(!tab.text().contains("hunter"));
+    assert_eq!(agent.get("/v1/jobs/backup").json()["command"], "true");
+    check_looks(tab, "draft");
+    click(tab, "Merge, keeping my changes");
+    check_keys(&save(tab, agent, "backup"), &json!({"command": "echo mine", "env": theirs}));
+}
+
+fn a_draft_is_discarded_or_outlives_its_job(tab: &Tab<'_>, agent: &Agent) {
+    let edit = "#/jobs/copy/edit";
+    unfold(tab, edit);
+    turn(tab, "As text", "file");
+    // There is no room for this draft in the storage.
+    tab.eval("Storage.prototype.setItem = () => { throw new Error('full'); }");
+    fill(tab, "file", "[half");
+    tab.go("#/jobs", "backup");
+    tab.go(edit, RESTORED);
+    assert_eq!(value(tab, "file"), "[half");
+    turn(tab, "Discard changes", "command");
+    assert_eq!(tab.eval(ASKS_BEFORE_CLOSING), false);
+
+    fill(tab, "owner", "ann");
+    tab.go("#/jobs", "backup");
+    agent.unix().request("DELETE", "/v1/jobs/copy", None).expect(200);
+    tab.go(edit, "The job was deleted in the meantime");
+    check_keys(&save(tab, agent, "copy"), &json!({"command": "echo mine", "owner": "ann"}));
+}
+
+/// Fields, a wrong text for each, and what the form then says there.
+const WRONG: [(&str, &str, &str); 7] = [
+    ("name", "my job", "Cannot contain spaces; letters"),
+    ("schedule", "61 * * * *", "61 is out of range 0-59."),
+    ("command", "", "Is missing"),
+    ("cwd", "<b>run_on 1h0m0s", "\"<b>run_on 1h0m0s\" is not an absolute path"),
+    ("run_on", "parent", "needs “Parent job”"),
+    ("timeout", "soon", "1ms to 365 days"),
+    ("retries", "-1", "a whole number from 0 to"),
+];
+
+fn all_errors_are_shown_at_once(tab: &Tab<'_>, agent: &Agent) {
+    tab.go("#/new", "Save");
+    for (name, text, _) in WRONG {
+        fill(tab, name, text);
+    }
+    click(tab, "Save");
+    tab.sees("7 errors: Name, Schedule, Command, Working directory, Run on, Timeout, Retries");
+    for (name, _, wanted) in WRONG {
+        let shown = tab.texts(&format!("#field-{name} .edit-error")).concat();
+        assert!(shown.contains(wanted), "{name}: {shown}");
+    }
+    check_looks(tab, "errors");
+    tick(tab, "[class=edit-actions] a");
+    tab.wait(&format!("!{}", find("schedule")));
+
+    // A job with a wrong parent lacks neither a schedule nor a parent for its nodes.
+    unfold(tab, "#/new");
+    let child =
+        [("name", "backup"), ("command", "a | b"), ("parent_job", "x"), ("run_on", "parent")];
+    for (name, text) in child {
+        fill(tab, name, text);
+    }
+    click(tab, "Save");
+    tab.sees("2 errors: Name, Parent job");
+    assert_eq!(agent.get("/v1/jobs").json().as_array().map(Vec::len), Some(2));
+    fill(tab, "name", "child");
+    fill(tab, "parent_job", "backup");
+    tick(tab, "shell");
+    tab.sees("tick “Run in a shell”");
+    tab.eval("document.dispatchEvent(new Event('visibilitychange'))");
+    click(tab, "Add mail");
+    assert_eq!(tab.texts("label:has([value=late])"), ["Late"]);
+    assert_eq!(save(tab, agent, "child")["parent_job"], "backup");
+}
