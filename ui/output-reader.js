@@ -1,13 +1,19 @@
 // Reads the output of a run in pieces, or searches all of it. A run may print any amount.
 
 import { brokenOff, request } from "./api.js";
-import { plainLines } from "./terminal.js";
+import { withoutStyles } from "./terminal.js";
 
 /**
  * @typedef {object} Excerpt a part of the output
  * @property {Uint8Array} bytes
  * @property {number} start the offset of its first byte in the whole output
  * @property {number} end the offset after its last byte
+ *
+ * @typedef {object} Line
+ * @property {string} text with its escape sequences
+ * @property {number} number as `grep -n` counts in the download
+ * @property {boolean} [isMatch]
+ * @property {boolean} [isAfterGap] whether lines before it are left out
  */
 
 const PIECE_BYTES = 65_536;
@@ -19,8 +25,9 @@ const NEWLINE = 0x0a;
 const MATCHES_MAX = 200;
 /** How many lines a search shows before and after each match. */
 const CONTEXT_LINES = 2;
-/** A search treats a longer line as several. */
-const LINE_MAX_CHARS = 1 << 20;
+/** Of a longer line, only the first match or else the start is kept, and the end. */
+const LINE_MAX_CHARS = 16_384;
+const KEPT_CHARS = 2_048;
 const DROPPED_PART = /^\[\d+ bytes of the output are not kept\]$/;
 
 /**
@@ -70,56 +77,82 @@ export const requestWhole = (path, signal) =>
   request("GET", path, { signal, timeout: WHOLE_TIMEOUT_MS });
 
 /**
- * The matching lines of all that is kept of the output, with the lines around them. A line after
- * a part that is not kept has no number.
+ * The matching lines of all that is kept of the output, with the lines around them.
  * @param {string} path of the output
  * @param {RegExp} pattern
  * @param {AbortSignal} signal
- * @returns {Promise<{
- *   lines: Array<{text: string, number: ?number, isAfterGap: boolean}>,
- *   matches: number, isCut: boolean, isPartial: boolean,
- * }>}
+ * @returns {Promise<{lines: Line[], matches: number, isCut: boolean, isPartial: boolean}>}
  */
 export async function search(path, pattern, signal) {
   const result = { lines: [], matches: 0, isCut: false, isPartial: false };
-  let [position, lastShown, lastMatch, before] = [0, 0, -Infinity, []];
-  for await (const texts of linesOf(await requestWhole(path, signal))) {
-    for (const text of texts) {
-      position += 1;
-      result.isPartial ||= DROPPED_PART.test(text);
-      if (pattern.test(text)) {
+  let [lastShown, lastMatch, before] = [0, -Infinity, []];
+  for await (const lines of linesOf(path, pattern, signal)) {
+    for (const line of lines) {
+      result.isPartial ||= DROPPED_PART.test(line.text);
+      if (pattern.test(withoutStyles(line.text))) {
         if (result.matches === MATCHES_MAX) return { ...result, isCut: true };
         result.matches += 1;
-        lastMatch = position;
+        line.isMatch = true;
+        lastMatch = line.number;
       }
-      before.push({ text, position, number: result.isPartial ? null : position });
-      if (position - lastMatch <= CONTEXT_LINES) {
-        before[0].isAfterGap = lastShown > 0 && before[0].position > lastShown + 1;
+      before.push(line);
+      if (line.number - lastMatch <= CONTEXT_LINES) {
+        before[0].isAfterGap = lastShown > 0 && before[0].number > lastShown + 1;
         result.lines.push(...before);
-        [lastShown, before] = [position, []];
+        [lastShown, before] = [line.number, []];
       } else if (before.length > CONTEXT_LINES) before.shift();
     }
   }
   return result;
 }
 
-// Yields the lines of a response in batches, as they arrive.
-async function* linesOf(response) {
+/**
+ * The lines from `first` to `last`. The agent knows only offsets, so this reads from the start.
+ * @param {string} path of the output
+ * @param {{first: number, last: number, pattern: ?RegExp}} wanted
+ * @param {AbortSignal} signal
+ * @returns {Promise<{lines: Line[], isCut: boolean, isPartial: boolean}>}
+ */
+export async function readLines(path, { first, last, pattern }, signal) {
+  const result = { lines: [], isCut: false, isPartial: false };
+  for await (const lines of linesOf(path, pattern, signal)) {
+    for (const line of lines) {
+      if (line.number > last) return { ...result, isCut: true };
+      result.isPartial ||= DROPPED_PART.test(line.text);
+      if (line.number >= first) result.lines.push(line);
+    }
+  }
+  return result;
+}
+
+// Yields the lines of the output in batches, as they arrive.
+async function* linesOf(path, pattern, signal) {
+  const response = await requestWhole(path, signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let number = 0;
   let rest = "";
   try {
     for (;;) {
       const { done, value } = await reader.read().catch(brokenOff);
       if (done) break;
-      rest += value;
-      const cut = rest.length > LINE_MAX_CHARS ? rest.length : rest.lastIndexOf("\n") + 1;
-      yield plainLines(rest.slice(0, cut));
-      rest = rest.slice(cut);
+      const texts = (rest + value).split("\n").map((text) => bounded(text, pattern));
+      rest = texts.pop();
+      yield texts.map((text) => ({ text, number: ++number }));
     }
-    yield plainLines(rest);
+    if (rest) yield [{ text: rest, number: number + 1 }];
   } finally {
     reader.cancel().catch(() => {});
   }
+}
+
+// The end stays, because a match may begin there and continue in the next batch.
+function bounded(line, pattern) {
+  if (line.length <= LINE_MAX_CHARS) return line;
+  const text = withoutStyles(line);
+  const from = pattern ? Math.max(0, text.search(pattern) - KEPT_CHARS) : 0;
+  const to = from + 2 * KEPT_CHARS;
+  if (to + KEPT_CHARS >= text.length) return text.slice(from);
+  return `${text.slice(from, to)}…${text.slice(-KEPT_CHARS)}`;
 }
 
 async function readRange(path, range) {

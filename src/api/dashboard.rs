@@ -43,6 +43,8 @@ pub(super) static FILES: &[(&str, &str)] = files![
     "main.js",
     "metadata.js",
     "now.js",
+    "output-colours.js",
+    "output-lines.js",
     "output-reader.js",
     "output.css",
     "output.js",

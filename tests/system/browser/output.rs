@@ -1,11 +1,14 @@
 //! The output of a run.
 
-use super::driver::Browser;
-use super::{add_job, open, run_to_end};
+use super::driver::{Browser, Tab};
+use super::editor::check_looks;
+use super::{Cluster, add_job, address, open, run_to_end};
 use crate::common::Agent;
-use serde_json::json;
+use serde_json::{Value, json};
 
 const OUTPUT: &str = "document.querySelector('[aria-label=Output]')";
+const MATCHES: &str =
+    "[...document.querySelectorAll('.line:has(mark)')].map((line) => Number(line.dataset.number))";
 
 #[test]
 fn following_keeps_characters_whole_and_lets_go_when_the_reader_scrolls_up() {
@@ -36,9 +39,106 @@ fn a_search_says_that_a_part_is_not_kept() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
     add_job(&agent, "cut", json!({"command": "seq 900000", "output_limit": 1 << 20}));
-    let tab = open(&browser, &agent, &run_to_end(&agent, "cut"));
+    let view = run_to_end(&agent, "cut");
+    let tab = open(&browser, &agent, &view);
     tab.wait(&format!("{OUTPUT}?.textContent.endsWith('\\n900000\\n')"));
     tab.focus("[name=find]");
     tab.write("300000");
     tab.sees("No matching lines in the parts that are kept");
+    tab.eval("document.activeElement.select()");
+    tab.write("899999");
+    tab.sees("1 matching line in the parts that are kept, numbered as in the download");
+    assert_eq!(tab.eval(MATCHES), grep(&agent, &view, "899999"));
+}
+
+#[test]
+fn lines_have_their_numbers_their_context_and_their_emphasis() {
+    let Some(browser) = Browser::start() else { return };
+    let cluster = Cluster::start();
+    let agent = cluster.follower();
+    let long = "x".repeat(3 << 19);
+    let steps = "a step\r\n".repeat(500);
+    let styles = STYLES.map(|(codes, ..)| format!("\x1b[{codes}m{codes}\x1b(B\x1b[m\n")).concat();
+    let colours: Vec<String> =
+        (0..256).step_by(5).map(|n| format!("\x1b[38;5;{n}mab\x1b[7mcd\x1b[m ")).collect();
+    let text = format!(
+        "first\n{long} error {long}\nerror\rdone\n{steps}\x1b[1;31man error <b>\x1b[m\n\
+         {steps}{styles}{}\nlast error",
+        colours.concat()
+    );
+    let file = cluster.home.path().join("printed");
+    std::fs::write(&file, text).expect("room");
+    add_job(agent, "loud", json!({"command": format!("cat {}", file.display()), "run_on": "any"}));
+    let view = run_to_end(agent, "loud");
+    let tab = open(&browser, agent, &view);
+    tab.sees("last error");
+    let footer = "Math.min(innerHeight, document.querySelector('footer').offsetTop)";
+    assert_eq!(tab.eval(&format!("{OUTPUT}.getBoundingClientRect().bottom <= {footer}")), true);
+    check_styles(&tab);
+
+    tab.focus("[name=find]");
+    tab.write("error");
+    tab.sees("4 matching lines");
+    assert_eq!(tab.eval(MATCHES), grep(agent, &view, "error"));
+    check_looks(&tab, "matches");
+    tab.click("[data-number='504']", "Show in context");
+    tab.sees("Lines 304 to 704");
+    let link = format!("{view}?find=error&line=504");
+    assert_eq!(tab.eval("location.hash"), link);
+    tab.load(&format!("{}?again{link}", address(agent)));
+    tab.sees("Lines 304 to 704");
+    assert_eq!(tab.eval(CHOSEN_IN_SIGHT), "an error <b>\n");
+    for (button, text) in [
+        ("Later lines", "Lines 504 to 904"),
+        ("Earlier lines", "Lines 304 to 704"),
+        ("All matches", "4 matching lines"),
+        ("Start", "Lines 1 to 201"),
+    ] {
+        tab.click("main", button);
+        tab.sees(text);
+    }
+    assert_eq!(tab.eval(CHOSEN_IN_SIGHT), "first\n");
+    check_looks(&tab, "start");
+    tab.click("main", "End");
+    tab.sees("last error");
+    assert_eq!(tab.eval("location.hash"), view);
+    tab.go(&format!("{view}?line=9999"), "There is no line 9999");
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
+}
+
+/// The text of the chosen line, unless it is scrolled away or covered.
+const CHOSEN_IN_SIGHT: &str = "(() => {
+    const line = document.querySelector('.line[aria-current]');
+    const {x, y} = line.getBoundingClientRect();
+    return line.contains(document.elementFromPoint(x + 5, y + 5)) && line.textContent;
+})()";
+
+/// The codes of a style, and a property of CSS with the value that it has on a light page.
+const STYLES: [(&str, &str, &str); 8] = [
+    ("1", "fontWeight", "700"),
+    ("37;41", "backgroundColor", "rgb(179, 38, 30)"),
+    ("97;41", "color", "rgb(255, 255, 255)"),
+    ("7", "backgroundColor", "rgb(26, 30, 35)"),
+    ("38;5;19", "color", "rgb(0, 0, 175)"),
+    ("38;5;1;4", "textDecorationLine", "underline"),
+    ("48;2;1;2;3", "backgroundColor", "rgb(1, 2, 3)"),
+    ("38:2::90:0:120", "color", "rgb(90, 0, 120)"),
+];
+
+fn check_styles(tab: &Tab<'_>) {
+    for (codes, property, wanted) in STYLES {
+        let parts = format!("[...{OUTPUT}.querySelectorAll('span')]");
+        let part = format!("{parts}.find((one) => one.textContent === '{codes}')");
+        assert_eq!(tab.eval(&format!("getComputedStyle({part}).{property}")), wanted, "{codes}");
+    }
+    check_looks(tab, "colours");
+}
+
+/// The numbers of the lines with `word` in the download of the run at `view`.
+fn grep(agent: &Agent, view: &str, word: &str) -> Value {
+    let run = view.replace("#/", "/v1/").replace("/runs/", "/executions/");
+    let output = agent.get(&format!("{run}/output")).expect(200);
+    let text = output.text();
+    let matching = text.split('\n').zip(1..).filter(|(line, _)| line.contains(word));
+    matching.map(|(_, number)| json!(number)).collect()
 }
