@@ -32,4 +32,4 @@ fails() { ! "$@"; }
 prints() { { "${@:2}" 2>&1 || :; } | tee /dev/stderr | grep -F -- "$1"; }
 
 # block FILE HEADING: the first block of code after that heading of the manual.
-block() { sed -n "/^#* $2\$/,\$p" "$1" | awk '/^```/ { if (n++) exit; next } n'; }
+block() { sed -n "/^#* $2\$/,\$p" "$1" | awk '/^```/ { n++; next } n == 1'; }
