@@ -284,6 +284,7 @@ fn parameters_are_declared_in_the_form_and_asked_for_before_a_run() {
     tab.sees("exit code 75");
     tab.click("main", "Run");
     let enter = |text: &str| {
+        tab.wait("document.querySelector('dialog[open]')");
         tab.eval(&format!("document.querySelector('dialog [name=DAY]').value = '{text}'"));
         tab.click("dialog", "Run");
     };
