@@ -120,7 +120,7 @@ class Confirmation {
   showEffect(previews) {
     this.previews = previews;
     const isRefused = previews.every(({ failure }) => failure);
-    update(this.effect, previews.map((one) => remarksOn(one, previews.length > 1)));
+    update(this.effect, previews.map((one) => remarksOn(one, previews)));
     this.confirm.textContent = this.action.verb + (this.isForced() ? " anyway" : "");
     // Other values may be accepted.
     this.confirm.disabled = isRefused && !this.action.fields;
@@ -175,9 +175,14 @@ class Confirmation {
   }
 }
 
-function remarksOn({ change, failure, obstacle, response, body }, isOneOfMany) {
+function remarksOn({ change, failure, obstacle, response, body }, all) {
   const { consequences = [], changes = [] } = body?.effect ?? {};
+  const isOneOfMany = all.length > 1;
+  const startsParent = (other) => other.change.subject === body?.parent_job && !other.failure;
+  const runsTwice = isOneOfMany && change.startsRun && !obstacle && !body?.disabled
+    && all.some(startsParent);
   const remarks = [
+    runsTwice && h("p", mark("warning", `It runs twice: now, and after ${body.parent_job}.`)),
     failure && h("p", mark("failed", sentence(failure.message))),
     obstacle && h("p", mark("warning", sentence(obstacle))),
     response?.headers.has("X-Unchanged") && h("p", "Nothing changes."),

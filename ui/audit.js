@@ -3,7 +3,7 @@
 import { brokenOff, query, request } from "./api.js";
 import { differences } from "./changes.js";
 import { choices, form, h, input, joined, select, table } from "./dom.js";
-import { periodFields } from "./runs.js";
+import { inOwnZone, periodFields } from "./runs.js";
 import { mark } from "./states.js";
 import { count, full, jobLink, options, ownZone, time, words } from "./text.js";
 
@@ -43,7 +43,8 @@ export function auditView({ log: wanted, before, who, job, action, since, until 
   let page = null;
   return {
     title: "Audit",
-    command: `bellwether audit${options({ log, user: who, job, action, since, until })}`,
+    command: inOwnZone(`bellwether audit${options({ log, user: who, job, action, since, until })}`,
+      since, until),
     async load() {
       // A search is costly, so it is repeated only if the log has grown.
       const { last } = await readEntries(log, { before: Number.MAX_SAFE_INTEGER, count: 1 });

@@ -35,7 +35,7 @@ export function runsView({ state = "all", before, job, node, since, until }) {
   const timezone = (since || until) && ownZone;
   return {
     title: "Runs",
-    command: `bellwether runs${job ? ` ${quote(job)}` : ""}${selection}`,
+    command: inOwnZone(`bellwether runs${job ? ` ${quote(job)}` : ""}${selection}`, since, until),
     isLive: ({ runs }) => runs.some(isOpen),
     load: () => getRuns(
       `/executions${query({ ...filters, timezone, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`)
@@ -67,6 +67,16 @@ export function runsView({ state = "all", before, job, node, since, until }) {
     },
   };
 }
+
+/**
+ * A command that reads the times of a filter in the zone of the browser, as the page does.
+ * @param {string} command
+ * @param {string} [since]
+ * @param {string} [until]
+ * @returns {string}
+ */
+export const inOwnZone = (command, since, until) =>
+  (since || until ? `TZ=${ownZone} ${command}` : command);
 
 /**
  * The fields of a filter by time.

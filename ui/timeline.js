@@ -59,7 +59,7 @@ export function timeline(name) {
   const periodButton = (one) => h("button",
     { "aria-pressed": String(one === period), onclick: choose(one, unfolded) }, one.label);
   const folding = ({ lanes, jobs, omitted_jobs: omitted }) => (omitted > 0 || unfolded > 0) && [
-    h("span.off", `${lanes.length} of ${count(jobs, "job")}, problems first`),
+    h("span.off", `${lanes.length} of ${count(jobs, "job")}, failures first`),
     omitted > 0 && unfolded + 1 < LANE_COUNTS.length
       && h("button", { key: "more", onclick: choose(period, unfolded + 1) }, "More lanes"),
     unfolded > 0 && h("button", { key: "fewer", onclick: choose(period, 0) }, "Fewer lanes"),

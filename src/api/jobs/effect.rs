@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::english::counted;
-use bellwether_base::ident::{NodeId, RunId};
+use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_core::audit::changes;
 use bellwether_core::run::launch::node_name;
@@ -34,7 +34,7 @@ pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
     }
     match (&change.record, stored) {
         (Record::Claim(claim), Some(job)) => effect.start(view, job, claim),
-        (Record::JobDelete { kill, .. }, Some(job)) => effect.delete(job, *kill),
+        (Record::JobDelete { kill, .. }, Some(job)) => effect.delete(view, job, *kill),
         (Record::Finished(finished), _) => effect.give_up(view, &[finished.run]),
         (Record::Config(servers), _) => effect.change_voters(view, servers),
         (Record::Operation(Operation::Kill(run)), _) => effect.kill(view, *run),
@@ -63,7 +63,10 @@ impl Effect {
             self.repeat(view, job, claim);
         } else {
             let (queued, active) = job.replaced_runs(None, &claim.targets);
-            self.count_runs(queued.len() + active.len(), "open run", "will be replaced");
+            let replaced = queued.len() + active.len();
+            self.count_runs(replaced, "open run", "will be replaced");
+            let others = job.open_runs().count().saturating_sub(replaced);
+            self.count_runs(others, "earlier run", "will go on as well");
         }
         if job.facts.disabled {
             self.add(Kind::Disabled, "it runs although it is disabled");
@@ -78,7 +81,16 @@ impl Effect {
             };
             self.add(Kind::Nodes, text);
         }
-        if let Some(names) = followers(view, job) {
+        nodes.retain(|node| view.has_failed(*node));
+        if !nodes.is_empty() {
+            let names = node_names(view, &nodes);
+            self.add(Kind::Nodes, format!("it may be missed: there is no response from {names}"));
+        }
+        if view.state.paused().is_some() {
+            if view.state.child_count(&job.name) > 0 {
+                self.add(Kind::Children, "a success within the pause starts none of its children");
+            }
+        } else if let Some(names) = followers(view, vec![job]) {
             self.add(Kind::Children, format!("its success also starts {names}"));
         }
     }
@@ -105,7 +117,7 @@ impl Effect {
         }
     }
 
-    fn delete(&mut self, job: &Job, kill: bool) {
+    fn delete(&mut self, view: &ApiView<'_>, job: &Job, kill: bool) {
         let queued = job.queued_runs().count();
         let fate = if kill { "will be killed" } else { "will continue" };
         self.count_runs(job.open_runs().count() - queued, "open run", fate);
@@ -118,6 +130,9 @@ impl Effect {
                  due times stay in the list of all runs"
             );
             self.add(Kind::History, text);
+        }
+        if job.silences().unended(view.now.wall).next().is_some() {
+            self.add(Kind::History, "a restored job will not be silenced");
         }
     }
 
@@ -138,7 +153,7 @@ impl Effect {
         let (queued, started): (Vec<RunId>, Vec<RunId>) =
             runs.iter().partition(|run| view.state.queue_of(**run).is_some());
         if !started.is_empty() {
-            let jobs = job_names(view, started.iter().copied());
+            let jobs = job_names(view, started.iter().filter_map(|run| job_of(view.state, *run)));
             let fate = format!("of {jobs} will be given up, but may still be running");
             self.count_runs(started.len(), "run", &fate);
         }
@@ -147,7 +162,7 @@ impl Effect {
             runs.iter().filter_map(|run| view.state.held_lock(*run)).take(NAMED_MAX)
         {
             let mut text = format!("the lock {lock} becomes free");
-            let waiting = job_names(view, waiters);
+            let waiting = job_names(view, waiters.filter_map(|run| job_of(view.state, run)));
             if !waiting.is_empty() {
                 text += &format!(" for {waiting}");
             }
@@ -157,10 +172,18 @@ impl Effect {
 
     fn pause(&mut self, view: &ApiView<'_>) {
         let jobs = counted(view.state.jobs().len(), "job");
-        let text = format!("this suspends {jobs}; due times within the pause are not caught up");
+        let text = format!(
+            "this suspends {jobs}; due times within the pause are not caught up, even that of a \
+             job that runs only once"
+        );
         self.add(Kind::Schedules, text);
         let started = view.state.open_runs().filter(|(run, _)| view.state.queue_of(*run).is_none());
         self.count_runs(started.count(), "open run", "will continue");
+        let open: BTreeSet<JobId> = view.state.open_runs().map(|(_, job)| job).collect();
+        let parents = open.into_iter().filter_map(|job| view.job(job)).collect();
+        if let Some(names) = followers(view, parents) {
+            self.add(Kind::Children, format!("a success within the pause does not start {names}"));
+        }
     }
 
     fn change_voters(&mut self, view: &ApiView<'_>, servers: &Servers) {
@@ -175,39 +198,46 @@ impl Effect {
     }
 }
 
-/// The jobs that a success of `job` starts, and those after them; `None` if there are none.
-fn followers(view: &ApiView<'_>, job: &Job) -> Option<String> {
-    let mut names: Vec<&str> = Vec::new();
-    let mut parents = vec![job];
+/// The jobs that the successes of `parents` start, and those after them; `None` if there are none.
+fn followers<'a>(view: &ApiView<'a>, mut parents: Vec<&'a Job>) -> Option<String> {
+    let mut found = Vec::new();
     let mut examined = 0;
     while let Some(parent) = parents.pop() {
         for child in view.state.children(&parent.name) {
             examined += 1;
             if examined > DESCENDANTS_MAX {
-                names.truncate(NAMED_MAX);
-                names.push("many other jobs, if they are enabled");
-                return Some(names.join(", "));
+                return Some("many other jobs, if they are enabled".to_owned());
             }
             if !view.state.follows_parent(child, view.now.wall) {
                 continue;
             }
+            found.push(child);
             if view.scope.contains(child) {
-                names.push(&child.name);
                 parents.push(child);
-            } else if !names.contains(&HIDDEN) {
-                names.push(HIDDEN);
             }
         }
     }
-    if names.is_empty() { None } else { Some(abridged(&names, NAMED_MAX)) }
+    if found.is_empty() { None } else { Some(job_names(view, found)) }
 }
 
-fn job_names(view: &ApiView<'_>, runs: impl Iterator<Item = RunId>) -> String {
+fn job_names<'a>(view: &ApiView<'_>, jobs: impl IntoIterator<Item = &'a Job>) -> String {
     let mut names = BTreeSet::new();
-    for job in runs.filter_map(|run| job_of(view.state, run)) {
-        names.insert(if view.scope.contains(job) { &*job.name } else { HIDDEN });
+    let mut has_hidden = false;
+    for job in jobs {
+        if view.scope.contains(job) {
+            names.insert(&*job.name);
+        } else {
+            has_hidden = true;
+        }
     }
-    abridged(&Vec::from_iter(names), NAMED_MAX)
+    let listed = abridged(&Vec::from_iter(names), NAMED_MAX);
+    if !has_hidden {
+        listed
+    } else if listed.is_empty() {
+        HIDDEN.to_owned()
+    } else {
+        format!("{listed} and {HIDDEN}")
+    }
 }
 
 fn node_names(view: &ApiView<'_>, nodes: &[NodeId]) -> String {

@@ -48,14 +48,21 @@ fn a_start_names_the_jobs_that_will_follow() {
         ],
     );
     let admin = world.peer.clone();
-    world.peer.scope = Scope::default().with_jobs("a").unwrap();
+    world.peer.scope = Scope::default().with_jobs("a,b").unwrap();
     check(
         &mut world,
-        &[("POST /v1/jobs/a/run", &["its success also starts a job that is not yours"])],
+        &[("POST /v1/jobs/a/run", &["its success also starts b and a job that is not yours"])],
     );
     world.peer = admin;
+    world.body("POST /v1/jobs/a/run", 200);
+    let last = effect(&mut world, "POST /v1/pause").consequences.pop().unwrap();
+    assert_eq!(last.text.raw(), "a success within the pause does not start b, c");
     world.body("POST /v1/pause", 200);
-    check(&mut world, &[("POST /v1/jobs/a/run?force", &[])]);
+    let wanted = [
+        "1 earlier run will go on as well",
+        "a success within the pause starts none of its children",
+    ];
+    check(&mut world, &[("POST /v1/jobs/a/run?force", &wanted)]);
 }
 
 #[test]
@@ -79,6 +86,7 @@ fn a_rerun_says_if_it_repeats_work_that_may_be_done() {
     {
         fire(&mut world, hour, &[end]);
     }
+    world.body("POST /v1/jobs/a/silence\n\n{\"for\":\"1h\"}", 200);
     let history = "a restored job will lack the history of 3 runs; at most the last 10 due times \
                    stay in the list of all runs";
     check(
@@ -90,7 +98,7 @@ fn a_rerun_says_if_it_repeats_work_that_may_be_done() {
                 "POST /v1/jobs/a/rerun?force&at=15:00",
                 &["this due time was lost, and may have succeeded, on n1"],
             ),
-            ("DELETE /v1/jobs/a", &[history]),
+            ("DELETE /v1/jobs/a", &[history, "a restored job will not be silenced"]),
         ],
     );
 }
@@ -104,7 +112,8 @@ fn a_change_says_what_becomes_of_open_runs() {
         ("POST /v1/jobs/a", "200 | X-Execution-Group: 6"),
         ("POST /v1/jobs/b", "200 | X-Execution-Group: 7"),
     ]);
-    let pause = "this suspends 2 jobs; due times within the pause are not caught up";
+    let pause = "this suspends 2 jobs; due times within the pause are not caught up, even that \
+                 of a job that runs only once";
     check(
         &mut world,
         &[

@@ -37,15 +37,15 @@ keywords! {
         Repeat = "repeat",
         /// The job runs although it is disabled.
         Disabled = "disabled",
-        /// The job runs on several nodes.
+        /// The job runs on several nodes, or on one that does not respond.
         Nodes = "nodes",
-        /// Other jobs follow.
+        /// Other jobs follow, or do not.
         Children = "children",
         /// Open runs end, or continue.
         OpenRuns = "open_runs",
         /// A lock becomes free.
         Lock = "lock",
-        /// Ended runs are forgotten.
+        /// Ended runs or silences are forgotten.
         History = "history",
         /// Due times do not run.
         Schedules = "schedules",

@@ -34,7 +34,8 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
     assert_eq!(effect(&tab), wanted);
     assert_eq!(runs(agent, "dump"), 1);
     tab.confirm("Rerun");
-    wait_until(DEADLINE, "the child follows", || (runs(agent, "upload") == 2).then_some(()));
+    let successes = || agent.get("/v1/jobs/upload").json()["success_count"].clone();
+    wait_until(DEADLINE, "the child follows", || (successes() == 2).then_some(()));
     tab.sees("Previous run");
 
     tab.go("#/jobs/upload", "Definition");
@@ -45,7 +46,10 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
 
     let pause = || agent.get("/v1/pause").json();
     tab.write("gj");
-    tab.sees("New job");
+    tab.click_on("document.querySelector('.selected .pick')");
+    tab.click(".selected", "Run");
+    tab.sees("It runs twice: now, and after dump.");
+    tab.confirm("Cancel");
     tab.write("gc");
     tab.click("main", "Pause all schedules");
     assert!(effect(&tab)[0].starts_with("This suspends 2 jobs"));
@@ -63,7 +67,10 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
 
     tab.go("#/jobs/dump", "Suspended");
     tab.click(".heading", "Run");
-    assert_eq!(effect(&tab), ["The cluster is paused."]);
+    assert_eq!(
+        effect(&tab),
+        ["The cluster is paused.", "A success within the pause starts none of its children."]
+    );
     tab.confirm("Run anyway");
     tab.sees("bellwether run dump --force");
     tab.sees("Exit code");

@@ -135,6 +135,9 @@ fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question(
     tab.go("#/jobs/dump", "Unknown: since");
     tab.wait("document.querySelector('td').innerText === 'unknown'");
     assert_eq!(tab.texts("td[data-label=Duration]"), [""]);
+    tab.click(".heading", "Run");
+    tab.sees(&format!("It may be missed: there is no response from n{}", victim + 1));
+    tab.confirm("Cancel");
     tab.go(&format!("#/jobs/dump/runs/{id}"), "Unknown. Its node cannot be reached (last seen");
     tab.click(".heading", "Kill");
     tab.sees("The run stays open until");

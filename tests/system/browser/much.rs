@@ -54,7 +54,7 @@ fn every_view_stays_small_with_many_jobs() {
         ("#/runs", "nightly-backup"),
         ("#/nodes", "leader"),
         ("#/audit", "nightly-backup"),
-        ("#/", "problems first"),
+        ("#/", "failures first"),
     ] {
         tab.load("about:blank");
         received(&tab);

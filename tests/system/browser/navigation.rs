@@ -43,6 +43,8 @@ fn a_link_a_reload_and_back_show_the_same() {
     tab.sees("hunter2");
     tab.reload("env.DB_PASSWORD = ********");
 
+    tab.go("#/runs?since=1h", " bellwether runs --since 1h");
+    assert!(tab.texts("#command")[0].starts_with("TZ="));
     tab.go("#/runs?job=shop", "There is no job named");
     assert_eq!(tab.eval("document.querySelector('[name=job]').value"), "shop");
     inspect(&tab, "no-such-job");

@@ -58,7 +58,7 @@ fn the_timeline_has_a_lane_for_each_job_and_folds_when_there_are_many() {
     add_job(&agent, "worst", json!({"command": "false"}));
     let failure = run_to_end(&agent, "worst");
     let tab = open(&browser, &agent, "");
-    tab.sees("15 of 21 jobs, problems first");
+    tab.sees("15 of 21 jobs, failures first");
     assert_eq!(tab.texts(".lane-name")[..2], ["worst", "job-10"]);
     // The columns count the jobs without a lane too.
     let counted = "[...document.querySelectorAll('.lane .column title')]
