@@ -15,7 +15,7 @@ dpkg-deb -R "$built" "$work/old"
 sed -i 's/^Version: .*/Version: 0.0.1-1/' "$work/old/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$work/old" "$work/test/old.deb" >/dev/null
 cp packaging/vm-*.sh tests/testdata/witness.sh docs/clusters.md docs/cron.md docs/data.md \
-    docs/files.md docs/timers.md "$work/test"
+    docs/files.md docs/timers.md docs/tutorial.md "$work/test"
 
 # build_released COMMIT: its package. RELEASED_PROGRAM may name its program, for a single script.
 build_released() {
@@ -27,25 +27,32 @@ build_released() {
     cp "$work"/released/target/packages/*.deb "$work/test/released.deb"
 }
 
-# The machines talk by multicast, in a network namespace of their own. They end with the first one.
+# run_cluster SCRIPT COUNT: the machines talk by multicast, in a network namespace of their own. They
+# end with the first one.
 run_cluster() {
+    # A missing image cannot be made in that namespace, so boot one machine outside of it first.
+    printf '#!/bin/sh\n' >"$work/test/nothing"
+    chmod +x "$work/test/nothing"
+    bash packaging/vm-machine.sh "$work/test" nothing
     # shellcheck disable=SC2016 # the other shell expands it
     unshare --net --pid --fork --kill-child --mount-proc sh -ec '
         ip link set lo up multicast on
         ip route add 224.0.0.0/4 dev lo
-        for number in 2 3 4; do
+        for number in $(seq 2 "$3"); do
             MACHINE_NUMBER=$number MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2" &
         done
-        MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$1"
+        MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$@"
 }
 
 [ $# -gt 0 ] ||
     set -- vm-inside.sh vm-boot.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh \
-        vm-login.sh vm-ansible.sh vm-units.sh
+        vm-login.sh vm-ansible.sh vm-units.sh vm-tutorial.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
         build_released 035225a
-        run_cluster "$script"
+        run_cluster "$script" 4
+    elif [ "$script" = vm-tutorial.sh ]; then
+        run_cluster "$script" 3
     elif [ "$script" = vm-upgrade.sh ]; then
         build_released 24e6d28
         bash packaging/vm-machine.sh "$work/test" "$script"
