@@ -197,6 +197,15 @@ impl Browser {
         for domain in ["Page", "Runtime", "Log", "Network"] {
             tab.call(&format!("{domain}.enable"), json!({}));
         }
+        tab.call("Runtime.addBinding", json!({"name": "clickMissed"}));
+        // Slow responses reveal a test that does not wait for one.
+        if let Ok(latency) = std::env::var("BROWSER_LATENCY_MS") {
+            let conditions = json!({
+                "latency": latency.parse::<u32>().expect("a number"),
+                "offline": false, "downloadThroughput": -1, "uploadThroughput": -1,
+            });
+            tab.call("Network.emulateNetworkConditions", conditions);
+        }
         tab
     }
 
@@ -354,7 +363,8 @@ impl Tab<'_> {
     }
 
     /// Clicks with the mouse on the element that `script` returns. Waits until there is one, and
-    /// until it is where it was a frame earlier.
+    /// until it is where it was a frame earlier. A response may still move it before the click
+    /// arrives; the page then does not get that click, and it is repeated.
     #[track_caller]
     pub(crate) fn click_on(&self, script: &str) {
         self.wait(script);
@@ -365,18 +375,31 @@ impl Tab<'_> {
                 const before = place();
                 await new Promise(requestAnimationFrame);
                 if (!before || before !== place()) return null;
+                window.aim?.abort();
+                window.aim = new AbortController();
+                addEventListener('click', (event) => {{
+                    if (!event.detail || before === place()) return;
+                    if (({script})?.contains(event.target)) return;
+                    event.preventDefault();
+                    event.stopImmediatePropagation();
+                    clickMissed('');
+                }}, {{capture: true, once: true, signal: aim.signal}});
                 const {{x, y, width, height}} = JSON.parse(before);
                 return {{x: x + width / 2, y: y + height / 2, button: 'left', clickCount: 1}};
             }})()"
         );
-        let mut event =
-            wait_until(DEADLINE, script, || Some(self.eval(&middle)).filter(Value::is_object));
-        for kind in ["mousePressed", "mouseReleased"] {
-            event["type"] = kind.into();
-            self.call("Input.dispatchMouseEvent", event.clone());
-        }
-        // No row moves while the pointer is on it.
-        self.call("Input.dispatchMouseEvent", json!({"type": "mouseMoved", "x": 0, "y": 0}));
+        wait_until(DEADLINE, script, || {
+            let mut event = Some(self.eval(&middle)).filter(Value::is_object)?;
+            for kind in ["mousePressed", "mouseReleased"] {
+                event["type"] = kind.into();
+                self.call("Input.dispatchMouseEvent", event.clone());
+            }
+            // No row moves while the pointer is on it.
+            self.call("Input.dispatchMouseEvent", json!({"type": "mouseMoved", "x": 0, "y": 0}));
+            // Unlike a script, this also gets a reply if the click loads another page.
+            self.call("Runtime.getIsolateId", json!({}));
+            self.take_events("Runtime.bindingCalled").is_empty().then_some(())
+        });
     }
 
     /// The texts of the visible elements that match `selector`.
