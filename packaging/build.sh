@@ -9,6 +9,7 @@
 # SIGN_KEY           the key of gpg with which dist signs; default: no signatures
 # SBOM               yes or no: whether packages get a bill of materials; default: yes for dist,
 #                    otherwise if syft and jq are installed
+# GLIBC_MAX          the newest glibc that the programs of dist may need; default: 2.34
 # PROGRAM            a program that is built already, for this machine, with its launcher beside it
 # SOURCE_DATE_EPOCH  the time of every file; default: that of the last commit
 #
@@ -118,6 +119,12 @@ stage() {
     make --silent install-files install-service DESTDIR="$stage" prefix=/usr sysconfdir=/etc \
         program="$program" writer="$writer"
     "$(tool "$1" strip)" -s -R .comment "$stage"/usr/bin/*
+    glibc=$(readelf --version-info "$stage"/usr/bin/* |
+        sed -n 's/.*Name: GLIBC_\([0-9][0-9.]*\).*/\1/p' | sort -V | tail -n 1)
+    if ! printf '%s\n' "$glibc" "${glibc_max:-$glibc}" | sort -VC; then
+        warn "the program needs glibc $glibc, not $glibc_max: build on Debian 12, or set GLIBC_MAX"
+        exit 1
+    fi
     install -d "$doc/docs" "$doc/examples"
     install -m 644 README.md SECURITY.md "$doc"
     install -m 644 docs/*.md "$doc/docs"
@@ -155,7 +162,8 @@ make_deb() {
     )
     kib=$(du -k --apparent-size --exclude=DEBIAN -s "$stage" | cut -f 1)
     sed -e "s/@version@/$version-1/" -e "s/@arch@/$1/" -e "s/@maintainer@/$maintainer/" \
-        -e "s/@kib@/$kib/" packaging/deb/control >"$stage/DEBIAN/control"
+        -e "s/@kib@/$kib/" -e "s/@glibc@/${glibc:-2.34}/" \
+        packaging/deb/control >"$stage/DEBIAN/control"
     find "$stage" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
     dpkg-deb --root-owner-group -Zxz --build "$stage" "$target"
 }
@@ -186,6 +194,7 @@ make_tar() {
 # make_dist: the packages of a release and their checksums, in the directory $dist.
 make_dist() {
     dist=${DIST:-dist}
+    glibc_max=${GLIBC_MAX:-2.34}
     [ -n "${MAINTAINER-}" ] || warn "warning: MAINTAINER is not set, so users have no contact"
     # A wrong key must not wait for the end of the build.
     [ -z "${SIGN_KEY-}" ] || gpg --list-secret-keys -- "$SIGN_KEY" >/dev/null

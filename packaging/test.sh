@@ -54,6 +54,8 @@ libraries() {
         sort -V | tail -n 1)
     dpkg-deb -f "$work/test/new.deb" Depends | grep -qF "libc6 (>= $glibc)," ||
         fail "the program needs glibc $glibc"
+    ARCHS=$(dpkg --print-architecture) DIST=$work/dist GLIBC_MAX=2.9 sh packaging/build.sh dist 2>&1 |
+        grep -F "needs glibc $glibc, not 2.9" >/dev/null || fail "a release may need any glibc"
 }
 
 lint() {

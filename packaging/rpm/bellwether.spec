@@ -28,7 +28,7 @@ cp -a %{stage}/. %{buildroot}
 
 %pre
 # The files of the package may belong to these users.
-systemd-sysusers - <<'END'
+systemd-sysusers --replace=/usr/lib/sysusers.d/bellwether.conf - <<'END'
 %(cat %{source}/packaging/systemd/sysusers.conf)
 END
 
@@ -36,7 +36,7 @@ END
 if [ $1 -eq 1 ] && [ ! -e /var/lib/bellwether/hard ]; then
     cat /usr/share/bellwether/defaults.conf >/etc/bellwether/defaults.conf
 fi
-if [ $1 -eq 1 ] && [ -d /run/systemd/system ]; then
+if [ $1 -eq 1 ]; then
     # The presets of the system decide whether the units are enabled.
     systemctl --no-reload preset %{launcher} %{agent} || :
 fi
@@ -58,6 +58,8 @@ if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
     # The agent first: the launcher then remembers how its jobs ended.
     systemctl --no-reload disable --now %{agent} || :
     systemctl --no-reload disable --now %{launcher} || :
+elif [ $1 -eq 0 ]; then
+    systemctl --no-reload disable %{agent} %{launcher} || :
 fi
 
 %postun
