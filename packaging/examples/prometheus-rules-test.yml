@@ -115,3 +115,15 @@ tests:
     alertname: BellwetherJobFileInvalid
     exp_alerts: [{exp_labels: {severity: warning, instance: a}, exp_annotations: {summary: "A job file on a has an error; see there: bellwether status"}}]
   - {eval_time: 12m, alertname: BellwetherJobFileInvalid}
+# The leader of one cluster does not hide that another one has none, or is down.
+- interval: 15s
+  input_series:
+  - {series: 'bellwether_leader{job="staging"}', values: '1x40'}
+  - {series: 'bellwether_leader{job="east"}', values: '0x40'}
+  - {series: 'bellwether_leader{job="west"}', values: '1x4 stale'}
+  alert_rule_test:
+  - eval_time: 9m
+    alertname: BellwetherNotScheduling
+    exp_alerts:
+    - {exp_labels: {severity: critical, job: east}, exp_annotations: {summary: "Nothing is being started: no leader, or what is due is not decided"}}
+    - {exp_labels: {severity: critical, job: west}, exp_annotations: {summary: "Nothing is being started: no leader, or what is due is not decided"}}
