@@ -26,6 +26,8 @@ pub struct MessageContext<'a> {
     pub failed: &'a BTreeSet<NodeId>,
     /// How many voters respond.
     pub quorum: Quorum,
+    /// Which attempt to deliver the message this is, from 1.
+    pub attempt: u32,
     /// The current time.
     pub now: Wall,
 }

@@ -114,7 +114,8 @@ fn deliver(
             let (program, input) = match &settings.mail_server {
                 Some(server) => {
                     let limit = ("max-time", Some(SECONDS_MAX.into()));
-                    curl(smtp::options(server, &mail, addresses).into_iter().chain([limit]))
+                    let options = smtp::options(server, &mail, addresses, message.context.attempt);
+                    curl(options.into_iter().chain([limit]))
                 }
                 None => (Program::of(&SENDMAIL), mail.to_message()),
             };

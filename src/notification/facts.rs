@@ -8,7 +8,7 @@ use std::time::Duration;
 use bellwether_api::{Cause, why_skipped};
 use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
-use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_base::time::{Mono, Now, Second, Wall};
 use bellwether_core::cron::{self, Zone};
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::SpecReader;
@@ -242,11 +242,11 @@ impl<'a> NotificationFacts<'a> {
                 format!("A run of {name}{on} was lost at {at}{rerun}{}.", self.reason())
             }
             NotificationKind::Missed => {
-                let because = match &*self.missed_because {
-                    "" => String::new(),
-                    because => format!(": {because}"),
-                };
-                format!("{name} missed {} at {at}{rerun}{because}.", runs(notification.count))
+                let because = &self.missed_because;
+                let colon = if because.is_empty() { "" } else { ": " };
+                let runs = runs(notification.count);
+                let at = self.missed_due().map_or(at, |due| self.clock.show_with_zone(due.wall()));
+                format!("{name} missed {runs} at {at}{rerun}{colon}{because}.")
             }
             NotificationKind::Late => format!("{name} is late: {}.", self.no_success()),
             NotificationKind::Long => format!("{name} runs{on} for {}{rerun}.", self.runs_for()),
@@ -400,6 +400,16 @@ impl<'a> NotificationFacts<'a> {
         };
         let is_whole = kept as u64 >= job.counts().error_count || job.due_times().any(precedes);
         if is_whole { "" } else { "at least " }
+    }
+
+    /// The last due time that a notification of missed runs is about, if the history has it.
+    fn missed_due(&self) -> Option<Second> {
+        if self.notification.run.is_some() {
+            return self.execution?.due;
+        }
+        let at = self.notification.since.second();
+        let (.., skip) = self.job?.skips().rfind(|(_, wall, _)| wall.second() == at)?;
+        Some(skip.until)
     }
 
     fn why_resolved(&self) -> &'static str {

@@ -190,6 +190,8 @@ impl NodeFacts {
             ("node_failure", label, format!("Node {name} {what} since {since}.{voters} {advice}."))
         } else if is_expected(state, node) {
             let time = spoken(between(notification.since, notification.at));
+            // Its session may be back a moment before its vote.
+            let voters = if context.failed.contains(&node) { "" } else { &voters };
             let text = format!("Node {name} works again, after {time}.{voters}");
             ("node_recovery", "reachable", text)
         } else {

@@ -19,7 +19,8 @@ pub(super) fn output_text(
         let part = format!("This is the last {} of {printed} bytes", shown.len());
         text += &format!("[{part}. All output: bellwether output {id}]\n\n");
     }
-    text += &visible(&String::from_utf8_lossy(shown));
+    // Unlike an excerpt, this keeps what a carriage return would overwrite.
+    text += &visible(&String::from_utf8_lossy(shown).replace("\r\n", "\n").replace('\r', "\n"));
     if !text.ends_with('\n') {
         text.push('\n');
     }

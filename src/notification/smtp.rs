@@ -15,10 +15,17 @@ use super::settings::MailServer;
 const TLS_PORT: u16 = 465;
 /// The methods that need only a password. Of all methods, curl would choose GSSAPI if the server
 /// offers it, and try no other.
-const LOGIN_OPTIONS: &str = "AUTH=PLAIN;AUTH=LOGIN;AUTH=CRAM-MD5";
+const PLAIN_LOGIN: &str = "AUTH=PLAIN;AUTH=LOGIN";
+/// For every second attempt. curl prefers CRAM-MD5, which many servers offer but cannot verify.
+const ANY_LOGIN: &str = "AUTH=PLAIN;AUTH=LOGIN;AUTH=CRAM-MD5";
 
 /// The options that send `mail` to the addresses in `to`.
-pub(super) fn options(server: &MailServer, mail: &NotificationMail, to: &str) -> Vec<CurlOption> {
+pub(super) fn options(
+    server: &MailServer,
+    mail: &NotificationMail,
+    to: &str,
+    attempt: u32,
+) -> Vec<CurlOption> {
     let MailServer { host, port, username, password, client_name, .. } = server;
     let scheme = if *port == TLS_PORT { "smtps" } else { "smtp" };
     let mut options = vec![
@@ -34,7 +41,8 @@ pub(super) fn options(server: &MailServer, mail: &NotificationMail, to: &str) ->
     options.extend(to.split(", ").map(|address| ("mail-rcpt", Some(address.to_owned()))));
     if !username.is_empty() {
         options.push(("user", Some(format!("{username}:{password}"))));
-        options.push(("login-options", Some(LOGIN_OPTIONS.into())));
+        let methods = if attempt.is_multiple_of(2) { ANY_LOGIN } else { PLAIN_LOGIN };
+        options.push(("login-options", Some(methods.into())));
     }
     let headers = mail.headers().map(|header| header.replace('\n', "\r\n"));
     options.extend(headers.map(|header| ("header", Some(header))));

@@ -145,6 +145,7 @@ impl World {
 
     fn context(&self) -> MessageContext<'_> {
         MessageContext {
+            attempt: 1,
             state: &self.state,
             scheduler: &self.scheduler,
             zones: &self.zones,
@@ -384,10 +385,11 @@ fn missed_due_times_have_a_reason() {
         reason: SkipReason::NoNode,
         parent: None,
     };
-    world.apply("05:00", Record::Skip(skip));
+    world.apply("05:01", Record::Skip(skip));
     let missed =
-        Notification { count: 2, ..notification(job, NotificationKind::Missed, "05:00", None) };
+        Notification { count: 2, ..notification(job, NotificationKind::Missed, "05:01", None) };
     let mail = world.mail(&[missed], 0);
+    assert!(mail.contains("invoices missed 2 runs at 05:00"), "{mail}");
     assert!(
         mail.contains("Subject: [missed] invoices: 2 runs, no registered node may run it\n"),
         "{mail}"
@@ -1053,6 +1055,7 @@ fn a_mail_about_output_has_all_that_is_kept_and_says_what_is_missing() {
     for (end, output, is_kept, subject, start) in [
         (Succeeded, "hello", true, "backup on db1", "hello\n"),
         (Failed, &lines, true, "backup on db1: exit 1", &lines),
+        (Succeeded, "ERROR\rok\r\n", true, "backup on db1", "ERROR\nok\n"),
         (Succeeded, "hello", false, "backup on db1", "[This is the last 0 of 5 bytes. All output"),
         (Succeeded, &escapes, true, "backup on db1", "[This is the last 10240 of 16384 bytes."),
     ] {

@@ -493,6 +493,7 @@ pub(super) fn notification_context<'a>(
     health: &'a ClusterHealth,
 ) -> MessageContext<'a> {
     MessageContext {
+        attempt: 1,
         state: view.state(),
         scheduler: view.scheduler,
         zones: &*view.local.zones,
@@ -516,7 +517,7 @@ fn deliver(
     };
     let (notifications, dropped) = message.content(cx.replica.state());
     let delivery = notification::compose(
-        &notification_context(cx.view(), health),
+        &MessageContext { attempt: message.attempt, ..notification_context(cx.view(), health) },
         &message.recipient,
         &notifications,
         dropped,

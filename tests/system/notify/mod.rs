@@ -48,6 +48,11 @@ fn serve_with(answers: &'static [&'static str]) -> (SocketAddr, Receiver<Request
 /// Starts a mail server, and passes on what clients send in each connection. It rejects addresses
 /// with the word `gone`, and defers those with `grey` that are not the first.
 fn serve_mail() -> (SocketAddr, Receiver<String>) {
+    serve_mail_with("250 AUTH GSSAPI NTLM CRAM-MD5 PLAIN")
+}
+
+/// The same with this `offer` of methods to log in, of which only the last one works.
+fn serve_mail_with(offer: &'static str) -> (SocketAddr, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
     let (sender, mails) = channel();
@@ -63,8 +68,8 @@ fn serve_mail() -> (SocketAddr, Receiver<String>) {
                     "." if in_data => "250 taken",
                     _ if in_data => continue,
                     "DATA" => "354 go on",
-                    "EHLO" => "250 AUTH GSSAPI NTLM PLAIN",
-                    "AUTH" if line != "AUTH PLAIN" => "535 not this way",
+                    "EHLO" => offer,
+                    "AUTH" if !offer.ends_with(&line[4..]) => "535 not this way",
                     "RCPT" if line.contains("gone") => "550 no such user",
                     "RCPT" if line.contains("grey") && said.matches("RCPT").count() > 1 => {
                         "450 later"
@@ -147,7 +152,7 @@ fn each_script_sends_what_its_service_wants() {
             "/key",
             &summary,
             vec![
-                ("POST /key/backup-1/fail?create=1 ", text),
+                ("POST /key/backup-1-1216868416/fail?create=1 ", text),
                 ("POST /key/b?create=1 ", "b works again."),
             ],
         ),
@@ -155,7 +160,7 @@ fn each_script_sends_what_its_service_wants() {
             "healthchecks",
             "/key",
             &notice("test", "отчёт", text),
-            vec![("POST /key/-d0-be-d1-82-d1-87-d1-91-d1-82/log?create=1 ", text)],
+            vec![("POST /key/-d0-be-d1-82-d1-87-d1-91-d1-82-1140219259/log?create=1 ", text)],
         ),
         ("healthchecks", "/k", &notice("output", "a", text), vec![("POST /k/a/log?", text)]),
         ("healthchecks", "/k", &notice("resolved", "a", text), vec![("POST /k/a/log?", text)]),
@@ -188,8 +193,70 @@ fn each_script_fails_if_its_service_does_not_take_the_notice() {
             let output = output_of(script, &config, &notice("failure", "backup", "x"));
             let said = String::from_utf8_lossy(&output.stderr);
             assert!(!output.status.success() && said.contains(reason), "{script}: {output:?}");
-            assert_eq!(output.stdout, body.as_bytes(), "{script}");
+            if script == "healthchecks" {
+                assert!(said.trim_end().ends_with(body), "{said}");
+            } else {
+                assert_eq!(output.stdout, body.as_bytes(), "{script}");
+            }
         }
+    }
+}
+
+#[test]
+fn a_refused_check_holds_up_no_other() {
+    const GONE: &str = "404 Not Found\r\n\r\nnot found";
+    let summary = json!({"jobs": [notice("success", "a", "x"), notice("failure", "b", "x")]});
+    for (answers, is_done) in
+        [(&[GONE][..], true), (&[GONE, GONE], false), (&[GONE, "503 No"], false)]
+    {
+        let (address, requests) = serve_with(answers);
+        let output = output_of("healthchecks", &format!("url = \"http://{address}\"\n"), &summary);
+        assert_eq!(output.status.success(), is_done, "{output:?}");
+        assert!(output.stderr.starts_with(b"not delivered: a: error: 404: not found\n"));
+        for wanted in ["POST /a?", "POST /b/fail?"] {
+            assert!(requests.recv_timeout(DEADLINE).expect("a request").0.starts_with(wanted));
+        }
+    }
+}
+
+#[test]
+fn jobs_with_similar_names_have_their_own_checks() {
+    let long = "я".repeat(17);
+    let names = ["db.backup", "db-backup", "DB-backup", &format!("{long}1"), &format!("{long}2")];
+    let summary = json!({"jobs": names.map(|name| notice("success", name, "x"))});
+    for (plain, wanted) in [(false, 5), (true, 2)] {
+        let (address, requests) = serve();
+        let config = format!("url = \"http://{address}\"\nplain-slugs = \"{plain}\"\n");
+        run_script("healthchecks", &config, &summary);
+        let mut slugs = std::collections::BTreeSet::new();
+        for _ in names {
+            let (head, _) = requests.recv_timeout(DEADLINE).expect("a request");
+            slugs.extend(head.split(['/', '?']).nth(1).map(str::to_owned));
+        }
+        assert_eq!(slugs.len(), wanted, "{slugs:?}");
+        assert!(slugs.contains("db-backup") && slugs.iter().all(|slug| slug.len() <= 100));
+    }
+}
+
+#[test]
+fn a_mail_server_with_only_cram_md5_gets_the_mail() {
+    let (address, mails) = serve_mail_with("250 AUTH CRAM-MD5");
+    let config = format!("url = smtp://{address}\nuser = a:b\nmail-rcpt = \"ann@a.example\"\n");
+    run_script("mail", &config, &notice("failure", "a", "x"));
+    let password = tempfile::NamedTempFile::new().expect("a file");
+    fs::write(&password, "secret\n").expect("a password");
+    let agent = Agent::builder()
+        .flag("--mail-host", "127.0.0.1")
+        .flag("--mail-port", &address.port().to_string())
+        .flag("--mail-username", "ann")
+        .flag("--mail-password-file", &password.path().display().to_string())
+        .flag("--notify-mail", "ann@a.example")
+        .start();
+    let job = json!({"name": "a", "schedule": "@manually", "command": "false"});
+    agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
+    for is_sent in [false, true, false, true] {
+        let said = mails.recv_timeout(DEADLINE).expect("a connection");
+        assert_eq!(said.contains("\nSubject: "), is_sent, "{said}");
     }
 }
 
@@ -234,7 +301,7 @@ fn with_a_key_a_check_expects_the_next_success_when_the_job_is_due() {
         ("recovery", json!("2001-01-01T00:00:00+00:00"), Some(60..=60)),
         ("success", json!("2999-01-01T00:00:00Z"), Some(31_536_000..=31_536_000)),
     ] {
-        let mut notice = notice(event, "Backup", "x");
+        let mut notice = notice(event, "backup", "x");
         notice["next"] = next;
         notice["execution"]["duration_ms"] = 7_200_000.into();
         run_script("healthchecks", &config, &notice);
