@@ -7,6 +7,7 @@ use std::ops::Deref;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
+use bellwether_core::cron::would_repeat;
 use bellwether_core::job::fields::recipient::{Recipient, recipients};
 use bellwether_core::job::node_files::Source;
 use bellwether_core::job::{
@@ -360,8 +361,16 @@ fn defined_by(Source { node, path }: &Source, remedy: &str) -> ApiError {
     ApiError::new(ErrorCode::Conflict, detail)
 }
 
-pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, Times { mark, anchor }: Times) -> JobPut {
+pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut {
+    let Times { mark, mut anchor } = times;
     let spec = job.spec();
+    // With a new anchor, a change within the grace period of `@after` would run the job again.
+    let now = view.now.wall.second();
+    if let Some(stored) = view.state.job_named(&spec.name)
+        && would_repeat(&spec.schedule, &stored.timing.schedule, stored.anchor, now)
+    {
+        anchor = Some(stored.anchor);
+    }
     JobPut {
         name: spec.name.clone(),
         spec: job.canonical_for(view.state.schema()),

@@ -4,6 +4,7 @@
 //! [`World`] does the work of the node: it applies the records of changes and joins the pieces of
 //! streams.
 
+mod after;
 mod attention;
 mod audit;
 mod auth;

@@ -32,7 +32,9 @@ impl Schedule {
                 let passed = |at: Second| (at - anchor).max(0).unsigned_abs() / interval.get();
                 passed(until) - passed(after)
             }
-            ExpressionKind::At(at) => u64::from(after < *at && *at <= until),
+            ExpressionKind::At(_) | ExpressionKind::After(_) => {
+                u64::from(self.next_after(after, traits).is_some_and(|due| due <= until))
+            }
             ExpressionKind::Manually => 0,
         }
     }
@@ -43,7 +45,7 @@ impl Schedule {
         match &self.0 {
             ExpressionKind::Calendar(calendar) => calendar.resolve(name).per_day(),
             ExpressionKind::Every(interval) => (DAY / interval.get()).max(1),
-            ExpressionKind::At(_) => 1,
+            ExpressionKind::At(_) | ExpressionKind::After(_) => 1,
             ExpressionKind::Manually => 0,
         }
     }

@@ -27,6 +27,14 @@ impl fmt::Display for Schedule {
             ExpressionKind::Calendar(calendar) => write_calendar(calendar, f),
             ExpressionKind::Every(seconds) => write_every(seconds.get(), f),
             ExpressionKind::At(at) => write!(f, "@at {}", civil::format_utc(at.wall())),
+            ExpressionKind::After(after) => {
+                write!(
+                    f,
+                    "@after {} <PT{}S",
+                    civil::format_utc(after.at.wall()),
+                    after.grace_seconds
+                )
+            }
             ExpressionKind::Manually => f.write_str("@manually"),
         }
     }

@@ -44,6 +44,11 @@ pub fn in_words(expression: &Expression, zone: &Zone) -> String {
             interval(seconds.get())
         ),
         ExpressionKind::At(at) => format!("once, at {}", civil::format_in(*at, zone)),
+        ExpressionKind::After(after) => format!(
+            "once, at {} or within the next {}",
+            civil::format_in(after.at, zone),
+            interval(after.grace_seconds.unsigned_abs())
+        ),
         ExpressionKind::Manually => "never automatically, only by a manual run".to_owned(),
     }
 }
@@ -52,7 +57,10 @@ pub fn in_words(expression: &Expression, zone: &Zone) -> String {
 pub fn in_few_words(expression: &Expression) -> Option<String> {
     match &expression.schedule.0 {
         ExpressionKind::Calendar(calendar) => Some(calendar_sentence(calendar, None)),
-        ExpressionKind::Every(_) | ExpressionKind::At(_) | ExpressionKind::Manually => None,
+        ExpressionKind::Every(_)
+        | ExpressionKind::At(_)
+        | ExpressionKind::After(_)
+        | ExpressionKind::Manually => None,
     }
 }
 

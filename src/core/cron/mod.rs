@@ -7,6 +7,7 @@
 //! *Daylight Saving Time and other time changes*. The grammar is that of crontab(5), extended by
 //! seconds and Dkron's keywords.
 
+mod after;
 mod calendar;
 pub mod civil;
 mod count;
@@ -25,6 +26,7 @@ mod tests;
 mod words;
 mod zone;
 
+pub use after::is_after;
 pub use explain::{Explanation, explain, in_few_words, in_words};
 pub use field::FIELD_MAX_ITEMS;
 pub use parse::{SCHEDULE_MAX_BYTES, parse};
@@ -65,6 +67,8 @@ enum ExpressionKind {
     Every(NonZeroU64),
     /// `@at`: the only due time.
     At(Second),
+    /// `@after`: like `@at`, but also due if the job is stored a little later.
+    After(after::After),
     /// `@manually`: no due times.
     Manually,
 }
@@ -76,8 +80,8 @@ pub struct JobTraits<'a> {
     pub zone: &'a Zone,
     /// The job's name, which decides the values of `~` and `H`.
     pub name: &'a str,
-    /// The start of the `@every` intervals: the second in which the job was created, or in which
-    /// its schedule or zone was last changed.
+    /// The second in which the job was created, or in which its schedule or zone was last changed.
+    /// The intervals of `@every` start there, and `@after` is due only later.
     pub anchor: Second,
 }
 
@@ -99,13 +103,13 @@ impl Schedule {
         match &self.0 {
             ExpressionKind::Calendar(calendar) => calendar.wild_hours,
             ExpressionKind::Every(_) => true,
-            ExpressionKind::At(_) | ExpressionKind::Manually => false,
+            ExpressionKind::At(_) | ExpressionKind::After(_) | ExpressionKind::Manually => false,
         }
     }
 
-    /// Whether the schedule is `@at`, which has one due time.
+    /// Whether the schedule is `@at` or `@after`, which have one due time.
     pub fn is_once(&self) -> bool {
-        matches!(self.0, ExpressionKind::At(_))
+        matches!(self.0, ExpressionKind::At(_) | ExpressionKind::After(_))
     }
 
     /// Whether the due times depend on [`JobTraits::name`]. A preview without the job's name may
@@ -113,7 +117,10 @@ impl Schedule {
     pub fn is_spread(&self) -> bool {
         match &self.0 {
             ExpressionKind::Calendar(calendar) => !calendar.spreads().is_empty(),
-            ExpressionKind::Every(_) | ExpressionKind::At(_) | ExpressionKind::Manually => false,
+            ExpressionKind::Every(_)
+            | ExpressionKind::At(_)
+            | ExpressionKind::After(_)
+            | ExpressionKind::Manually => false,
         }
     }
 
@@ -121,5 +128,22 @@ impl Schedule {
     /// returns an equal schedule. [`Display`](std::fmt::Display) writes the same text.
     pub fn canonical(&self) -> String {
         self.to_string()
+    }
+}
+
+/// Whether the schedule `new` is `@after` a time for which a job was already due. That job has had
+/// the schedule `old` since `anchor`.
+pub fn would_repeat(new: &str, old: &str, anchor: Second, now: Second) -> bool {
+    if !is_after(new.as_bytes()) {
+        return false;
+    }
+    let kind = |text| parse(text).map(|expression| expression.schedule.0);
+    let Ok(ExpressionKind::After(new)) = kind(new) else { return false };
+    match kind(old) {
+        Ok(ExpressionKind::After(old)) => {
+            old.at == new.at && old.due(anchor).is_some_and(|due| due <= now)
+        }
+        Ok(ExpressionKind::At(at)) => at == new.at && anchor < at && at <= now,
+        Ok(_) | Err(_) => false,
     }
 }

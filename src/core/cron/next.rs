@@ -49,6 +49,7 @@ impl Schedule {
             }
             ExpressionKind::Every(interval) => next_multiple(after, *interval, traits.anchor)?,
             ExpressionKind::At(at) => at.0,
+            ExpressionKind::After(once) => once.due(traits.anchor)?.0,
             ExpressionKind::Manually => return None,
         };
         (next > after.0 && next <= LAST.0).then_some(Second(next))

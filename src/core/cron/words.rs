@@ -1,10 +1,12 @@
 //! Parses schedules that begin with `@`.
 
 use super::ExpressionKind;
+use super::after::{self, After};
 use super::civil::parse_rfc3339_strict;
 use super::duration::{self, DurationError};
 use super::field::{Token, parse_fields, split};
 use bellwether_base::text::{Diagnostic, escape_control, nearest};
+use bellwether_base::time::Second;
 use std::num::NonZeroU64;
 
 /// Keywords that are short for five fields.
@@ -20,7 +22,7 @@ const CALENDARS: [(&str, &str); 8] = [
 ];
 
 /// The other keywords.
-const OTHERS: [&str; 3] = ["@every", "@at", "@manually"];
+const OTHERS: [&str; 4] = ["@every", "@at", after::KEYWORD, "@manually"];
 
 /// Parses the keyword `word` with its arguments. Upper and lower case are equivalent.
 pub(super) fn parse_word(
@@ -31,6 +33,7 @@ pub(super) fn parse_word(
     let kind = match name.as_str() {
         "@every" => return every(word, arguments),
         "@at" => return at(word, arguments),
+        after::KEYWORD => return after(word, arguments),
         "@manually" => ExpressionKind::Manually,
         "@reboot" => {
             return Err(word.complaint(
@@ -83,12 +86,32 @@ fn every(word: Token<'_>, arguments: &[Token<'_>]) -> Result<ExpressionKind, Dia
 
 fn at(word: Token<'_>, arguments: &[Token<'_>]) -> Result<ExpressionKind, Diagnostic> {
     let time = only("@at", "a time such as 2026-01-02T03:04:05Z", word, arguments)?;
+    Ok(ExpressionKind::At(parse_time("@at", time)?))
+}
+
+fn after(word: Token<'_>, arguments: &[Token<'_>]) -> Result<ExpressionKind, Diagnostic> {
+    let [time, grace] = arguments else {
+        let example = "2026-01-02T03:04:05Z <PT2H";
+        return Err(word.complaint(format!("@after takes a time and a period, such as {example}")));
+    };
+    let at = parse_time(after::KEYWORD, *time)?;
+    let Some(grace_seconds) = after::parse_grace(grace.text) else {
+        let shown = escape_control(grace.text);
+        return Err(grace.complaint(format!(
+            "@after: \"{shown}\" is not a period of up to 1000 years; \
+             write one such as <PT2H or <P1D"
+        )));
+    };
+    Ok(ExpressionKind::After(After { at, grace_seconds }))
+}
+
+fn parse_time(name: &str, time: Token<'_>) -> Result<Second, Diagnostic> {
     match parse_rfc3339_strict(time.text) {
-        Some(wall) => Ok(ExpressionKind::At(wall.second())),
+        Some(wall) => Ok(wall.second()),
         None => {
             let shown = escape_control(time.text);
             Err(time.complaint(format!(
-                "@at: \"{shown}\" is not an RFC 3339 time; write one such as \
+                "{name}: \"{shown}\" is not an RFC 3339 time; write one such as \
                  2026-01-02T03:04:05Z or 2026-01-02T03:04:05+01:00"
             )))
         }

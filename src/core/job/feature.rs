@@ -78,6 +78,8 @@ pub enum Feature {
     SkipCodes,
     /// The key `params` of a job, and `parent` in `run_on`. A fire keeps its inputs.
     Inputs,
+    /// The schedule `@after`.
+    After,
 }
 
 impl Feature {
@@ -111,7 +113,8 @@ impl Feature {
             | Self::Units
             | Self::Spread
             | Self::SkipCodes
-            | Self::Inputs => 9,
+            | Self::Inputs
+            | Self::After => 9,
         }
     }
 

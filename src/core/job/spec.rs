@@ -214,7 +214,8 @@ job_fields! {
     /// stored when the job is created.
     timezone: String = String::new(), 256, EMPTY, example = r#""Europe/Paris""#;
     /// When the job is due, see bellwether-schedule(5).
-    schedule: String = String::new(), 1_024, EMPTY, example = r#""30 4 * * *""#;
+    schedule: String = String::new(), 1_024, EMPTY, example = r#""30 4 * * *""#,
+        schema = |json| if crate::cron::is_after(json) { Feature::After.schema() } else { 1 };
     /// The program to run with its arguments, or with `shell` a script for that shell.
     command: String = String::new(), 32_000, EMPTY, dkron = Some("command"),
         example = r#""/usr/local/bin/backup --all""#;

@@ -320,6 +320,9 @@ impl Scheduler {
             (_, Some(window)) => Some(whole_seconds(window)),
             (Catchup::Latest | Catchup::All, None) => {
                 let plan = self.jobs.get(&job.id)?.plan_of(job)?;
+                if let Some(end) = plan.schedule.grace_end() {
+                    return Some((end - due).max(0));
+                }
                 let following =
                     Timeline { starts: None, expires: None, ..timeline(plan, job) }.next_after(due);
                 let half = following.map_or(WINDOW_MAX, |following| (following - due) / 2);
@@ -476,7 +479,9 @@ pub struct Timeline<'a> {
 fn timeline<'a>(plan: &'a ParsedTiming, job: &'a Job) -> Timeline<'a> {
     let traits = JobTraits { zone: &plan.zone, name: &job.name, anchor: job.anchor };
     let JobTiming { starts, expires, .. } = *job.timing;
-    let shared = !plan.schedule.is_spread() && !plan.schedule.is_every();
+    let shared = !plan.schedule.is_spread()
+        && !plan.schedule.is_every()
+        && plan.schedule.grace_end().is_none();
     Timeline { schedule: &plan.schedule, traits, starts, expires, gap: shared.then_some(&plan.gap) }
 }
 

@@ -294,6 +294,9 @@ fn decisions_depend_on_the_policy_the_window_and_the_deadline() {
         (with(every, &|spec| spec.timezone = "Mars/Utopia".into()), 0, 95, ""),
         (latest("@manually"), 0, 95, ""),
         (latest("@at 2026-06-01T00:00:07Z"), 0, 9, "c7"),
+        (latest("@after 2026-06-01T00:00:07Z <P2D"), 0, 100_000, "c7"),
+        (latest("@after 2026-05-31T23:00:00Z <PT2H"), 0, 9, "c1"),
+        (latest("@after 2026-05-31T23:00:00Z <PT2M"), 0, 9, ""),
         // If no node may run the job, each claim becomes a skip.
         (
             with(every, &|spec| drop(spec.tags.insert("role".into(), "db".into()))),

@@ -55,6 +55,7 @@ pub(super) fn seconds_first(expression: &Expression) -> Option<String> {
         ExpressionKind::Calendar(_)
         | ExpressionKind::Every(_)
         | ExpressionKind::At(_)
+        | ExpressionKind::After(_)
         | ExpressionKind::Manually => None,
     }
 }
@@ -73,7 +74,7 @@ fn never(expression: &Expression, zone: &Zone, from: Second) -> Option<String> {
     // The job's name is unknown here, so this check uses all values that a spread can have.
     let next = match &expression.schedule.0 {
         ExpressionKind::Calendar(calendar) => calendar.widest().first_local(from.0).map(Second),
-        ExpressionKind::Every(_) | ExpressionKind::At(_) => {
+        ExpressionKind::Every(_) | ExpressionKind::At(_) | ExpressionKind::After(_) => {
             expression.schedule.next_after(from, &traits)
         }
         ExpressionKind::Manually => return None,
@@ -82,7 +83,9 @@ fn never(expression: &Expression, zone: &Zone, from: Second) -> Option<String> {
         return None;
     }
     Some(match &expression.schedule.0 {
-        ExpressionKind::At(_) => "it never fires: the time has passed".to_owned(),
+        ExpressionKind::At(_) | ExpressionKind::After(_) => {
+            "it never fires: the time has passed".to_owned()
+        }
         ExpressionKind::Calendar(_) => "it never fires: no day of any year matches".to_owned(),
         ExpressionKind::Every(_) | ExpressionKind::Manually => {
             "it never fires before the year 9999 ends".to_owned()

@@ -37,6 +37,18 @@ json_struct! {
     }
 }
 
+impl Kept {
+    /// The anchor of a restored job. An export of Dkron has none, but its counts tell that a job
+    /// with `@after` must not be due again.
+    pub fn anchor_of(&self, schedule: &str) -> Option<Second> {
+        let has_run = self.counts.success_count > 0 || self.counts.error_count > 0;
+        if self.anchor.is_none() && has_run && crate::cron::is_after(schedule.as_bytes()) {
+            return Some(Second(0));
+        }
+        self.anchor
+    }
+}
+
 /// Appends the line of a job in a backup, without the newline.
 ///
 /// # Panics

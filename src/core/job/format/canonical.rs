@@ -347,6 +347,7 @@ mod tests {
             (r#","sent":{"timezone":""}"#, 2),
             (r#","executor":"http""#, 3),
             (r#","disabled":true,"disabled_reason":"x""#, 6),
+            (r#","schedule":"@After 2030-01-01T00:00:00Z <P1D""#, 9),
             (r#","colour":"red""#, 2),
         ] {
             assert_eq!(schema(format!(r#"{{"name":"a"{more}}}"#).as_bytes()), wanted, "{more}");

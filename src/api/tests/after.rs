@@ -1,0 +1,41 @@
+//! Tests that a job with `@after` is due once, however it is stored.
+
+use super::why::{pass, world};
+
+#[test]
+fn no_change_within_the_grace_period_makes_a_job_due_again() {
+    let job = |schedule: &str, more: &str| {
+        format!(r#"{{"name":"a","command":"x","schedule":"@after 2026-06-01T{schedule}"{more}}}"#)
+    };
+    let first = job("11:00:00Z <PT2H", "");
+    for (before, after, is_due) in [
+        (None, first.clone(), true),
+        (None, job("11:00:00Z <PT1M", ""), false),
+        (Some(&first), job("11:00:00Z <PT3H", ""), false),
+        (Some(&first), job("11:00:00Z <PT2H", r#","timezone":"Etc/UTC""#), false),
+        (Some(&first), job("11:00:00Z <PT2H", r#","expires_at":"2027-01-01T00:00:00Z""#), false),
+        (Some(&first), job("11:01:00Z <PT2H", ""), true),
+        (Some(&job("11:00:00Z <PT1M", "")), first.clone(), true),
+    ] {
+        for request in
+            [format!("POST /v1/jobs\n\n{after}"), format!("POST /v1/restore\n\n[{after}]")]
+        {
+            check(before.map(String::as_str), &request, is_due);
+        }
+    }
+    let exported = job("11:00:00Z <PT2H", r#","success_count":1"#);
+    check(None, &format!("POST /v1/restore\n\n[{exported}]"), false);
+}
+
+#[track_caller]
+fn check(before: Option<&str>, request: &str, is_due: bool) {
+    let mut world = world();
+    world.zones.insert("Etc/UTC".into(), super::Zone::utc());
+    if let Some(job) = before {
+        world.body(&format!("POST /v1/jobs\n\n{job}"), 201);
+    }
+    pass(&mut world, 5);
+    world.body(request, if request.contains("restore") { 200 } else { 201 });
+    let times = world.body("GET /v1/jobs/a/next", 200).to_string();
+    assert_eq!(times.contains(":05:01"), is_due, "{request}: {times}");
+}
