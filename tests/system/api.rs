@@ -201,7 +201,10 @@ fn later_clients_find_all_their_routes() {
     assert_eq!(filtered.expect(200).json()[0]["name"], "tf");
     assert_eq!(client.get("/v1/isleader").expect(200).json(), "I am a leader");
     assert_eq!(client.get("/v1/busy").expect(200).json(), json!([]));
-    assert_eq!(client.get("/health").expect(200).json(), json!({ "status": "healthy" }));
+    assert_eq!(
+        client.get("/health").expect(200).json(),
+        json!({ "status": "healthy", "leader": true })
+    );
     client.delete("/v1/jobs/tf", "").expect(200);
 }
 

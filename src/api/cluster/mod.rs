@@ -160,9 +160,13 @@ pub(super) fn next_leader(view: &ApiView<'_>, to: Option<NodeId>) -> Response {
     Response::json(200, body.unwrap_or_else(|| b"{}".to_vec()))
 }
 
+fn leads(view: &ApiView<'_>) -> bool {
+    view.leader.is_some_and(|(id, _)| id == view.me)
+}
+
 pub(super) fn is_leader(call: &Call<'_>) -> Handled {
-    let leads = call.view.leader.is_some_and(|(id, _)| id == call.view.me);
-    let (status, words) = if leads { (200, "I am a leader") } else { (404, "I am a follower") };
+    let (status, words) =
+        if leads(call.view) { (200, "I am a leader") } else { (404, "I am a follower") };
     Ok(ApiAction::Now(Response::json(status, words.to_json())))
 }
 
@@ -176,9 +180,10 @@ pub(super) fn leave(call: &Call<'_>) -> Handled {
     Ok(ApiAction::Leave)
 }
 
-/// Reports only that the process responds.
-pub(super) fn health(_: &Call<'_>) -> Handled {
-    Ok(ApiAction::Now(Response::json(200, Health { status: "healthy".into() }.to_json())))
+/// Reports that the process responds.
+pub(super) fn health(call: &Call<'_>) -> Handled {
+    let health = Health { status: "healthy".into(), leader: leads(call.view) };
+    Ok(ApiAction::Now(Response::json(200, health.to_json())))
 }
 
 /// This route needs no authorisation, so only a caller with a role for all jobs sees names and
@@ -302,6 +307,7 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
     };
     let tzdata = if member.id == view.me { view.zones.version() } else { None };
     let invalid = view.leads.and_then(|leads| leads.invalid_files.get(&member.id));
+    let invalid = invalid.filter(|_| !view.scope.is_limited());
     types::Member {
         address: address.into(),
         delegate_current: view.state.schema(),

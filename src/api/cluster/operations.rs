@@ -31,6 +31,8 @@ use crate::{
     ApiAction, ApiView, Call, CallerOrigin, ChangeKey, Handled, OnApplied, conflict, runs,
 };
 
+const UNLIKE_DKRON: &str = "unlike in Dkron, a pause stops all schedules, and allows changes";
+
 /// How long a node must be unreachable before an operator may forget its runs or remove it. Until
 /// then it may reconnect at any moment.
 const GONE_AFTER: Duration = Duration::from_secs(10);
@@ -109,8 +111,16 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
     };
     let servers = call.view.state.servers();
     if servers.voters.contains(&member.id) || servers.wanted.contains(&member.id) {
-        let message = format!("{0} votes; first: bellwether voters remove {0}", member.name);
-        return Err(conflict(&message));
+        let name = &member.name;
+        let is_new = |other: &Member| {
+            other.id != member.id && other.server && other.state == MemberState::Registered
+        };
+        let remedy = if namesakes(call.view, name).any(is_new) {
+            format!("replace {name}")
+        } else {
+            "remove".into()
+        };
+        return Err(conflict(&format!("{name} votes; first: bellwether voters {remedy} {name}")));
     }
     // A node gets the store number of the one that takes over its name, after a longer silence.
     let is_successor = |other: &Member| other.id != member.id && other.store == member.store;
@@ -169,8 +179,11 @@ pub(crate) fn pause(call: &Call<'_>) -> Handled {
     let wanted = terms(&note, until);
     let stays = |run| state.queue_of(run).is_some_and(|queue| queue != Queue::Offset);
     let queued = state.open_runs().filter(|&(run, _)| stays(run)).count();
-    let warnings =
-        |first: Option<String>| JsonStr::all(first.into_iter().chain(about_queued(queued, None)));
+    // Clients of Dkron send no body.
+    let unlike_dkron = || call.body().is_empty().then(|| UNLIKE_DKRON.to_owned());
+    let warnings = |first: Option<String>| {
+        JsonStr::all(first.into_iter().chain(about_queued(queued, None)).chain(unlike_dkron()))
+    };
     if let Some(current) = current
         && (current == wanted || current.prevail(call, wanted))
     {

@@ -1,4 +1,4 @@
-//! Counts how runs have ended, by the minute of their start.
+//! Counts how runs have ended, by the minute of their start and by the day of their end.
 //!
 //! Runs are counted when their end is applied, because the histories of busy jobs reach back only a
 //! few hours. Those that had ended when the node started are counted from the histories, when a
@@ -11,15 +11,19 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{
-    EndedRun, Execution, Job, JobCursor, RunState, Skip, SkippedTimes, State,
+    EndedRun, Execution, FinalState, Job, JobCursor, RunState, Skip, SkippedTimes, State,
 };
 
 use crate::ApiView;
 use crate::runs::history::newest_first;
 use crate::runs::render::HistoryEntry;
+use crate::types::DayStats;
 
 /// How long the counts are kept, in minutes.
 const KEPT_MINUTES: i64 = 7 * 24 * 60;
+/// How long the counts by day are kept.
+pub(crate) const KEPT_DAYS: i64 = 365;
+const DAY: i64 = 86_400;
 
 /// With more due times in a day, a job is frequent.
 const RARE_MAX: u64 = 24;
@@ -54,6 +58,8 @@ pub(crate) struct EndedRuns {
     /// By the minute of the start, counted from 1970: those of other jobs, and those of frequent
     /// ones.
     minutes: BTreeMap<i64, [OutcomeCounts; 2]>,
+    /// By the day of the end in UTC, counted from 1970.
+    days: BTreeMap<i64, DayStats>,
     /// The newest record before this node began to count, and the time. Runs that had ended by then
     /// are read from the histories.
     since: Option<(Index, Wall)>,
@@ -63,7 +69,12 @@ pub(crate) struct EndedRuns {
 
 impl Default for EndedRuns {
     fn default() -> Self {
-        Self { minutes: BTreeMap::new(), since: None, cursor: JobCursor::START }
+        Self {
+            minutes: BTreeMap::new(),
+            days: BTreeMap::new(),
+            since: None,
+            cursor: JobCursor::START,
+        }
     }
 }
 
@@ -114,6 +125,16 @@ impl EndedRuns {
         sums
     }
 
+    /// The last `count` days up to that of `now`, oldest first.
+    pub(crate) fn last_days(&self, now: Wall, count: i64) -> Vec<DayStats> {
+        let today = day_of(now);
+        let stats = |day| DayStats {
+            date: Second(day * DAY).wall(),
+            ..self.days.get(&day).cloned().unwrap_or_default()
+        };
+        (today + 1 - count..=today).map(stats).collect()
+    }
+
     /// Reads the next histories. Returns whether all are read.
     pub(crate) fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
         let state = view.state;
@@ -128,13 +149,19 @@ impl EndedRuns {
     /// The runs in the history of `job`.
     pub(crate) fn of_job(state: &State, job: &Job, budget: &mut Budget) -> Self {
         let mut own = Self::default();
-        own.add_job(state, job, budget);
+        own.count_history(state, job, state.applied(), budget);
         own
     }
 
-    /// Adds the runs in the history of `job`.
-    pub(crate) fn add_job(&mut self, state: &State, job: &Job, budget: &mut Budget) {
-        self.count_history(state, job, state.applied(), budget);
+    /// Reads the next histories of jobs in the caller's scope. Returns whether all are read.
+    pub(crate) fn step_in_scope(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
+        while !budget.is_spent() {
+            let Some(job) = self.cursor.next_with_runs(view.state) else { break };
+            if view.scope.contains_within(job, budget) {
+                self.count_history(view.state, job, view.state.applied(), budget);
+            }
+        }
+        self.is_read()
     }
 
     /// Counts the runs that had ended with the record `until`.
@@ -161,6 +188,14 @@ impl EndedRuns {
         let counts = self.counts_at(state, ending.started, is_frequent);
         add(&mut counts[usize::from(ending.end.kind())], 1);
         add(&mut counts[RETRIED], is_retried.into());
+
+        let today = day_of(state.newest_wall());
+        while self.days.first_key_value().is_some_and(|(&first, _)| first < today - KEPT_DAYS) {
+            self.days.pop_first();
+        }
+        let day = self.days.entry(day_of(ending.finished).min(today)).or_default();
+        day.success_count += u64::from(ending.end == FinalState::Succeeded);
+        day.failed_count += u64::from(ending.is_error() && !is_retried);
     }
 
     fn count_skip(&mut self, state: &State, skip: &Skip, at: Wall, is_frequent: bool) {
@@ -177,6 +212,10 @@ impl EndedRuns {
         // The clock of a node may be wrong.
         &mut self.minutes.entry(minute(at).min(now)).or_default()[usize::from(is_frequent)]
     }
+}
+
+fn day_of(at: Wall) -> i64 {
+    at.second().0.div_euclid(DAY)
 }
 
 fn add(sum: &mut u32, count: u32) {

@@ -27,6 +27,8 @@ use order::Order;
 pub(super) enum Need {
     /// The jobs of a list.
     List(ListQuery),
+    /// The numbers of ended runs.
+    EndedRuns,
     /// The numbers of runs and due times in these steps.
     Timeline(Steps),
     /// The number of jobs that are due in this second.
@@ -72,6 +74,7 @@ impl Overview {
             // Due times are known only when all schedules are read.
             _ if view.scheduler.is_behind() => false,
             Need::List(query) => self.lists.fill(view, query, budget),
+            Need::EndedRuns => self.ended.step(view, budget),
             Need::Timeline(steps) => {
                 self.ended.step(view, budget) && self.due.fill(view, steps, budget)
             }

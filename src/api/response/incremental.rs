@@ -63,7 +63,7 @@ impl IncrementalRead {
     pub fn queue(&self) -> usize {
         match self.need {
             Some(Need::List(_)) => 0,
-            Some(Need::Timeline(_)) => 1,
+            Some(Need::Timeline(_) | Need::EndedRuns) => 1,
             Some(Need::Second(_)) => 2,
             Some(Need::Metadata) => 3,
             None => 4,

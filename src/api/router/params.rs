@@ -199,6 +199,7 @@ pub(crate) const FREQUENT: Param = word(
 );
 pub(crate) const WITHOUT_NEXT: Param =
     flag("without-next", "Leave next null, which saves sorting all jobs at the first request");
+pub(crate) const DAYS: Param = number("days", "How many days to show; 30 by default, at most 365");
 pub(crate) const STEP: Param = text("step", "The length of a step, such as 15m, the default");
 
 pub(crate) const OUTPUT_MAX: Param =

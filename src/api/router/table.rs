@@ -13,7 +13,7 @@ use super::idempotency::RoutedPath;
 use super::openapi;
 use super::params::{
     ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER,
-    COUNT, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
+    COUNT, DAYS, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
     ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
     JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MASKED,
     MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX,
@@ -30,11 +30,11 @@ use crate::cluster::{audit, operations, voters};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::{edit, notify, preview, silence, trigger, versions, why};
 use crate::runs::{all_jobs, leftovers, output, rerun};
-use crate::status::{lanes, locks, metadata, summary, suspensions, timeline};
+use crate::status::{lanes, locks, metadata, stats, summary, suspensions, timeline};
 use crate::types::{
     AllowedMethods, AttentionItem, AuditItem, DeletedJob, DueTimeOutcome, Explanation, Health,
     HeldLock, Identity, JobVersion, JsonStr, Lanes, LeftoverList, MetadataSummary, NodeStatus,
-    NotifyResult, PauseState, RerunPreview, RestoredJob, Summary, Suspension, Timeline,
+    NotifyResult, PauseState, RerunPreview, RestoredJob, Stats, Summary, Suspension, Timeline,
     UpcomingJob, VoterList,
 };
 use crate::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
@@ -234,8 +234,11 @@ fn overview_routes() -> Vec<Route> {
     let counts = json::<MetadataSummary>("the values of each key, with their numbers of jobs");
     vec![
         reads("/v1/timeline/lanes", spans, lanes::show)
-            .does("Show the runs and due times of each job, jobs with problems first", Filtered)
+            .does("Show the runs and due times of each job, jobs with failures first", Filtered)
             .takes(&[START, END, FROM, REACHES, LOCAL_ZONE, JOB, OF_USER]),
+        reads("/v1/stats", json::<Stats>("the numbers of runs by day"), stats::show)
+            .does("Count the successes and failures of each day", Filtered)
+            .takes(&[DAYS, OF_USER]),
         reads("/v1/metadata", counts, metadata::show)
             .does("Count the jobs and the failing jobs by set and by metadata", Filtered)
             .takes(&[OF_USER]),

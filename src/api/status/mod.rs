@@ -1,5 +1,6 @@
 //! The routes about all jobs at once: the `summary`, the `timeline` and its `lanes` for a
-//! `period`, the jobs that need `attention`, and their `metadata`, `locks` and `suspensions`.
+//! `period`, the `stats` by day, the jobs that need `attention`, and their `metadata`, `locks` and
+//! `suspensions`.
 
 pub(super) mod attention;
 mod blocked;
@@ -8,6 +9,7 @@ pub(super) mod locks;
 pub(super) mod metadata;
 pub(super) mod period;
 mod problems;
+pub(super) mod stats;
 pub(super) mod summary;
 pub(super) mod suspensions;
 pub(super) mod timeline;

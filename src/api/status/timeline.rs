@@ -6,7 +6,7 @@ use bellwether_core::cron::duration;
 use bellwether_core::cron::moment::Direction;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{FinalState, JobCursor};
+use bellwether_core::store::FinalState;
 
 use super::attention::JobAlerts;
 use crate::index::due_counter::{DueCounter, TooMuchWork, add};
@@ -62,16 +62,9 @@ fn of_scope(call: &Call<'_>, steps: Steps, frequent: Option<bool>) -> Handled {
     let responder = Responder::of(call);
     let mut due = DueCounts::new(call.view, &steps);
     let mut ended = EndedRuns::default();
-    let mut cursor = JobCursor::START;
     Ok(incremental::start(call.view, move |view, budget| {
-        while !budget.is_spent() {
-            let Some(job) = cursor.next_with_runs(view.state) else { break };
-            if view.scope.contains_within(job, budget) {
-                ended.add_job(view.state, job, budget);
-            }
-        }
         // Due times are known only when all schedules are read.
-        if !cursor.is_done() || view.scheduler.is_behind() {
+        if !ended.step_in_scope(view, budget) || view.scheduler.is_behind() {
             return Err(Pending::Turn);
         }
         match due.step(view, budget) {

@@ -188,6 +188,7 @@ fn each_route_serves_the_jobs_in_the_scope() {
         ("GET /v1/summary", "200 | ~ \"jobs\":1, | ~ \"open_runs\":1,"),
     ]);
     as_scoped(planted(), Role::Read, named("hidden")).talk(&[
+        ("GET /v1/stats?days=1", "200 | ~ \"failed_count\":1}"),
         ("GET /v1/timeline", "200 | ~ \"failed\":1 | ~ \"due\":1 | ! lost"),
         ("GET /v1/attention", "200 | X-Total-Count: 1"),
     ]);
@@ -465,7 +466,7 @@ fn a_new_account_with_the_old_name_is_a_stranger_to_the_old_jobs() {
 fn each_list_of_several_jobs_selects_by_user_within_the_scope() {
     let takes_user = |route: &&Route| route.query.iter().any(|param| param.key == "user");
     let paths: Vec<&str> = table::ROUTES.iter().filter(takes_user).map(|it| it.path).collect();
-    assert_eq!(paths.len(), 12, "{paths:?}");
+    assert_eq!(paths.len(), 13, "{paths:?}");
     let mut world = planted();
     let mut body = |scope: &Scope, text: String| {
         world.peer.scope = scope.clone();

@@ -126,6 +126,7 @@ fn a_due_time_whose_retry_has_succeeded_is_a_success_in_every_view() {
         ("GET /v1/jobs/a/outcomes", r#"200 | X-Total-Count: 1 | ~ "attempt":3,"nodes":1"#),
         ("GET /v1/jobs/a", r#"200 | ~ "recent":"s","failures_in_a_row":0"#),
         ("GET /v1/timeline/lanes", r#"200 | ~ "superseded":true | ! "problem""#),
+        ("GET /v1/stats?days=1", r#"200 | ~ "success_count":1,"failed_count":0"#),
         ("GET /v1/timeline", r#"200 | ~ "succeeded":1,"failed":2,"retried":2"#),
     ]);
 }

@@ -104,6 +104,29 @@ fn a_timeline_counts_what_has_ended_and_what_is_due() {
     }
 }
 
+#[test]
+fn the_stats_of_dkron_count_the_runs_of_each_day() {
+    let mut world = world();
+    world.body("PATCH /v1/jobs/hand\n\n{\"keep\":1}", 201);
+    for (days, end) in [(0, FinalState::Failed), (0, FinalState::Lost), (9, FinalState::Succeeded)]
+    {
+        world.now.wall = world.now.wall.second().plus(days * 86_400).wall();
+        world.body("POST /v1/jobs/hand", 200);
+        world.end(world.state.applied().0, 1, end, b"");
+    }
+    for (query, days) in [("", 30), ("?days=0", 30), ("?days=10", 10), ("?days=999", 365)] {
+        let body = world.body(&format!("GET /v1/stats{query}"), 200);
+        assert_eq!(body["stats"].as_array().unwrap().len(), days, "{query}");
+        for (day, successes, failures) in [(1, 0, 2), (2, 0, 0), (10, 1, 0)] {
+            let wanted = serde_json::json!({
+                "date": format!("2026-06-{day:02}T00:00:00Z"),
+                "success_count": successes, "failed_count": failures,
+            });
+            assert_eq!(body["stats"][days + day - 11], wanted, "{query}");
+        }
+    }
+}
+
 /// Jobs that run every minute would hide those that run at night.
 #[test]
 fn jobs_that_run_more_often_than_hourly_can_be_counted_apart() {

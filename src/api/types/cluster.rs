@@ -70,6 +70,8 @@ json_struct! {
 
     /// The response of `/health`.
     pub struct Health {
+        /// Whether this node is the leader.
+        pub leader: bool,
         /// The agent runs.
         pub status: JsonStr<'static>,
     }

@@ -40,8 +40,8 @@ pub use outcomes::{
 pub use reruns::{Backfill, PastDueTime, RerunPreview};
 pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};
 pub use status::{
-    AttentionItem, BlockedJob, DueSpan, Lane, Lanes, MetadataKey, MetadataSummary, MetadataValue,
-    NextJob, RunSpan, Summary, Timeline, TimelineStep, UpcomingJob,
+    AttentionItem, BlockedJob, DayStats, DueSpan, Lane, Lanes, MetadataKey, MetadataSummary,
+    MetadataValue, NextJob, RunSpan, Stats, Summary, Timeline, TimelineStep, UpcomingJob,
 };
 
 pub use bellwether_core::json::string::JsonStr;

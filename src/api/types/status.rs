@@ -133,6 +133,26 @@ json_struct! {
         pub steps: Vec<TimelineStep>,
     }
 
+    /// The numbers of runs by day.
+    pub struct Stats {
+        /// The days, oldest first.
+        pub stats: Vec<DayStats>,
+        /// Since when all runs are counted. Of earlier ones, only those in the histories count.
+        #[serde(with = "rfc3339")]
+        pub complete_since: Option<Wall>,
+    }
+
+    /// The runs that have ended on one day.
+    pub struct DayStats {
+        /// The beginning of the day in UTC.
+        #[serde(with = "rfc3339")]
+        pub date: Wall,
+        /// Runs that succeeded.
+        pub success_count: u64,
+        /// Runs that count as errors of their job.
+        pub failed_count: u64,
+    }
+
     /// One step of a [`Timeline`].
     pub struct TimelineStep {
         /// The beginning of the step.

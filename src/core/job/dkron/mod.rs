@@ -12,8 +12,8 @@ use serde_json::{Map, Value};
 use bellwether_base::text::{from_base64, quoted};
 
 use super::error::DefinitionError;
-use super::fields::limits::TOTAL_MEMORY;
-use super::fields::value::Texts;
+use super::fields::limits::{Limits, TOTAL_MEMORY};
+use super::fields::value::{Texts, read};
 use super::spec::SPEC_MAX_BYTES;
 use crate::json::kind;
 
@@ -151,10 +151,14 @@ pub(super) fn payload(key: &str, value: &Value) -> Result<Value, DefinitionError
 }
 
 /// Converts Dkron's `mem_limit`, such as `1GB`, to the limits of a run. `0` means no limit.
-pub(super) fn memory_limit(value: &Value) -> Value {
+pub(super) fn memory_limit(key: &str, value: &Value) -> Result<Value, DefinitionError> {
     let is_none = value == 0 || value == "0" || value == "";
     let memory = if is_none { Value::Null } else { value.clone() };
-    Map::from_iter([(TOTAL_MEMORY.to_owned(), memory)]).into()
+    let limits = Map::from_iter([(TOTAL_MEMORY.to_owned(), memory)]).into();
+    // An error must name Dkron's key, and not a part of it.
+    read(&mut Limits::default(), key, &limits, &())
+        .map_err(|error| DefinitionError::new(key, error.detail))?;
+    Ok(limits)
 }
 
 /// Whether `timezone` leaves the choice of the time zone to the agent.

@@ -198,7 +198,8 @@ fn is_read_in_config(field: &JobField, text: &str, spec: &Spec) -> bool {
             .is_ok_and(|env| is_read_as(field, &env, spec)),
         "limits" => {
             let mut other = Spec { limits: Limits::default(), ..spec.clone() };
-            (field.read)(&mut other, "", &memory_limit(&text)).is_ok()
+            memory_limit("", &text)
+                .is_ok_and(|limits| (field.read)(&mut other, "", &limits).is_ok())
                 && other.limits.mem_limit() == spec.limits.mem_limit()
         }
         "payload" => payload("", &text).is_ok_and(|text| is_read_as(field, &text, spec)),

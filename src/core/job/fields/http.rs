@@ -19,6 +19,11 @@ use crate::job::spec::reader::SpecReader;
 
 pub use bellwether_base::exec::CURL;
 
+/// The exit code of curl for a body that it cannot decode.
+const BAD_ENCODING: i32 = 61;
+const UNKNOWN_ENCODING: &str = "the response has an unknown Content-Encoding; with the header \
+                                \"Accept-Encoding: identity\", it is taken as it is";
+
 /// Most bytes of options for curl.
 pub const OPTIONS_MAX_BYTES: usize = 64 * 1024;
 /// How long a request may take if the job has no `timeout`, in seconds. Dkron has the same limit.
@@ -298,6 +303,9 @@ fn split_verdict(output: &[u8]) -> (&[u8], Option<bool>) {
 /// bytes of that output to show. The status is shown only if it matters.
 pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
     let (output, matches) = split_verdict(output);
+    // The server has done the work, and Go would pass such a body on.
+    let needs_body = !get(spec, "expectBody").is_empty();
+    let code = if !needs_body && has_unknown_encoding(code, output) { 0 } else { code };
     let verdict = match code {
         0 if unexpected_status(spec, output).is_some() => Some(UNEXPECTED),
         0 => match matches.or_else(|| end_matches(spec, output)) {
@@ -313,6 +321,12 @@ pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
     }
 }
 
+/// Whether curl has given up the body because of its `Content-Encoding`, and not for damage.
+fn has_unknown_encoding(code: i32, output: &[u8]) -> bool {
+    code == BAD_ENCODING
+        && String::from_utf8_lossy(output).contains("curl: (61) Unrecognized content encoding")
+}
+
 /// Whether curl has printed the status of the response, which it does at the end.
 pub fn has_status(output: &[u8]) -> bool {
     status(output).is_some()
@@ -326,6 +340,9 @@ pub fn is_request(stored: &[u8]) -> bool {
 /// Why a request failed whose run exited with `code`, as a clause. `stored` is the canonical form
 /// of the definition that ran. Without it, returns `None` unless `output` is that of curl.
 pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String> {
+    if has_unknown_encoding(code, output) {
+        return Some(UNKNOWN_ENCODING.to_owned());
+    }
     if code != UNEXPECTED {
         let is_unsearched = code == NOT_SEARCHED && has_status(output);
         let output = String::from_utf8_lossy(output);
@@ -411,6 +428,7 @@ mod tests {
         "max-time = \"30\"",
         "write-out = \"\\nHTTP status %{http_code}\\n\"",
     ];
+    const ENCODED: &str = "curl: (61) Unrecognized content encoding type.";
     const GZIP: [&str; 2] = ["compressed", "header = \"Accept-Encoding: gzip\""];
     const FOLLOWS: &str = "location|max-redirs = \"10\"";
     const UNWANTED: &str = "header = \"Content-Type:\"|header = \"Expect:\"";
@@ -576,6 +594,10 @@ mod tests {
             (&[("expectBody", "x")], 0, &format!("{good}{BODY_MATCHES}"), "ok", Ok(())),
             (&[("expectBody", "ok")], 0, &format!("{good}{BODY_DIFFERS}"), good, Err(other_body)),
             (&[("debug", "yes")], 0, good, good, Ok(())),
+            (&[], 61, &format!("{ENCODED}\nHTTP status 200\n"), ENCODED, Ok(())),
+            (&[], 61, &format!("{ENCODED}\nHTTP status 500\n"), "", Err(not(500, "200-299"))),
+            (&[("expectBody", "x")], 61, ENCODED, "", Err(UNKNOWN_ENCODING.into())),
+            (&[], 61, "curl: (61) damaged", "", Err("curl: (61) damaged".into())),
             // The body can't say another status than curl.
             (&[], 0, "\nHTTP status 200\n\nHTTP status 404\n", "", Err(not(404, "200-299"))),
             (&[], 0, "ok", "ok", Err("the response was not as expected".into())),

@@ -154,6 +154,7 @@ const UNITS: [(&str, u64); 6] = [
 fn parse_size(text: &str) -> Option<u64> {
     let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
     let unit = unit.trim_start();
+    let unit = if unit.eq_ignore_ascii_case("bytes") { "B" } else { unit };
     let is_unit = |(name, _): &&(&str, u64)| {
         let short = name.trim_end_matches('B');
         let forms = [name, short, &name[..1], &name.replace('i', "")];

@@ -376,7 +376,7 @@ fn read_field(
         "env" => Cow::Owned(variables(&key, value, [&base.env, &spec.env], warnings)?),
         "payload" => Cow::Owned(payload(&key, value)?),
         // Dkron has only one of the limits.
-        "limits" => Cow::Owned(memory_limit(value)),
+        "limits" => Cow::Owned(memory_limit(&key, value)?),
         _ => Cow::Borrowed(value),
     };
     // Only this field of these definitions is used.

@@ -371,7 +371,7 @@ fn values_that_ask_for_nothing_are_accepted() {
         ),
         (
             r#""executor_config":{"mem_limit":"1 sack"}"#,
-            "executor_config.mem_limit.total_memory: must be a size of 1MiB to 1PiB, such as \
+            "executor_config.mem_limit: must be a size of 1MiB to 1PiB, such as \
              \"512MiB\", not \"1 sack\"",
         ),
         (
@@ -828,6 +828,10 @@ fn a_job_comes_back_as_it_was_sent() {
         (r#""executor_config":{"shell":"1","mem_limit":"0"}"#, r#""shell":true"#),
         (r#""executor_config":{"env":"OPTS=a,b"}"#, r#""env":{"OPTS":"a"}"#),
         (r#""executor_config":{"su":"www-data"}"#, r#""run_as_user":"www-data""#),
+        (
+            r#""executor_config":{"mem_limit":"2097152BYTES"}"#,
+            r#""limits":{"total_memory":"2MiB"}"#,
+        ),
         (r#""executor_config":{"mem_limit":"1 GB"}"#, r#""limits":{"total_memory":"1GiB"}"#),
         (r#""limits":{"nice":"5","memory":1048576}"#, ""),
         (r#""executor_config":{"payload":"YQo="}"#, r#""payload":"a\n""#),
