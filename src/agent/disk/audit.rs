@@ -4,6 +4,7 @@
 //! that its entry is durable. The thread therefore collects entries for a moment, and syncs them
 //! together. A failed write does not stop the agent: it is reported and repeated.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +18,7 @@ use mio::Waker;
 use bellwether_base::ident::StoreId;
 use bellwether_base::time::Mono;
 use bellwether_consensus::journal::{Storage, StorageError};
-use bellwether_core::audit::{Archive, ArchiveEvent, ArchiveStatus, AuditTask};
+use bellwether_core::audit::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, LogName};
 use bellwether_core::store::AuditCounts;
 use bellwether_sys::clock;
 use bellwether_sys::file::{Access, Dir};
@@ -29,6 +30,8 @@ use super::storage::FileStorage;
 pub(crate) const AUDIT: &str = "audit";
 /// The file in it with the ID of the data directory whose journal has numbered the entries.
 const OWNER: &str = "store";
+/// The logs whose entries are not in the journal.
+const OWN_LOGS: [LogName; 2] = [LogName::Refusals, LogName::Node];
 
 /// Maximum number of tasks in the queue. Beyond it, the event loop waits for the thread.
 const QUEUE_MAX: usize = 16_384;
@@ -77,6 +80,8 @@ struct Worker {
     archive: Archive,
     copy: Option<JournaldCopy>,
     status: ArchiveStatus,
+    /// The logs that have a [`marker`].
+    marked: BTreeSet<LogName>,
     flush_at: Option<Mono>,
     events: Sender<ArchiveEvent>,
     waker: Arc<Waker>,
@@ -106,6 +111,7 @@ impl AuditWriter {
             archive,
             copy,
             status: ArchiveStatus::default(),
+            marked: BTreeSet::new(),
             flush_at: None,
             events: events_out,
             waker: Arc::clone(waker),
@@ -170,6 +176,13 @@ impl Worker {
         is_idle: &AtomicBool,
     ) {
         let mut expire_at = clock::mono() + EXPIRE_FIRST;
+        for log in OWN_LOGS {
+            if matches!(self.dir.metadata(&marker(log)), Ok(Some(_))) {
+                warn!(log = log.name(); "the last agent could not write entries of the audit log");
+                self.archive.note_loss(log);
+                self.marked.insert(log);
+            }
+        }
         self.flush();
         loop {
             for next in work.try_iter() {
@@ -232,6 +245,7 @@ impl Worker {
         }
         let storage = self.storage.as_mut().map_err(|error| error.clone());
         let error = storage.and_then(|storage| self.archive.flush(storage)).err();
+        self.mark_unwritten();
         if let Some(copy) = &mut self.copy {
             copy.send(&self.archive.take_written(), clock::mono());
         }
@@ -243,10 +257,33 @@ impl Worker {
         }
     }
 
+    /// A failure is tried again with the next flush.
+    fn mark_unwritten(&mut self) {
+        for log in OWN_LOGS {
+            let has_unwritten = self.archive.has_unwritten(log);
+            if has_unwritten == self.marked.contains(&log) {
+                continue;
+            }
+            if has_unwritten {
+                if self.dir.file(&marker(log), Access::Create).is_ok() {
+                    self.marked.insert(log);
+                }
+            } else if self.dir.unlink(&marker(log)).is_ok() {
+                self.marked.remove(&log);
+            }
+        }
+    }
+
     fn report(&self, event: ArchiveEvent) {
         let _ = self.events.send(event);
         let _ = self.waker.wake();
     }
+}
+
+/// The file in the data directory that exists while entries of `log` cannot be written. It is
+/// empty, so that it fits on a full disk.
+fn marker(log: LogName) -> String {
+    format!("audit-unwritten-{}", log.name())
 }
 
 /// Lets the next data directory in `dir` continue the audit log that is there, and returns the

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use bellwether_core::audit::changes;
+use bellwether_core::job::fields::processors;
 use bellwether_core::job::format::canonical::masked;
 use bellwether_core::job::{Spec, SpecReader, ValidJob};
 use bellwether_core::json::object::ToJson;
@@ -196,6 +197,9 @@ fn object(steps: &[Step<'_>], current: Option<u64>, style: JobStyle) -> JobVersi
             // Only the canonical form has this key.
             if let Some(keys) = definition.as_object_mut() {
                 keys.remove("sent");
+                if let Some(stored) = keys.get_mut("processors") {
+                    processors::show(stored, style.secrets);
+                }
             }
             JobVersion {
                 version: *number,

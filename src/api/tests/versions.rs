@@ -196,3 +196,21 @@ fn a_caller_who_may_see_secrets_can_ask_for_their_masks() {
         ]);
     }
 }
+
+#[test]
+fn the_directory_of_a_processor_is_a_secret_whose_change_is_listed() {
+    let mut world = world();
+    let change = r#"{"key":"processors.files.log_dir","old":null,"new":"********"}"#;
+    let shown = |directory: &str| {
+        format!(
+            r#"200 | ~ {{"files":{{"log_dir":"{directory}"}},"log":{{}}}} | ~ {change} | ! files="#
+        )
+    };
+    world.talk(&[
+        (&put("a", r#""note":"x""#), "201"),
+        (&put("a", r#""processors":{"log":{},"files":{"log_dir":"/pay"}}"#), "201"),
+        ("GET /v1/jobs/a/versions", &shown("/pay")),
+    ]);
+    world.peer = peer(Some(Role::Read));
+    world.talk(&[("GET /v1/jobs/a/versions", &shown("********"))]);
+}

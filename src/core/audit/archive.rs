@@ -151,7 +151,10 @@ impl Archive {
                 let entry = refusal.into_entry(self.node.clone());
                 self.log_mut(LogName::Refusals).add_next(entry);
             }
-            AuditTask::Note(wall, event) => self.events.push(wall, event),
+            AuditTask::Note(wall, event) => {
+                let [.., log] = &mut self.logs;
+                self.events.push(wall, event, log);
+            }
             AuditTask::Expect(AuditCounts { changes, runs }) => {
                 self.log_mut(LogName::Changes).announce(changes);
                 self.log_mut(LogName::Runs).announce(runs);
@@ -204,6 +207,20 @@ impl Archive {
     pub fn is_complete(&self) -> bool {
         let mut logs = self.logs.iter().filter(|log| log.name.is_shared());
         logs.all(|log| log.tip.number >= log.expected)
+    }
+
+    /// Whether the log `name` has entries that are only in memory, or were dropped.
+    pub fn has_unwritten(&self, name: LogName) -> bool {
+        let log = self.log(name);
+        log.has_dropped
+            || log.expected > log.tip.number
+            || name == LogName::Node && self.events.are_waiting()
+    }
+
+    /// Lets the log `name`, which is not shared, continue with a gap: an earlier agent has ended
+    /// with unwritten entries.
+    pub fn note_loss(&mut self, name: LogName) {
+        self.log_mut(name).has_dropped = true;
     }
 
     /// The status after a flush that has ended with `error`.

@@ -12,6 +12,7 @@ use bellwether_base::time::{Second, Wall};
 use super::LogName;
 use super::actor::Actor;
 use crate::job::fields::params::ParamValues;
+use crate::job::fields::processors::Processors;
 use crate::job::fields::value::MASK;
 use crate::job::{FIELDS, Spec};
 use crate::json::object::{is_default, json_struct};
@@ -167,13 +168,12 @@ impl AuditedChange {
 
     pub(super) fn into_entry(self) -> LogEntry {
         let log = self.log();
-        let mask = if self.masks_by_key { Spec::masked } else { Spec::masked_by_executor };
         let AuditEntry { index, wall, actor, action, subject } = self.entry;
         LogEntry {
             action: action.name().into(),
             name: subject.into(),
             version: index.0,
-            changes: masked_changes(&self.before, &self.after, mask),
+            changes: masked_changes(&self.before, &self.after, self.masks_by_key),
             rolled_back_to: self.details.rolled_back_to,
             scheduled_for: self.details.due.map(Second::wall),
             until: self.details.until.map(Second::wall),
@@ -232,10 +232,12 @@ impl LogEntry {
 /// The keys in which two canonical definitions differ. A secret that has changed is listed, with
 /// its values masked.
 pub fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
-    masked_changes(before, after, Spec::masked)
+    masked_changes(before, after, true)
 }
 
-fn masked_changes(before: &[u8], after: &[u8], mask: fn(&Spec) -> Spec) -> Vec<KeyChange> {
+/// Without `masks_by_key`, the result must stay what older servers write.
+fn masked_changes(before: &[u8], after: &[u8], masks_by_key: bool) -> Vec<KeyChange> {
+    let mask = if masks_by_key { Spec::masked } else { Spec::masked_by_executor };
     let without_secrets = |definition: &[u8]| {
         Spec::from_bytes(definition).map(|spec| object(&mask(&spec).to_bytes())).unwrap_or_default()
     };
@@ -255,8 +257,19 @@ fn masked_changes(before: &[u8], after: &[u8], mask: fn(&Spec) -> Spec) -> Vec<K
             values
         };
         found.extend(parts(field.key, values, shown));
+        if masks_by_key && field.key == "processors" {
+            found.extend(change_of_directory(values));
+        }
     }
     found
+}
+
+/// Stored `processors` have the directory of `files` in the name of a key without a value.
+fn change_of_directory(processors: [&Value; 2]) -> Option<KeyChange> {
+    let [old, new] = processors.map(|stored| Processors::of_stored(stored).files);
+    let shown = |directory: &str| if directory.is_empty() { Value::Null } else { MASK.into() };
+    let key = "processors.files.log_dir".into();
+    (old != new).then(|| KeyChange { key, old: shown(&old), new: shown(&new) })
 }
 
 /// One change for a value, or one for each changed part of an object.

@@ -13,7 +13,7 @@ use bellwether_consensus::journal::storage::{Storage, StorageError, Stored, remo
 
 use super::LogName;
 use super::chain::{self, ORIGIN};
-use super::entry::LogEntry;
+use super::entry::{LOST, LogEntry};
 use crate::json::object::ToJson;
 
 /// The size at which a segment is complete, in bytes, unless the log is small.
@@ -50,6 +50,8 @@ pub(super) struct Log {
     waiting_bytes: usize,
     /// Whether a segment was removed because of the limit on the size.
     pub(super) has_overflowed: bool,
+    /// Whether entries without a number were dropped, so that the log needs a gap.
+    pub(super) has_dropped: bool,
     /// The lines that have become durable, except copied ones; `None` if nobody takes them.
     pub(super) written: Option<Vec<Vec<u8>>>,
 }
@@ -110,6 +112,7 @@ impl Log {
             waiting: BTreeMap::new(),
             waiting_bytes: 0,
             has_overflowed: false,
+            has_dropped: false,
             written: None,
         }
     }
@@ -119,7 +122,9 @@ impl Log {
     pub(super) fn add_next(&mut self, entry: LogEntry) {
         let newest = self.tip.number.max(self.expected);
         let number = newest.saturating_add(1);
-        if (self.is_loaded || newest > 0) && self.announce(number) {
+        if !self.is_loaded && newest == 0 {
+            self.has_dropped = true;
+        } else if self.announce(number) {
             self.add(number, Body::of(&LogEntry { number, ..entry }));
         }
     }
@@ -166,6 +171,9 @@ impl Log {
     pub(super) fn flush(&mut self, storage: &mut dyn Storage, keep: Retention) -> Stored<()> {
         if !self.is_loaded {
             self.load(storage)?;
+        }
+        if std::mem::take(&mut self.has_dropped) {
+            self.add_next(LogEntry { time: self.tip.time, ..LogEntry::gap(self.name, 1, 1, LOST) });
         }
         while self.can_write() {
             self.is_loaded = false;

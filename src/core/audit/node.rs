@@ -166,9 +166,14 @@ pub(super) struct NodeEvents {
 }
 
 impl NodeEvents {
-    pub(super) fn push(&mut self, wall: Wall, event: NodeEvent) {
+    pub(super) fn are_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub(super) fn push(&mut self, wall: Wall, event: NodeEvent, log: &mut Log) {
         if self.waiting.len() >= EVENTS_MAX {
             self.waiting.pop_front();
+            log.has_dropped = true;
         }
         self.waiting.push_back((wall, event));
     }

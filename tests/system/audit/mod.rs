@@ -312,7 +312,14 @@ fn the_journal_keeps_the_changes_while_the_log_cannot_be_written() {
     agent.kill9();
     check(&agent, "test ! -e $DIR/snapshot; rm $DIR/audit; mv away $DIR/audit", 0, &[]);
     agent.restart();
-    check(&agent, "bellwether audit verify; bellwether status", 0, &[&format!("1 to {count},")]);
+    let intact = "bellwether audit verify --log changes; bellwether status";
+    check(&agent, intact, 0, &[&format!("1 to {count},")]);
+    // The journal does not have the second start, so its loss is recorded, and only once.
+    check(&agent, "bellwether audit verify", 1, &["node: entry 3 is recorded as a gap"]);
+    agent.stop();
+    agent.restart();
+    let gaps = "bellwether audit --log node -o json | grep -c '\"gap\"' | sed s/^/gaps=/";
+    check(&agent, gaps, 0, &["gaps=1\n"]);
 }
 
 #[test]

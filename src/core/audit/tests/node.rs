@@ -99,9 +99,11 @@ fn events_wait_until_the_files_are_read_up_to_a_limit() {
             NodeEvent::Action { actor, action: NodeAction::Backup, note: number.to_string() };
         server.task(AuditTask::Note(Wall(5), event));
     }
-    let log = server.node_log();
-    assert_eq!(log[..2], ["node start n: first", "ann backup n: 1"]);
-    assert_eq!(log.len(), 1 + EVENTS_MAX);
+    let found = server.search(LogName::Node, Bound::Oldest, &AuditFilter::default(), 10_000);
+    let entries = lines(&found).map(|line| parse(line).unwrap());
+    let log = Vec::from_iter(entries.map(|it| format!("{} {}", it.action, it.note)));
+    assert_eq!(log[..3], ["start first", "gap ", "backup 1"]);
+    assert_eq!(log.len(), 2 + EVENTS_MAX);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use bellwether_base::text::quoted;
 
 use super::process::PATH_MAX_BYTES;
-use super::value::{FieldType, Invalid, requests_nothing};
+use super::value::{FieldType, Invalid, MASK, requests_nothing};
 use crate::json::kind;
 use crate::json::write::Object;
 
@@ -43,6 +43,12 @@ pub(in crate::job) const STORED_FILES: &str = "files=";
 const FLUENT: &str = "fluent";
 
 impl Processors {
+    /// Those of the `stored` form; none if it is unreadable.
+    pub fn of_stored(stored: &Value) -> Self {
+        let mut processors = Self::default();
+        processors.read(stored, &()).map(|()| processors).unwrap_or_default()
+    }
+
     /// The file for the output of the run with the id `execution`.
     pub fn file(&self, execution: &str) -> Option<String> {
         let directory = self.files.trim_end_matches('/');
@@ -113,6 +119,21 @@ impl FieldType for Processors {
     fn json_schema((): &()) -> Value {
         let config = json!({ "type": ["object", "boolean", "null"] });
         json!({ "type": "object", "additionalProperties": config })
+    }
+}
+
+/// Rewrites the `stored` form as a client would send it. The directory counts as a secret.
+pub fn show(stored: &mut Value, with_secrets: bool) {
+    let processors = Processors::of_stored(stored);
+    if processors.files.is_empty() {
+        return;
+    }
+    let directory = if with_secrets { &processors.files } else { MASK };
+    *stored = json!({ FILES: { LOG_DIR: directory } });
+    for (name, is_wanted) in [(LOG, processors.log), (SYSLOG, processors.syslog)] {
+        if is_wanted {
+            stored[name] = json!({});
+        }
     }
 }
 
