@@ -50,7 +50,7 @@ pub(crate) enum Stage {
     /// The node waits for the ends of its runs. At each of these times, it asks the launcher to end
     /// them.
     Jobs(Vec<Mono>),
-    /// The node stops as soon as all batches are durable.
+    /// The node stops as soon as all batches are durable, and the launcher has taken its orders.
     Stopping,
     /// The node has stopped.
     Gone,
@@ -159,13 +159,13 @@ impl Lifecycle {
         self.stage = Stage::Stopping;
     }
 
-    /// Ends the stop, unless a handover is still under way. Returns whether the node must exit now.
-    pub(crate) fn finish(&mut self) -> bool {
-        if self.stage != Stage::Stopping || self.is_handing_over() {
-            return false;
-        }
+    /// Whether the node stops, and no handover is under way.
+    pub(crate) fn may_finish(&self) -> bool {
+        self.stage == Stage::Stopping && !self.is_handing_over()
+    }
+
+    pub(crate) fn finish(&mut self) {
         self.stage = Stage::Gone;
-        true
     }
 }
 
@@ -240,6 +240,23 @@ mod tests {
             assert_eq!(seen, wanted, "{stops_jobs:?}");
             assert_eq!(started.len(), 1, "a stopping node starts nothing");
             assert_eq!(node.state().open_run(run).is_some(), stops_jobs.is_none());
+        }
+    }
+
+    #[test]
+    fn a_node_exits_only_when_it_knows_whether_its_runs_have_started() {
+        let replies: [fn(RunId) -> LauncherEvent; 3] =
+            [|run| ended(run, at(1)), LauncherEvent::Refused, |_| LauncherEvent::Gone];
+        for reply in replies {
+            let mut node = node_after(records_of(&every_second()), 0);
+            let mut started = Vec::new();
+            let welcome = LauncherEvent::Welcome { instance: Instance(5), table: Vec::new() };
+            give(&mut node, Input::Launcher(welcome), at(0), &mut started);
+            give(&mut node, Input::Tick, at(1), &mut started);
+            assert_eq!(give(&mut node, Input::Stop, at(1), &mut started), [""; 0]);
+            let reply = Input::Launcher(reply(started[0]));
+            assert_eq!(give(&mut node, reply, at(1), &mut started), ["exit"]);
+            assert_eq!(started.len(), 1);
         }
     }
 

@@ -324,6 +324,12 @@ impl Worker {
         })
     }
 
+    /// Whether the connected launcher has not said yet if it has started some run.
+    pub fn awaits_launcher(&self) -> bool {
+        self.has_launcher()
+            && self.runs.iter().any(|(_, held)| matches!(held.phase, RunPhase::SentRequest(_)))
+    }
+
     /// How many runs have a process on this node.
     pub fn processes(&self) -> usize {
         let has_process =

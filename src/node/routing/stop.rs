@@ -89,7 +89,14 @@ impl Node {
             }
         }
         // Clients whose changes are still being applied get their responses first.
-        if self.replica.is_at_rest() && self.lifecycle.finish() {
+        if !self.replica.is_at_rest() || !self.lifecycle.may_finish() {
+            return;
+        }
+        // The launcher drops its waiting orders with the connection. After a reboot, nobody could
+        // tell that they never started.
+        self.runner.retire();
+        if !self.runner.worker().awaits_launcher() {
+            self.lifecycle.finish();
             self.responder().leave_followers();
             self.effects.push(Effect::Exit);
         }
