@@ -96,7 +96,7 @@ impl Recovery {
         }
     }
 
-    /// Makes the node `before`, with the identity `after`, the one member of a new cluster.
+    /// Makes the node `before`, with the identity `after`, the only voter of a new cluster.
     ///
     /// Its number changes, because its runs log, launcher and spool may know runs of the missing
     /// records. The new cluster uses their indexes again.
@@ -118,6 +118,10 @@ impl Recovery {
         }
         self.leave(&old, Some(before), after);
         for member in old {
+            // A removal would delete the jobs of its files, with their suspensions and due times.
+            if member.id != before && self.state.jobs_of_files(&member.name).next().is_some() {
+                continue;
+            }
             self.add(Record::Operation(Operation::Remove(member.id)));
             if member.id != before {
                 self.actions.push((AuditAction::RemoveNode, member.name));
@@ -252,20 +256,39 @@ mod tests {
         before.state
     }
 
+    fn new_identity() -> Hard {
+        Hard {
+            cluster: ClusterId(2),
+            store: StoreId(2),
+            node: NodeId::new(8).unwrap(),
+            starts: Lineage::default(),
+            promised_epoch: Epoch(1),
+            promised_to: None,
+        }
+    }
+
+    #[test]
+    fn a_node_whose_files_define_jobs_is_not_removed() {
+        let tags = [("node".into(), "files".into())].into();
+        let spec = Spec { source_file: "/a.conf".into(), tags, ..every_second() };
+        let mut recovery = Recovery::new(claimed(&spec, Vec::new()), at(10));
+        let me = recovery.state.member(node_id()).unwrap().clone();
+        for (id, name) in [(20, "files"), (21, "plain")] {
+            let id = NodeId::new(id).unwrap();
+            recovery.add(Record::Node(Member { id, name: name.into(), ..me.clone() }));
+        }
+        recovery.remove_others(node_id(), &new_identity());
+        let members = Vec::from_iter(recovery.state.members().map(|it| (&*it.name, it.state)));
+        assert_eq!(members, [("n", MemberState::Registered), ("files", MemberState::Left)]);
+    }
+
     /// The state after a recovery ten seconds after [`claimed`].
     fn recovered(more: Vec<Record>, runs_log: &[RunsRecord]) -> State {
         let mut recovery = Recovery::new(claimed(&every_second(), more), at(10));
         let zones = BTreeMap::from([("UTC".to_owned(), Zone::utc())]);
         recovery.give_up(Reason::NodeRemoved, runs_log, &zones);
-        let node = NodeId::new(8).unwrap();
-        let after = Hard {
-            cluster: ClusterId(2),
-            store: StoreId(2),
-            node,
-            starts: Lineage::default(),
-            promised_epoch: Epoch(1),
-            promised_to: None,
-        };
+        let after = new_identity();
+        let node = after.node;
         recovery.remove_others(node_id(), &after);
         let state = recovery.state;
         state.check();

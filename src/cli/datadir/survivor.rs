@@ -139,6 +139,11 @@ impl Plan {
             "processes of runs are not ended, and new runs may overlap with them".to_owned(),
             format!("all other nodes are removed, and must stay stopped until reset: {others}"),
         ]);
+        if state.members().len() > 1 {
+            let what = "nodes with job files stay listed as left; their jobs miss their due times \
+                        until they rejoin, and bellwether node remove deletes them";
+            warnings.push(what.to_owned());
+        }
         Ok(Self { hard, kept, recovery, warnings })
     }
 }
