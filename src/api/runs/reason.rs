@@ -321,6 +321,9 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
             "its node was removed before it could start".into()
         }
         Some(Reason::NodeRemoved) => "its node was removed, so the outcome is unknown".into(),
+        Some(Reason::StoreReplaced) if ending.end == FinalState::Missed => {
+            "its node was replaced before it could start".into()
+        }
         Some(Reason::StoreReplaced) => {
             "the node's data directory was replaced, so the outcome is unknown".into()
         }

@@ -9,7 +9,7 @@ use bellwether_consensus::journal::CHUNK_MAX_BYTES;
 use bellwether_consensus::mesh::seal::NodeIdentity;
 use bellwether_core::run::session::{SESSIONS_MAX, SessionBody, SessionMessage};
 use bellwether_core::run::wire::MEMBER_MAX_BYTES;
-use bellwether_core::store::{Member, MemberState, Record};
+use bellwether_core::store::{Member, MemberState, Reason, Record};
 
 use super::{Context, Leader};
 use crate::BY_NODE;
@@ -157,6 +157,10 @@ impl Leader {
         let node = old.id.to_string();
         cx.effects.log(Level::Warn, "a new data directory takes over a name", vec![("of", node)]);
         self.end_session(cx, old.id, None);
+        let why = Reason::StoreReplaced;
+        for record in self.dispatch.give_up_node(cx.replica.state(), old.id, why, cx.now.wall) {
+            cx.append(record, BY_NODE);
+        }
         let store = member.store;
         let state = MemberState::Left;
         cx.append(Record::Node(Member { store, state, ..old }), BY_NODE);

@@ -54,15 +54,25 @@ impl Dispatch {
         }
     }
 
-    /// The records that must precede the removal of `node`. They end the runs of which this leader
-    /// knows more than the state does.
+    /// The records that must precede the removal of `node`.
     pub fn before_removal(&mut self, state: &State, node: NodeId, now: Wall) -> Vec<Record> {
         self.removed.insert(node);
+        self.give_up_node(state, node, Reason::NodeRemoved, now)
+    }
+
+    /// The records that end those runs of `node` of which this leader knows more than the state.
+    pub fn give_up_node(
+        &mut self,
+        state: &State,
+        node: NodeId,
+        why: Reason,
+        now: Wall,
+    ) -> Vec<Record> {
         let mut records = Vec::new();
         for run in self.runs_of(node) {
             let is_known = matches!(self.contact(run), RunContact::Unsent | RunContact::Running(_));
             if is_known && state.open_run(run).is_some() {
-                let ending = self.given_up(run, Reason::NodeRemoved, now);
+                let ending = self.given_up(run, why, now);
                 self.end_decided(run);
                 records.push(Record::Finished(Finished { run, ending, tail: Vec::new() }));
             }

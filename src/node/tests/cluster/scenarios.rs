@@ -1019,12 +1019,13 @@ fn an_accepted_order_of_a_lower_epoch_is_detected() {
 /// first, this took three minutes.
 #[test]
 fn another_node_gets_the_name_of_one_that_was_silent_for_a_minute() {
-    for age in [0, 120 * SECOND] {
-        a_name_is_given_away_in_a_leadership_of(age);
+    // While the session is open, a later run is ordered, and may have started.
+    for (age, later_end) in [(0, FinalState::Lost), (120 * SECOND, FinalState::Missed)] {
+        a_name_is_given_away_in_a_leadership_of(age, later_end);
     }
 }
 
-fn a_name_is_given_away_in_a_leadership_of(age: u64) {
+fn a_name_is_given_away_in_a_leadership_of(age: u64, later_end: FinalState) {
     let mut world = calm_with(Crew { voters: 3, spares: 0, workers: 2 }, 9);
     with_job(&mut world, r#""all""#, Duration::from_secs(1_000));
     let old = 3;
@@ -1045,14 +1046,16 @@ fn a_name_is_given_away_in_a_leadership_of(age: u64) {
     world.pass(55 * SECOND);
     assert!(holds(&world, old) && !holds(&world, new), "it might come back");
     assert!(!world.watch.oracle.has_ended(run));
+    let allow = r#"{"concurrency":"allow","start_deadline":"1h"}"#;
+    assert_eq!(ask(&mut world, 0, (Method::Patch, "/v1/jobs/a"), allow), 201);
+    let later = RunId { node: run.node, ..run_manually(&mut world, 0) };
     world.pass(35 * SECOND);
     assert!(holds(&world, new) && !holds(&world, old), "it is given away");
     let job = world.watch.oracle.state.job_named("a").unwrap();
-    let state = job.execution(run).expect("it is kept").run.state;
-    assert!(
-        matches!(state, RunState::Ended(ending) if ending.end == FinalState::Lost),
-        "{state:?}"
-    );
+    for (run, end) in [(run, FinalState::Lost), (later, later_end)] {
+        let state = job.execution(run).expect("it is kept").run.state;
+        assert!(matches!(state, RunState::Ended(ending) if ending.end == end), "{state:?}");
+    }
     assert_eq!(world.watch.oracle.state.open_run(run), None);
     world.machines[old].agent_at = world.t;
     world.machines[old].launcher_at = world.t;

@@ -266,6 +266,8 @@ impl Watch {
             }
             // An operator need not wait for the deadline.
             (FinalState::Missed, Some(Reason::Forgotten | Reason::NodeRemoved)) => {}
+            // Its node will never return.
+            (FinalState::Missed, Some(Reason::StoreReplaced)) => {}
             // The time for which the node was unreachable or unable counts towards the deadline.
             (FinalState::Missed, Some(Reason::Unreachable | Reason::Unable(_)))
                 if claimed.has_lock && since != claimed.wall => {}
