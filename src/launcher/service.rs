@@ -48,8 +48,9 @@ use super::unit::record::{Origin, UnitRuns};
 use super::upgrade_state::UpgradeState;
 use super::{IDLE_EXIT, LauncherSettings, PID, SOCKET, ends, take_lock};
 
-/// Maximum number of orders that one turn carries out.
-const ORDERS_PER_TURN: usize = 256;
+/// Maximum number of orders that one turn carries out. Each leaves two descriptors open until the
+/// next turn, which every later child must copy and close.
+const ORDERS_PER_TURN: usize = 32;
 /// Maximum number of messages that are read at once. A socket holds fewer, so an order does not
 /// start if its kill, or the end of the connection, has arrived behind it.
 const MESSAGES_PER_READ: usize = 16_384;
