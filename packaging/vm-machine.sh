@@ -10,6 +10,7 @@
 #
 # Needs root, and the packages mmdebstrap, user-mode-linux and e2fsprogs. The image with Debian is
 # kept in MACHINE_CACHE. MACHINE_PACKAGES may add packages to it, separated by commas.
+# MACHINE_MEMORY is 768M by default.
 #
 # With MACHINE_NUMBER, the machine has the host name nNUMBER and an eth0 that leads to the other
 # machines in the network namespace of this script. The user admin can log in to each with ssh(1).
@@ -90,7 +91,7 @@ if [ -n "${MACHINE_NUMBER:-}" ]; then
     host=("systemd.hostname=n$MACHINE_NUMBER" "eth0=mcast,02:00:00:00:00:0$MACHINE_NUMBER" net.ifnames=0)
 fi
 # In a PID namespace of its own, so that nothing of the machine outlives this script.
-timeout -k 1 "$limit_s" unshare --pid --fork --kill-child linux.uml mem=768M uml_dir="$work" \
+timeout -k 1 "$limit_s" unshare --pid --fork --kill-child linux.uml "mem=${MACHINE_MEMORY:-768M}" uml_dir="$work" \
     ubd0="$work/disk,$image" root=/dev/ubda rw hostfs="$work/host" con=null con0=null,fd:2 \
     ssl=null quiet selinux=0 "${host[@]}" </dev/null >"$work/log" 2>&1 &
 machine=$!

@@ -13,6 +13,7 @@ use bellwether_base::time::Now;
 use bellwether_consensus::mesh::gossip::Meta;
 use bellwether_consensus::mesh::seal::NodeIdentity;
 use bellwether_consensus::mesh::{LocalNode, Mesh, Randoms};
+use bellwether_core::settings::DiskBudget;
 use bellwether_core::store::AuditAction;
 use bellwether_launcher as launcher;
 use bellwether_node::{self as node, Level, LogRecord};
@@ -44,6 +45,7 @@ pub(super) fn node_settings(
     settings: &AgentSettings,
     zones: &FileZones,
     mut warnings: Vec<&'static str>,
+    disk_budget: DiskBudget,
 ) -> Result<node::NodeSettings, String> {
     if settings.guests.anonymous.is_some() {
         warnings.push("anonymous");
@@ -52,6 +54,7 @@ pub(super) fn node_settings(
     let default_zone = default_zone(settings.values.timezone.as_deref(), zones)?;
     Ok(node::NodeSettings {
         values: settings.values.clone(),
+        disk_budget,
         name: settings.node_name.clone(),
         user: user_name(),
         tags: settings.tags.clone(),

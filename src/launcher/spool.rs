@@ -24,7 +24,7 @@ use bellwether_sys::file::{Access, Dir};
 
 use super::rights::FileRights;
 
-pub use directories::{DIRECTORY, SpoolDirectories, file_name};
+pub use directories::{DIRECTORY, LINK, SpoolDirectories, file_name};
 pub use layout::{FILE_BYTES, SpoolFile};
 use layout::{SpoolLayout, SpoolPlace};
 
@@ -79,6 +79,8 @@ impl Spool {
             rests_until: None,
             written_for: Duration::ZERO,
         };
+        // The default limit of the agent depends on the link. `limit` reports a failure.
+        let _ = spool.link();
         let found = rights.as_root(|| {
             spool.directories = spool.open_directories()?;
             spool.find_files()
@@ -91,15 +93,16 @@ impl Spool {
 
     /// Sets how much space the spool may use.
     pub(super) fn limit(&mut self, limits: SpoolLimits) {
-        let linked = if self.rights.are_of_root() {
-            directories::link(&self.data, self.chosen.as_ref())
-        } else {
-            Ok(())
-        };
+        let linked = self.link();
         if let Err(error) = linked.and_then(|()| self.rights.as_root(|| self.change_directory())) {
             log::warn!(why:% = error; "the spool directory cannot be used");
         }
         self.rights.as_root(|| self.set_limits(limits));
+    }
+
+    fn link(&self) -> io::Result<()> {
+        let chosen = self.chosen.as_ref();
+        if self.rights.are_of_root() { directories::link(&self.data, chosen) } else { Ok(()) }
     }
 
     /// Uses the directory that the agent has chosen since the last connection.

@@ -7,7 +7,7 @@ use bellwether_api::{DeliveryTools, HostRule};
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
 use bellwether_core::cron::Zones;
-use bellwether_core::settings::Settings;
+use bellwether_core::settings::{DiskBudget, Settings};
 use bellwether_notification::NotificationSettings;
 
 use crate::effect::DirectoryIdentity;
@@ -16,6 +16,8 @@ use crate::effect::DirectoryIdentity;
 pub struct NodeSettings {
     /// The settings that stand by themselves. The other fields are derived, or replaced in tests.
     pub values: Settings,
+    /// What the default limits of its files follow from.
+    pub disk_budget: DiskBudget,
     /// The name of the node.
     pub name: String,
     /// The user of the agent. Jobs run as this user if the launcher has no policy.

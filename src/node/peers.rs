@@ -189,7 +189,7 @@ impl Peers {
         }
     }
 
-    /// Forgets what servers have said about the leader, because the consensus has given it up.
+    /// Forgets what servers have said about the leader.
     pub(crate) fn forget_leader(&mut self) {
         self.search.named = None;
     }

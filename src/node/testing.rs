@@ -99,9 +99,10 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
         checkpoint: None,
     };
     let settings = NodeSettings {
+        disk_budget: Default::default(),
         values: Settings {
             running_max: 1,
-            snapshot_bytes: u64::MAX,
+            snapshot_bytes: Some(u64::MAX),
             metrics_jobs: 2,
             ..Settings::default()
         },

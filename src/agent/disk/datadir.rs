@@ -1,6 +1,7 @@
 //! Opens a data directory: the lock, the identity of the node, the journal and the runs log. The
 //! module [`init`] creates new directories.
 
+mod budget;
 mod init;
 pub(in crate::agent) mod lone;
 pub(in crate::agent) mod name;
@@ -21,6 +22,7 @@ use bellwether_consensus::journal::{
 use bellwether_consensus::mesh::Beginning;
 use bellwether_consensus::mesh::genesis::Genesis;
 use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::settings::DiskBudget;
 use bellwether_core::store::Replay;
 use bellwether_node::{DirectoryIdentity, RecoveredData};
 use bellwether_sys::file::{self, Access, Dir};
@@ -68,7 +70,7 @@ impl fmt::Display for BootError {
             Self::Write(error) => error.fmt(f),
             Self::Full => f.write_str(
                 "its disk is full, and there is no ballast to delete; if a job is filling it, end \
-                 its process; free at least 16 MiB and start again",
+                 its process; free at least 16 MiB, as df counts it, and start again",
             ),
             Self::NoIdentity => f.write_str(
                 "the file \"hard\" is missing beside a journal; restore it from a backup of the \
@@ -137,6 +139,7 @@ pub(in crate::agent) struct OpenDirectory {
     pub(in crate::agent) files: Files,
     /// For the node.
     pub(in crate::agent) found: RecoveredData,
+    pub(in crate::agent) budget: DiskBudget,
     /// Codes of warnings for `/ready`.
     pub(in crate::agent) warnings: Vec<&'static str>,
 }
@@ -219,13 +222,15 @@ pub(in crate::agent) fn agree(dir: &Dir, genesis: &Genesis) -> Result<(), BootEr
 fn open_locked(dir: Dir, lock: File, birth: Birth) -> Result<OpenDirectory, BootError> {
     let drawn = draw().map_err(|error| BootError::Directory("draw numbers for", error))?;
     let full = |error: BootError| if error.is_full() { BootError::Full } else { error };
+    let budget = budget::find(&dir);
     let mut storage = storage(&dir).map_err(full)?;
     let contents = read_or_release_ballast(&mut storage, |storage| {
         let identity = init::identity(storage, birth, &drawn)?;
-        read(storage, identity)
+        read(storage, identity, budget)
     })?;
+    budget::store(&dir, budget);
     let Contents { files, found, warnings } = contents;
-    Ok(OpenDirectory { dir, lock, files: files.on(storage), found, warnings })
+    Ok(OpenDirectory { dir, lock, files: files.on(storage), found, budget, warnings })
 }
 
 fn storage(dir: &Dir) -> Result<FileStorage, BootError> {
@@ -269,8 +274,10 @@ pub(super) fn read_or_release_ballast<S: Blocks>(
 pub(in crate::agent) fn read(
     storage: &mut dyn Storage,
     (mut hard, mut hard_file, hard_bad): (Hard, HardFile, bool),
+    budget: DiskBudget,
 ) -> Result<Contents, BootError> {
-    let settings = journal_settings(hard.owner());
+    let settings =
+        JournalSettings { tails_max_bytes: budget.tails_bytes(), ..journal_settings(hard.owner()) };
     // Check the runs log before repairing either log, so that a refused start changes neither.
     let mut runs = Vec::new();
     let part = RunsLog::inspect(storage, hard.store, &mut |raw| {

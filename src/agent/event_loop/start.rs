@@ -13,6 +13,7 @@ use mio::{Interest, Poll, Token, Waker};
 use bellwether_api::TokenCheck;
 use bellwether_api::host::ProblemKind;
 use bellwether_core::audit::{Archive, Retention};
+use bellwether_core::settings::DiskBudget;
 use bellwether_http as http;
 use bellwether_launcher::SpoolLimits;
 use bellwether_node::{Input, Node};
@@ -74,12 +75,12 @@ impl<'a> Agent<'a> {
             sockets.names = names.map_err(failed("start a thread"))?;
         }
         let join_problem = startup::join_problem(settings, &opened);
-        let (disk, audit) =
-            disk_threads(settings, opened.files, &waker).map_err(failed("start a thread"))?;
+        let threads = disk_threads(settings, opened.files, opened.budget, &waker);
+        let (disk, audit) = threads.map_err(failed("start a thread"))?;
         let zones = Rc::new(FileZones::system());
-        let node_settings = startup::node_settings(settings, &zones, opened.warnings)?;
-        let path = node_settings.notifications.path.clone();
-        let mut node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
+        let of_node = startup::node_settings(settings, &zones, opened.warnings, opened.budget)?;
+        let path = of_node.notifications.path.clone();
+        let mut node = Node::new(of_node, Box::new(Rc::clone(&zones)), opened.found, now);
         node.check_programs_with(Box::new(programs::checker(path)));
         node.handle(Input::Problems(ProblemKind::NotJoined, Vec::from_iter(join_problem)), now);
         write_log(&startup::listening(&listeners, settings), "");
@@ -95,7 +96,7 @@ impl<'a> Agent<'a> {
             conns,
             dirty: VecDeque::new(),
             waiting: BTreeMap::new(),
-            link: launcher_link(settings, &opened.dir)?,
+            link: launcher_link(settings, &opened.dir, opened.budget)?,
             link_has_more: false,
             watches: Watches::default(),
             disk,
@@ -163,10 +164,11 @@ fn watch(poll: &Poll, token: Token, source: &impl AsFd) -> io::Result<()> {
 fn disk_threads(
     settings: &AgentSettings,
     mut files: Files,
+    budget: DiskBudget,
     waker: &Arc<Waker>,
 ) -> io::Result<(Disk, AuditWriter)> {
     let values = &settings.values;
-    let retention = Retention { age: values.audit_age, bytes: values.audit_bytes };
+    let retention = Retention { age: values.audit_age, bytes: budget.audit_bytes(values) };
     let archive = Archive::new(settings.node_name.clone(), retention);
     let dir = (files.storage.top().try_clone()?, files.hard.store);
     let copy = values.audit_journald.then(|| JournaldCopy::new(journald::SOCKET.into()));
@@ -176,7 +178,11 @@ fn disk_threads(
 }
 
 /// The link to the launcher that serves `dir`.
-fn launcher_link(settings: &AgentSettings, dir: &Dir) -> Result<LauncherLink, StartupError> {
+fn launcher_link(
+    settings: &AgentSettings,
+    dir: &Dir,
+    budget: DiskBudget,
+) -> Result<LauncherLink, StartupError> {
     let dir = dir.try_clone().map_err(failed("open the data directory"))?;
     let path = settings.values.data_dir.clone();
     let env = settings.job_env.clone();
@@ -184,6 +190,7 @@ fn launcher_link(settings: &AgentSettings, dir: &Dir) -> Result<LauncherLink, St
     let reserve_bytes = settings.values.ballast_bytes.saturating_mul(3);
     let spool = SpoolLimits { bytes: settings.values.spool_bytes, reserve_bytes };
     let mut link = LauncherLink::new(dir, path, LAUNCHER, env, spool);
+    link.budget = budget;
     link.has_own_launcher = settings.values.has_own_launcher;
     if link.has_own_launcher {
         // If the launcher is killed, its jobs become children of this process, which then learns

@@ -17,6 +17,7 @@ use bellwether_base::exec::order::{
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::exec::{Tracking, is_delivery};
 use bellwether_base::time::{Mono, Now};
+use bellwether_core::settings::DiskBudget;
 use bellwether_launcher::protocol::{self, EventReader};
 use bellwether_launcher::{self as launcher, SpoolLimits};
 use bellwether_sys::file::{Access, Dir};
@@ -64,6 +65,8 @@ pub(in crate::agent) struct LauncherLink {
     /// The variables that jobs get from the environment of the agent.
     job_env: Vec<(String, String)>,
     spool: SpoolLimits,
+    /// Gives the default limit of a spool in the data directory.
+    pub(in crate::agent) budget: DiskBudget,
     /// Whether to start a launcher if none is running.
     pub(in crate::agent) has_own_launcher: bool,
 }
@@ -130,6 +133,7 @@ impl LauncherLink {
             has_new_commands: false,
             job_env,
             spool,
+            budget: DiskBudget::default(),
             has_own_launcher: true,
         }
     }
@@ -354,7 +358,11 @@ impl LauncherLink {
                     info!("a launcher responds again");
                 }
                 if *version >= protocol::SPOOL_VERSION {
-                    protocol::encode_spool_limits(self.spool, out.end());
+                    let mut limits = self.spool;
+                    if matches!(self.dir.metadata(launcher::spool::LINK), Ok(None)) {
+                        limits.bytes = limits.bytes.or(self.budget.spool_bytes());
+                    }
+                    protocol::encode_spool_limits(limits, out.end());
                 }
                 let program = std::env::current_exe().ok();
                 let program = program.as_ref().and_then(|path| path.to_str());

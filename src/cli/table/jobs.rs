@@ -613,7 +613,8 @@ Cron continues to run its lines. To move them without a double run, use migrate 
 
 Each line is read as cron reads it. A line or file that cron does not run is left out. Debian's
 cron ignores a whole file that has a syntax error or lacks the last newline. Warnings name file
-and line. For @reboot, the output has a systemd service in a comment.
+and line. In a file that may be from another host, an unknown user is only a warning. For @reboot,
+the output has a systemd service in a comment.
 
 A job runs as the user in its line, or as the user after whom a file in /var/spool/cron is named.
 Otherwise, if /etc/bellwether/launcher.conf exists, it runs as the owner of FILE, or for standard

@@ -6,12 +6,14 @@
 //! without a field are texts and lists that `config` combines with others. `dkron` has the settings
 //! of Dkron that have no effect.
 
+mod budget;
 pub mod dkron;
 pub mod parse;
 mod row;
 mod table;
 pub mod types;
 
+pub use budget::DiskBudget;
 pub use table::{LAUNCHER, PEERS_PORT, SMTP_PORT, Settings};
 
 use bellwether_base::text::nearest;

@@ -353,10 +353,11 @@ settings! {
         "Requests this URL, or runs this program, every minute while the cluster works. An \
          external monitor can thus detect that all servers are down.",
     );
-    size("snapshot-after", 4 * KIB..=TIB).or("64MiB").help(
+    size("snapshot-after", 4 * KIB..=TIB).or_else("5% of the disk budget, at most 64MiB").help(
         "Takes a snapshot when the journal has grown by SIZE, or by the size of the last snapshot \
-         if that is larger.",
-    ) => snapshot_bytes: u64 = 64 * MIB;
+         if that is larger. The disk budget is the most free space that the data directory has \
+         had at a start.",
+    ) => snapshot_bytes: Option<u64>;
     size("ballast", 0..=TIB).or("16MiB").help(
         "Keeps a file of SIZE in the data directory, which is deleted to make room when the disk \
          is full. Changes are rejected while less than SIZE is free in addition to it. 0 turns \
@@ -366,15 +367,15 @@ settings! {
         .or("366d")
         .help("Keeps the entries of the audit log for at least DURATION, unless it is full.")
         => audit_age: Duration = DAY * 366;
-    size("audit-size", 64 * KIB..=TIB).or("256MiB").help(
+    size("audit-size", 64 * KIB..=TIB).or_else("5% of the disk budget, at most 256MiB").help(
         "Keeps at most SIZE of each part of the audit log: changes, runs, refusals and node. The \
          oldest entries of that part are removed first.",
-    ) => audit_bytes: u64 = 256 * MIB;
+    ) => audit_bytes: Option<u64>;
     flag("audit-journald").or("false").help(
         "Also sends each entry of the audit log to systemd-journald(8) when it is on the disk.",
     ) => audit_journald: bool = false;
     size("spool-bytes", 0..=SPOOL_MAX_BYTES)
-        .or_else("a tenth of the file system, at most 32GiB")
+        .or_else("10% of the disk budget, or of the file system of spool-dir, at most 32GiB")
         .help(
             "Keeps at most SIZE of the output of runs on this node, see spool-dir. \
              The output of the oldest runs is removed first, and that of runs that \

@@ -18,7 +18,7 @@ use super::layout::SpoolFile;
 /// The name of the usual directory in the data directory.
 pub const DIRECTORY: &str = "spool";
 /// The name of the link to another directory.
-const LINK: &str = "spool-dir";
+pub const LINK: &str = "spool-dir";
 /// The same while the link is made.
 const NEW_LINK: &str = "spool-dir.tmp";
 

@@ -48,6 +48,8 @@ impl Node {
     /// Drops all work that only a leader may do, because another node may already lead.
     pub(crate) fn step_down(&mut self) {
         let Some(leader) = self.leader.take() else { return };
+        // What servers have said before this term is outdated.
+        self.peers.forget_leader();
         self.peers.postpone_search(self.now.mono);
         let (_, mut cx) = self.leader_context(leader.epoch());
         leader.end(&mut cx);
@@ -70,7 +72,7 @@ impl Node {
     /// Appends a checkpoint if the journal has grown too long, and rewrites the runs log if that
     /// has.
     pub(crate) fn shorten_logs(&mut self, disk: Durable) {
-        let is_long = self.replica.note_sizes(&disk, self.local.settings.values.snapshot_bytes);
+        let is_long = self.replica.note_sizes(&disk, self.journal_limit());
         if is_long && let Some((leader, mut cx)) = self.leading() {
             leader.append_checkpoint(&mut cx);
         }
@@ -82,10 +84,14 @@ impl Node {
         }
     }
 
+    fn journal_limit(&self) -> u64 {
+        self.local.settings.disk_budget.journal_bytes(&self.local.settings.values)
+    }
+
     /// Handles a report of the disk about the snapshot at `index`.
     pub(super) fn snapshot_progressed(&mut self, index: Index, progress: SnapshotEvent) {
         if !self.replica.is_receiving(index) {
-            let snapshot_bytes = self.local.settings.values.snapshot_bytes;
+            let snapshot_bytes = self.journal_limit();
             return self.replica.snapshot_progressed(
                 index,
                 progress,

@@ -74,9 +74,10 @@ fn server(me: u32, now: Now) -> Server {
         checkpoint: None,
     };
     let settings = NodeSettings {
+        disk_budget: Default::default(),
         values: Settings {
             running_max: 1,
-            snapshot_bytes: 1,
+            snapshot_bytes: Some(1),
             metrics_jobs: 2,
             ..Settings::default()
         },

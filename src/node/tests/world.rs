@@ -363,9 +363,10 @@ impl World {
         }
         (self.exiting, self.told_full) = (false, false);
         let settings = NodeSettings {
+            disk_budget: Default::default(),
             values: Settings {
                 running_max: self.running_max,
-                snapshot_bytes: 30_000,
+                snapshot_bytes: Some(30_000),
                 metrics_jobs: 2,
                 ..Settings::default()
             },

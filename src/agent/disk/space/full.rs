@@ -82,7 +82,7 @@ fn born() -> SimStorage {
 fn start(disk: &mut SimStorage) -> Result<Contents, BootError> {
     datadir::read_or_release_ballast(disk, |disk| {
         let (file, copy) = HardFile::load(disk)?.ok_or(BootError::NoIdentity)?;
-        datadir::read(disk, (copy.hard, file, copy.other_copy_bad))
+        datadir::read(disk, (copy.hard, file, copy.other_copy_bad), Default::default())
     })
 }
 

@@ -478,9 +478,10 @@ impl World {
         }
         machine.life += 1;
         let settings = NodeSettings {
+            disk_budget: Default::default(),
             values: Settings {
                 running_max: machine.running_max,
-                snapshot_bytes: self.snapshot_bytes,
+                snapshot_bytes: Some(self.snapshot_bytes),
                 metrics_jobs: self.metrics_jobs,
                 ..Settings::default()
             },

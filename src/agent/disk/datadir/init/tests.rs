@@ -37,7 +37,7 @@ fn genesis() -> Genesis {
 /// A start that would draw the numbers of node `number`.
 fn start(disk: &mut SimStorage, birth: Birth, number: u32) -> Result<Contents, BootError> {
     let identity = identity(disk, birth, &drawn(number))?;
-    datadir::read(disk, identity)
+    datadir::read(disk, identity, Default::default())
 }
 
 /// A newcomer that is node 1 and has agreed to the genesis.
