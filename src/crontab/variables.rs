@@ -60,10 +60,11 @@ impl<'a> Variables<'a> {
 
     fn remark(&self, name: &str, value: &str) -> Option<String> {
         let is_debian = self.rules.dialect == Dialect::Debian;
-        let has_no_effect = ["MAILFROM", "MLS_LEVEL", "XDG_SESSION_CLASS"].contains(&name)
+        let has_no_effect = ["MLS_LEVEL", "XDG_SESSION_CLASS"].contains(&name)
             || ["CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING"].contains(&name);
         Some(match name {
             "MAILTO" => return self.remark_on_mail(value),
+            "MAILFROM" => "MAILFROM has no effect; the setting mail-from names the sender".into(),
             _ if has_no_effect => format!("{name} has no effect, except as a variable of the job"),
             "CRON_TZ" if is_debian => {
                 "Debian's cron does not know CRON_TZ, so that these jobs ran \

@@ -132,8 +132,9 @@ impl Health {
             }
             Contact::NoMajority(voters) if self.turned_away_at.is_none() => {
                 no_majority.push(format!(
-                    "the cluster has no leader, because no majority of its voters responds; start \
-                     {voters}, or if that is not possible, see: bellwether help cluster recover"
+                    "it reaches no leader, because no majority of the voters responds; check the \
+                     network, and start {voters}; only if they are lost for good, see: bellwether \
+                     help cluster recover"
                 ));
             }
             Contact::Complete | Contact::Missing | Contact::NoMajority(_) => {}

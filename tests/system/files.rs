@@ -291,6 +291,17 @@ fn files_are_checked_without_an_agent() {
     etc.write("jobs.d/a.conf", good);
     etc.write("cron.d/b", "@daily root true\n");
     etc.run(None, recipe("Check files", 0), 0, &["OK: 2 jobs in 2 files"]);
+    for (lines, missing) in [
+        ("HOME=/no/home\n@daily root true", "no directory \"/no/home\""),
+        ("@daily echo hello", "no user \"echo\""),
+    ] {
+        etc.run(
+            None,
+            &format!("echo '{lines}' | bellwether job check --cron-dir -"),
+            0,
+            &[missing],
+        );
+    }
     etc.write("tagged", &format!("{good}tags.role = db\n"));
     etc.run(None, "mkdir fifos; mkfifo fifos/a.conf", 0, &[]);
     etc.write("crontab", "# m h\n61 * * * * root true\n");

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Map;
 
+use bellwether_base::ident::RunId;
 use bellwether_base::ident::{Index, check_job_name};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::{self, moment::Direction};
@@ -244,6 +245,14 @@ fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> 
         let is_cancelled = |run| new.disabled && view.state.queue_of(run) == Some(Queue::Offset);
         let queued = stored.queued_runs().filter(|&run| !is_cancelled(run)).count();
         warnings.extend(about_queued(queued, Some(&stored.name)));
+        let is_away = |run: RunId| view.state.queue_of(run).is_none() && view.has_failed(run.node);
+        if new.disabled && stored.open_runs().any(is_away) {
+            warnings.push(format!(
+                "an open run may still start when its node responds again; to end it: bellwether \
+                 kill {}",
+                stored.name
+            ));
+        }
     }
     warnings
 }

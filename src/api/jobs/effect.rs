@@ -41,6 +41,7 @@ pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
         (Record::Operation(Operation::Remove(node)), _) => {
             let open = view.state.open_runs().map(|(run, _)| run);
             effect.give_up(view, &Vec::from_iter(open.filter(|run| run.node == *node)));
+            effect.delete_files(view, *node);
         }
         (Record::Operation(Operation::Pause(_) | Operation::PauseUntil(..)), _) => {
             effect.pause(view);
@@ -189,6 +190,19 @@ impl Effect {
     fn change_voters(&mut self, view: &ApiView<'_>, servers: &Servers) {
         let names = node_names(view, &servers.wanted);
         self.add(Kind::Voters, format!("the voters will be {names}"));
+    }
+
+    fn delete_files(&mut self, view: &ApiView<'_>, node: NodeId) {
+        let Some(name) = view.state.member(node).map(|member| &member.name) else { return };
+        let has_successor = view.state.members().any(|it| it.id != node && it.name == *name);
+        let jobs = view.state.jobs_of_files(name).count();
+        if jobs > 0 && !has_successor {
+            let jobs = counted(jobs, "job");
+            self.add(
+                Kind::History,
+                format!("{jobs} of its files will be deleted, with any suspension"),
+            );
+        }
     }
 
     fn count_runs(&mut self, count: usize, noun: &str, fate: &str) {

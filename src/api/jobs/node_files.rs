@@ -252,9 +252,13 @@ fn check_others(view: &ApiView<'_>, node: &str, spec: &Spec) -> Result<(), Defin
     let Some(lock) = spec.lock() else { return Ok(()) };
     let has_it = stored.and_then(|job| Spec::from_bytes(&job.spec).ok()?.lock());
     // An administrator may have given the lock to another job since.
-    if has_it.as_ref() != Some(&lock) && view.state.jobs_with_lock(&lock.name).any(is_other) {
+    if has_it.as_ref() != Some(&lock)
+        && let Some(other) = view.state.jobs_with_lock(&lock.name).find(|job| is_other(job))
+    {
+        let other = quoted(&other.name);
         let name = quoted(&lock.name);
-        let why = format!("a job that is not from a file of this node has {name}; choose another");
+        let why =
+            format!("{other}, which is not from a file of this node, has {name}; choose another");
         return Err(DefinitionError::new("lock", why));
     }
     Ok(())

@@ -63,8 +63,12 @@ fn disabling<'a>(view: &ApiView<'_>, job: &'a Job) -> Suspension<'a> {
     let (since, author) = match revisions.iter().rfind(|revision| !revision.disabled) {
         Some(enabled) => (Some(enabled.until), enabled.actor.to_string()),
         None if revisions.len() == REVISIONS_MAX => (None, String::new()),
-        // It has been disabled since it was created.
-        None => (Some(job.created), view.state.creator_of(job).to_string()),
+        None => {
+            // A restore keeps the time of the creation, but not what has happened since.
+            let creator = view.state.creator_of(job);
+            let is_known = !creator.is_empty() || job.updated == job.created;
+            (is_known.then_some(job.created), creator.to_string())
+        }
     };
     Suspension {
         job: (&*job.name).into(),

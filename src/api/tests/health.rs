@@ -80,6 +80,25 @@ fn the_absence_of_a_node_counts_from_its_last_message() {
     world.talk(&[("DELETE /v1/members/w1", "200")]);
 }
 
+#[test]
+fn a_disabled_job_warns_of_a_run_that_waits_for_its_node() {
+    for (node, wanted) in [(1, "200 | ! may still start"), (2, "200 | ~ may still start")] {
+        let mut world = with_a_dead_worker();
+        world.body(&put("a", r#""run_on":"any""#), 201);
+        claim(&mut world, "a", &[node]);
+        world.talk(&[("POST /v1/jobs/a/disable", wanted)]);
+    }
+}
+
+#[test]
+fn a_voter_whose_name_a_new_server_has_is_to_be_replaced() {
+    let mut world = World::new();
+    world.apply(Record::Node(Member { state: MemberState::Left, ..member(2, "s") }));
+    world.apply(Record::Node(member(3, "s")));
+    world.apply(Record::Config(Servers::of(ClusterId(5), vec![node(1), node(2)])));
+    world.talk(&[("DELETE /v1/members/s", "409 | ~ bellwether voters replace s s")]);
+}
+
 /// Claims a run of `name` on these nodes, and returns its group.
 fn claim(world: &mut World, name: &str, nodes: &[u32]) -> u64 {
     let job = world.state.job_named(name).unwrap();

@@ -476,18 +476,21 @@ fn the_plan_names_the_outcome_of_a_due_time() {
 
 #[test]
 fn a_child_says_that_its_parent_has_succeeded_in_a_pause() {
-    let mut world = world();
-    world.talk(&[(&hourly(""), "201"), (&define("child", r#""parent_job":"a""#), "201")]);
-    fire(&mut world, 1, &[Failed]);
-    world.talk(&[("POST /v1/pause", "200")]);
-    pass(&mut world, 70);
-    let (group, _) = rerun(&mut world, "rerun?force&at=13:00");
-    world.end(group, 1, Succeeded, b"");
-    pass(&mut world, 80);
-    world.talk(&[
-        ("POST /v1/unpause", "200"),
-        ("GET /v1/jobs/child/why", "200 | ~ but in a pause, when no dependent job starts"),
-    ]);
+    for minute in [65, 70] {
+        let mut world = world();
+        world.talk(&[(&hourly(""), "201"), (&define("child", r#""parent_job":"a""#), "201")]);
+        fire(&mut world, 1, &[Failed]);
+        pass(&mut world, 65);
+        world.talk(&[("POST /v1/pause", "200")]);
+        pass(&mut world, minute);
+        let (group, _) = rerun(&mut world, "rerun?force&at=13:00");
+        world.end(group, 1, Succeeded, b"");
+        pass(&mut world, 80);
+        world.talk(&[
+            ("POST /v1/unpause", "200"),
+            ("GET /v1/jobs/child/why", "200 | ~ but in a pause, when no dependent job starts"),
+        ]);
+    }
 }
 
 #[test]

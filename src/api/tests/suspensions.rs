@@ -274,3 +274,13 @@ fn the_list_says_who_has_suspended_what_until_when_and_why() {
         ("GET /v1/pause", "200 | ~ kernel | ! until"),
     ]);
 }
+
+#[test]
+fn a_restored_job_is_not_said_to_be_disabled_since_its_creation() {
+    let job = r#"{"name":"a","schedule":"@daily","command":"x","disabled":true,
+        "created_at":"2025-01-01T00:00:00Z","updated_at":"2025-02-01T00:00:00Z"}"#;
+    world().talk(&[
+        (&format!("POST /v1/restore\n\n[{job}]"), "200"),
+        ("GET /v1/suspensions", "200 | ~ disabled | ! 2025"),
+    ]);
+}

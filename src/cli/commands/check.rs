@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use bellwether_base::english::counted;
 use bellwether_base::ident::check_name;
+use bellwether_base::text::quoted;
 use bellwether_core::job::format::file::{self, FileJob};
 use bellwether_core::job::node_files::{FileFault, Source, check_together, first_beyond_limits};
 use bellwether_core::job::{Context, Spec};
@@ -18,6 +19,7 @@ use crate::cli::command::CommandLine;
 use crate::cli::print;
 use crate::config::World;
 use crate::crontab::ImportRules;
+use crate::crontab::files::account;
 use crate::job_files::directories::{self, FileProblem, NOT_REGULAR, list};
 use crate::job_files::{FileKind, check, is_crontab, local_context, located, rules_of_host};
 
@@ -52,6 +54,17 @@ pub(in crate::cli) fn run(line: &CommandLine, world: &World, out: &mut dyn Write
     let lines: String = errors.iter().map(|error| format!("{error}\n")).collect();
     print(&lines, out);
     ExitCode::FAILURE
+}
+
+/// The user or the working directory of a job, if it does not exist. The agent can't tell this at
+/// a reload, because its sandbox hides directories.
+fn missing_on_host(spec: &Spec) -> Option<String> {
+    let user = &spec.run_as_user;
+    if !user.is_empty() && matches!(account(user), Ok(None)) {
+        return Some(format!("user {}", quoted(user)));
+    }
+    let is_missing = spec.cwd.starts_with('/') && matches!(fs::exists(&spec.cwd), Ok(false));
+    is_missing.then(|| format!("directory {}", quoted(&spec.cwd)))
 }
 
 struct Checker<'a> {
@@ -119,6 +132,12 @@ impl<'a> Checker<'a> {
         let checked = check(&bytes, &source, kind.unwrap_or(guess), &self.context);
         for warning in checked.warnings {
             log::warn!("{}", FileProblem::at(path, warning));
+        }
+        for (job, spec) in checked.jobs.iter().filter(|(_, spec)| !spec.source_file.is_empty()) {
+            if let Some(what) = missing_on_host(spec) {
+                let why = format!("the job would fail on this host, which has no {what}");
+                log::warn!("{}", FileProblem::at(path, (job.line, why)));
+            }
         }
         if checked.errors.is_empty() {
             self.jobs.extend(checked.jobs.into_iter().map(|(job, spec)| (path.into(), job, spec)));

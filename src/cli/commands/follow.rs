@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 
@@ -34,6 +34,8 @@ type Execution = types::Execution<'static>;
 
 /// The pause between two requests that check whether a run has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a start with an unknown outcome is repeated. Each try may take ten seconds.
+const REPEAT_FOR: Duration = Duration::from_secs(25);
 /// How long a retry may take to appear after a run has failed.
 const RETRY_WITHIN: u32 = 50;
 /// How often an agent is asked in vain about a run that is followed. It may be starting again.
@@ -152,7 +154,11 @@ pub(super) fn start(
 ) -> Result<ClientResponse, Failure> {
     let key = random::u64().map_err(|error| Failure::refused(error.to_string()))?;
     let mut unknown = None;
+    let give_up_at = Instant::now() + REPEAT_FOR;
     for _ in 0..TRIES {
+        if Instant::now() > give_up_at {
+            break;
+        }
         match cx
             .client
             .send(request().with_effect().header("Idempotency-Key", format!("{key:016x}")))

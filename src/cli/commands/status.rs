@@ -39,8 +39,8 @@ const RUNS_READ: usize = 200;
 /// What the codes of `/ready` mean that come without a message.
 const REASONS: [(&str, &str); 11] = [
     ("starting", "it does not have the current journal yet"),
-    ("no_leader", "the cluster has no leader"),
-    ("not_registered", "the leader does not know it yet"),
+    ("no_leader", "it reaches no leader"),
+    ("not_registered", "no leader has accepted its connection yet"),
     ("no_launcher", "the process that starts the jobs is missing"),
     ("clock", "its clock is wrong"),
     ("zone_missing", "the system lacks the time zone of a job; see the log"),

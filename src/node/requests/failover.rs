@@ -188,7 +188,9 @@ impl Responder<'_> {
         }
         self.effects.log(Level::Warn, "the leader has not responded", Vec::new());
         let response = match sent.impact {
-            Impact::None => no_leader("the leader has not responded"),
+            Impact::None => {
+                no_leader("the leader has not responded to this server, but may to others")
+            }
             Impact::NoRecord | Impact::Possible | Impact::Unrecorded => api::outcome_unknown(),
         };
         self.reply(sent.id, response);

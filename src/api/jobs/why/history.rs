@@ -40,7 +40,7 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
             let what = end(other).map_or("had not ended", |it| end_text(&it));
             format!("{state} on {} at {at}, but {what} on {}", node(last), node(other))
         }
-        None if question.view.state.former_pause(ending.finished.second()).is_some() => {
+        None if question.is_paused_at(ending.finished) => {
             format!("{state} at {at}, but in a pause, when no dependent job starts")
         }
         _ => format!("{state} at {at}"),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::marker;
+use super::plan::RENAMED;
 use super::plan::{JobState, MovedJob, fingerprint};
 use crate::crontab::ImportedJob;
 
@@ -48,7 +49,7 @@ impl Mismatch {
             ),
             MismatchKind::Nowhere => format!(
                 "runs nowhere: the job {job} is gone or not finished; use migrate cron --undo, or \
-                 remove the line"
+                 remove the line; {RENAMED}"
             ),
             MismatchKind::Edited => format!(
                 "runs with its old text: the job {job} does not follow this comment; use job edit, \

@@ -9,6 +9,9 @@ use super::marker;
 use crate::crontab::read::why_ignored;
 use crate::crontab::{ImportRules, ImportedJob};
 
+/// The remedy for a job that names the crontab of another node.
+pub(super) const RENAMED: &str = "if the node was renamed, correct the job's metadata.crontab";
+
 /// A stored job that was made from a line of the crontab.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct MovedJob {
@@ -123,7 +126,7 @@ impl Plan {
             match states.get(name) {
                 // The owner of a crontab can write any name into it.
                 None if exists(name) => {
-                    remark(format!("left out: the job {name} is not from this crontab"));
+                    remark(format!("left out: the job {name} is not from this crontab; {RENAMED}"));
                     continue;
                 }
                 None => remark(format!("the job {name} no longer exists; cron will run the line")),
@@ -234,7 +237,12 @@ mod tests {
             (MARKER, Some(("@daily a", Enabled)), true, "1=j -j"),
             (MARKER, Some(("@daily a", Disabled)), true, disabled),
             (MARKER, None, false, "1=j (the job j no longer exists; cron will run the line)"),
-            (MARKER, None, true, "(left out: the job j is not from this crontab)"),
+            (
+                MARKER,
+                None,
+                true,
+                &format!("(left out: the job j is not from this crontab; {RENAMED})"),
+            ),
             ("@daily a\n", Some(("@daily a", Enabled)), true, "-j"),
             ("@daily a\n", Some(("@daily a", Staged)), true, "-j"),
             ("@daily a\n", Some(("@daily a", Disabled)), true, ""),

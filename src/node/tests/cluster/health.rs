@@ -162,7 +162,7 @@ fn a_server_without_a_vote_notices_that_its_leader_has_stepped_down() {
         let live = [world.machines[1 - missing].id].into();
         world.input(SPARE, Input::Live(live));
         let ready = shown(&mut world, SPARE, "/ready");
-        let remedy = format!("responds; start n{}, or", missing + 1);
+        let remedy = format!("and start n{}; only", missing + 1);
         assert!(ready.contains(r#""reasons":["no_leader"]"#) && ready.contains(&remedy), "{ready}");
         let members = shown(&mut world, SPARE, "/v1/members");
         assert_eq!(members.matches("last_seen").count(), 3, "{members}");
