@@ -129,11 +129,19 @@ impl User<'_> {
 
     /// The output of a command that changes nothing. It is repeated if there was no leader.
     fn read(&self, line: &[&str]) -> String {
+        self.read_plan(line).0
+    }
+
+    /// The same, and for how many starts a dry run has said that they are on several nodes.
+    fn read_plan(&self, line: &[&str]) -> (String, usize) {
         wait_until(DEADLINE, &format!("{line:?} succeeds without a warning"), || {
             let output = self.run(line);
-            let is_cut = String::from_utf8_lossy(&output.stderr).contains("were left out");
-            let is_whole = output.status.success() && output.stderr.is_empty();
-            (is_whole || is_cut).then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+            let said = String::from_utf8_lossy(&output.stderr);
+            let is_cut = said.contains("were left out");
+            let wide = said.lines().filter(|line| line.contains(": it runs on ")).count();
+            let is_whole = output.status.success() && wide == said.lines().count();
+            (is_whole || is_cut)
+                .then(|| (String::from_utf8_lossy(&output.stdout).into_owned(), wide))
         })
     }
 
@@ -176,12 +184,14 @@ impl User<'_> {
     }
 
     fn compare_plan(&self, name: &str, work: &Work) {
-        let plan = self.read(&["rerun", name, "--since", "1d", "--dry-run"]);
+        let (plan, wide) = self.read_plan(&["rerun", name, "--since", "1d", "--dry-run"]);
         let is_in_plan = |due: &i64| plan.contains(&time_of(*due)["2026-06-01T".len()..][..8]);
         let shown: Vec<i64> = work.keys().copied().filter(is_in_plan).collect();
         let mut wanted = lacking(work);
         wanted.truncate(RERUNS_MAX);
         assert_eq!(shown, wanted, "{name}, {work:?}: {plan}");
+        let is_wide = |due: &&i64| work[*due].values().filter(|it| it.successes == 0).count() > 1;
+        assert_eq!(wide, wanted.iter().filter(is_wide).count(), "{name}, {work:?}: {plan}");
         assert_eq!(plan.lines().count(), wanted.len().max(1), "{name}, {work:?}: {plan}");
     }
 }
