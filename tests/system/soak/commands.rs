@@ -129,7 +129,9 @@ impl User<'_> {
 
     /// The output of a command that changes nothing. It is repeated if there was no leader.
     fn read(&self, line: &[&str]) -> String {
-        self.read_plan(line).0
+        let (text, wide) = self.read_plan(line);
+        assert_eq!(wide, 0, "{line:?}");
+        text
     }
 
     /// The same, and for how many starts a dry run has said that they are on several nodes.
