@@ -30,8 +30,6 @@ use super::storage::FileStorage;
 pub(crate) const AUDIT: &str = "audit";
 /// The file in it with the ID of the data directory whose journal has numbered the entries.
 const OWNER: &str = "store";
-/// The logs whose entries are not in the journal.
-const OWN_LOGS: [LogName; 2] = [LogName::Refusals, LogName::Node];
 
 /// Maximum number of tasks in the queue. Beyond it, the event loop waits for the thread.
 const QUEUE_MAX: usize = 16_384;
@@ -176,7 +174,7 @@ impl Worker {
         is_idle: &AtomicBool,
     ) {
         let mut expire_at = clock::mono() + EXPIRE_FIRST;
-        for log in OWN_LOGS {
+        for log in own_logs() {
             if matches!(self.dir.metadata(&marker(log)), Ok(Some(_))) {
                 warn!(log = log.name(); "the last agent could not write entries of the audit log");
                 self.archive.note_loss(log);
@@ -259,7 +257,7 @@ impl Worker {
 
     /// A failure is tried again with the next flush.
     fn mark_unwritten(&mut self) {
-        for log in OWN_LOGS {
+        for log in own_logs() {
             let has_unwritten = self.archive.has_unwritten(log);
             if has_unwritten == self.marked.contains(&log) {
                 continue;
@@ -278,6 +276,11 @@ impl Worker {
         let _ = self.events.send(event);
         let _ = self.waker.wake();
     }
+}
+
+/// The logs whose entries are not in the journal.
+fn own_logs() -> impl Iterator<Item = LogName> {
+    LogName::ALL.into_iter().filter(|log| !log.is_shared())
 }
 
 /// The file in the data directory that exists while entries of `log` cannot be written. It is

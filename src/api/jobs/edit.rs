@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Map;
 
-use bellwether_base::ident::RunId;
-use bellwether_base::ident::{Index, check_job_name};
+use bellwether_base::ident::{Index, RunId, check_job_name};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::{self, moment::Direction};
 use bellwether_core::job::fields::value::Texts;

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::marker;
-use super::plan::RENAMED;
-use super::plan::{JobState, MovedJob, fingerprint};
+use super::plan::{JobState, MovedJob, RENAMED, fingerprint};
 use crate::crontab::ImportedJob;
 
 /// An enabled job that runs on this host.
