@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 
 use bellwether_base::ident::{Index, JobId, NodeId};
 
-use super::record::{Entry, FinalState, Finished, Member, Record, RestoreCommit};
+use super::record::{Entry, Finished, Member, Record, RestoreCommit};
 use super::{Operation, State};
 
 /// What a record changes that decisions depend on.
@@ -266,11 +266,11 @@ fn job_affected(record: &Record, state: &State) -> Option<JobId> {
     }
 }
 
-/// The ephemeral job that `record` may delete.
+/// The ephemeral job that `record` may delete. Its last run may have had nothing to do.
 fn job_completed(record: &Record, state: &State) -> Option<JobId> {
     let Record::Finished(Finished { run, ending, .. }) = record else { return None };
     let job = state.job(state.open_run(*run)?)?;
-    (job.facts.ends.is_ephemeral() && ending.end == FinalState::Succeeded).then_some(job.id)
+    (job.facts.ends.is_ephemeral() && ending.is_done()).then_some(job.id)
 }
 
 #[cfg(test)]

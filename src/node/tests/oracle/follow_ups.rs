@@ -68,6 +68,10 @@ impl Oracle {
         // A rerun with nothing to do completes the successes that the history still has.
         let is_followed = matches!(change, StateChange::Completed(..))
             || self.state.chained().any(|(_, end)| end == index);
+        // The failure counts unless the rerun has taken its place, or the history has dropped it.
+        if self.leaves_a_failure(group) {
+            return is_followed;
+        }
         ends.iter().any(|ending| ending.end == FinalState::Succeeded)
             || self.fires_before.contains_key(&group) && is_followed
     }
@@ -101,10 +105,6 @@ impl Oracle {
     /// Handles the success of the fire `group` of `job`. Each job that runs after it must get a
     /// fire, if it may run.
     pub(super) fn succeeded(&mut self, job: JobId, group: Index, (index, wall): (Index, Wall)) {
-        // The failure counts unless the rerun has taken its place, or the history has dropped it.
-        if self.leaves_a_failure(group) && self.state.chained().all(|(_, end)| end != index) {
-            return;
-        }
         let Some(parent) = self.state.job(job) else { return };
         let now = wall.second();
         // With many jobs, it would take long to read each definition for each success.
