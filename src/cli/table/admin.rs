@@ -26,7 +26,8 @@ pub(super) const CLUSTER: &[Row] = &[
         .args(&[NODE])
         .guesses(&["cordon", "node cordon", "node disable"])
         .help(
-            "Starts no new runs on a node. Its open runs continue:
+            "Starts no new runs on a node. Its open runs continue, but one whose offset is ahead
+moves or is missed:
   bellwether node drain db1",
         )
         .remote(cluster::drain),

@@ -63,7 +63,8 @@ detects a log that was truncated, or written anew:
   bellwether audit verify --head audit.head
 
 The exit code is 1 if an entry is changed or missing. No head is printed then, unless the only
-findings are gaps that the chain itself records, or the early removal of the oldest entries.",
+findings are gaps that the chain itself records, the early removal of the oldest entries, or that
+the node of the head is gone.",
         )
         .remote(audit::verify),
 ];

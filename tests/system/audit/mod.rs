@@ -346,13 +346,20 @@ fn each_server_has_the_whole_log_after_snapshots_a_failover_and_a_recovery() {
     put(&servers[away], "last");
     let whole = changes(&servers[other], 102);
     assert_eq!(changes(&servers[away], 102), whole);
+    servers[away].stop();
+    check(&servers[away], &recipe("A damaged log").replace("/var/lib/bellwether", "$DIR"), 0, &[]);
+    servers[away].relaunch();
+    servers[away].wait_until_ready_again();
+    assert_eq!(changes(&servers[away], 102), whole);
     let head = check(&servers[other], "bellwether audit verify", 0, &["1 to 102"]);
+    fs::write(servers[away].home().join("head"), &head).expect("room");
+    let kept = check(&servers[away], "bellwether audit verify --head head", 0, &["there too"]);
+    assert_eq!(kept, head, "the head keeps the own logs of its node");
 
     assert!(servers[other].stop().success() && servers[away].stop().success());
     check(&servers[away], "bellwether cluster recover $DIR --yes", 0, &[]);
     servers[away].restart();
     put(&servers[away], "recovered");
-    fs::write(servers[away].home().join("head"), head).expect("room");
     let log = changes(&servers[away], 106);
     let entries = log.lines().skip(102).map(|line| {
         let entry: Value = serde_json::from_str(line).expect("JSON");
@@ -364,9 +371,10 @@ fn each_server_has_the_whole_log_after_snapshots_a_failover_and_a_recovery() {
         [leader.min(other), leader.max(other)].map(|at| format!("remove_node n{}", at + 1));
     let recovered = format!("recover n{}", away + 1);
     assert_eq!(entries, [&recovered, &removed[0], &removed[1], "create recovered"]);
+    check(&servers[away], "bellwether audit verify --head head >new", 1, &["which is gone"]);
     check(
         &servers[away],
-        "bellwether audit verify --head head",
+        "bellwether audit verify --head head --log changes && bellwether audit verify --head new",
         0,
         &["1 to 106", "up to the head"],
     );

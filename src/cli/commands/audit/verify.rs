@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::ExitCode;
 
+use bellwether_api::types::Member;
 use bellwether_base::text::{escape_control, other_format, quoted};
 use bellwether_core::audit::{
     Bound, Finding, LogEntry, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier,
@@ -19,16 +20,17 @@ use crate::cli::context::Context;
 
 pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let has_files = !cx.line.args.is_empty();
-    let logs = if has_files { feed::selected(cx) } else { feed::offered(cx) };
+    let mut logs = if has_files { feed::selected(cx) } else { feed::offered(cx) };
     if has_files && cx.line.has("log") {
         return Err(Failure::usage("--log cannot be combined with FILE"));
     }
     let mut head = read_head(cx)?;
     let mut agent_age = None;
+    let mut unchecked = None;
     if !has_files {
         let page = feed::page(cx, logs[0], Bound::Before(0), 1)?;
         agent_age = page.age;
-        move_to(&mut head, page.node);
+        unchecked = match_node(cx, &mut head, &mut logs, page.node)?;
     }
     let anchored: Vec<_> = logs.iter().filter(|log| head.logs.contains_key(log)).collect();
     // The new head keeps the positions of the logs that are not checked now.
@@ -50,14 +52,7 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         head.landmarks.extend(verifier.landmarks());
         head.landmarks.sort_by_key(|landmark| landmark.log);
     }
-    let seen: Vec<_> = logs.iter().filter_map(|log| Some((log, verifier.seen(*log)?))).collect();
-    for (log, (numbers, begun)) in &seen {
-        let since = begun.map(|time| format!(", since {}", civil::format_utc(time)));
-        let log = log.name();
-        let first = numbers.start();
-        let last = numbers.end();
-        log::info!("{log}: read the entries {first} to {last}{}", since.unwrap_or_default());
-    }
+    let seen = report_seen(&logs, &verifier);
     if has_files && seen.is_empty() {
         problems.push("the files have no entry of the audit log".to_owned());
     }
@@ -72,10 +67,14 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         cx.print(head.to_string().as_bytes())?;
     }
     problems.extend(findings.iter().map(ToString::to_string));
+    problems.extend(unchecked);
+    if !has_files && findings.iter().any(|finding| matches!(finding, Finding::Missing(..))) {
+        problems.push("for the repair, see \"A damaged log\" in audit.md of the manual".into());
+    }
     if !problems.is_empty() {
         return Err(Failure::refused(problems.join("\n")));
     }
-    for (log, _) in seen {
+    for log in &seen {
         if anchored.contains(&log) {
             log::info!("{}: the chain is intact, and unchanged up to the head", log.name());
         } else {
@@ -88,18 +87,50 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Makes `head` one of `node`: it loses what it has of another node's own logs.
-fn move_to(head: &mut Positions, node: String) {
-    if !head.node.is_empty() && head.node != node {
-        head.landmarks.retain(|landmark| landmark.log.is_shared());
-        for log in LogName::ALL {
-            if !log.is_shared() && head.logs.remove(&log).is_some() {
-                let other = quoted(&head.node);
-                log::warn!("{}: the head has the entries of {other}, not of this node", log.name());
-            }
-        }
+/// Says which entries were read, and returns the logs that had any.
+fn report_seen(logs: &[LogName], verifier: &Verifier) -> Vec<LogName> {
+    let mut seen = Vec::new();
+    for &log in logs {
+        let Some((numbers, begun)) = verifier.seen(log) else { continue };
+        let since = begun.map(|time| format!(", since {}", civil::format_utc(time)));
+        let name = log.name();
+        let (first, last) = numbers.into_inner();
+        log::info!("{name}: read the entries {first} to {last}{}", since.unwrap_or_default());
+        seen.push(log);
     }
+    seen
+}
+
+/// Handles a `head` with the own logs of another node than `node`. While that node exists, the head
+/// keeps them, and `logs` loses them. Otherwise the head loses them, and the result says so.
+fn match_node(
+    cx: &Context<'_>,
+    head: &mut Positions,
+    logs: &mut Vec<LogName>,
+    node: String,
+) -> Result<Option<String>, Failure> {
+    if head.node.is_empty() || head.node == node || head.logs.keys().all(|log| log.is_shared()) {
+        head.node = node;
+        return Ok(None);
+    }
+    if logs.iter().all(|log| log.is_shared()) {
+        return Ok(None);
+    }
+    let other = quoted(&head.node);
+    let what = format!("the logs node and refusals are not checked: the head has those of {other}");
+    let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
+    if members.iter().any(|member| member.name == head.node.as_str()) {
+        logs.retain(|log| log.is_shared());
+        if logs.is_empty() {
+            return Err(Failure::refused(what));
+        }
+        log::warn!("{what}; run the check there too");
+        return Ok(None);
+    }
+    head.landmarks.retain(|landmark| landmark.log.is_shared());
+    head.logs.retain(|log, _| log.is_shared());
     head.node = node;
+    Ok(Some(format!("{what}, which is gone; if it was renamed, correct the name in the head")))
 }
 
 /// The head that the command line names; an empty one if it names none.
