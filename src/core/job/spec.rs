@@ -283,7 +283,7 @@ job_fields! {
         EMPTY, dkron = Some("timeout"), example = r#""10m""#;
     /// The time between SIGTERM and SIGKILL when a run is stopped.
     kill_grace: Duration = 10 * SECOND, Duration::ZERO..=HOUR, "\"10s\"", example = r#""30s""#;
-    /// How late a run may start; a later one is recorded as missed.
+    /// How late a run may start; a later one is missed, unless it is caught up after an outage.
     start_deadline: Duration = 60 * SECOND, SECOND..=DAY, "\"1m0s\"", example = r#""5m""#;
     /// Which due times missed during an outage still run: the latest, all, or none.
     catchup: Catchup = Catchup::Latest, (), "\"latest\"", example = r#""skip""#;

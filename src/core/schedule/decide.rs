@@ -1,11 +1,13 @@
 //! Claims or skips the undecided due times of a job.
 
 use bellwether_base::ident::Index;
-use bellwether_base::time::Now;
+use bellwether_base::time::{Now, Second};
 
 use super::fire::{FireCause, NodeWait, Reach};
-use super::targets::without_node_since;
+use super::rules::CatchupLimits;
+use super::targets::{is_node_of, without_node_since};
 use super::{Decision, Scheduler, Timeline, owed, rules, whole_seconds};
+use crate::job::{Spec, Spread};
 use crate::store::{Job, Record, Skip, SkipReason, State};
 
 impl Scheduler {
@@ -32,12 +34,7 @@ impl Scheduler {
             // reachable.
             undecided.first(count + 1, timeline)
         } else {
-            let mut limits = self.wanted(job, &spec, newest, second);
-            // The same holds for the due times that have waited under the former leader.
-            if let Some(since) = without_node_since(state, &spec) {
-                let oldest = second.plus(-whole_seconds(spec.start_deadline));
-                limits.all_from = limits.all_from.min(since.max(oldest));
-            }
+            let limits = self.limits(state, job, &spec, newest, second);
             undecided.wanted(limits, count + 1, timeline)
         };
         let more = claimed.len() > count;
@@ -80,4 +77,32 @@ impl Scheduler {
         self.waits.extend(wait.map(|wait| ((job.id, Index(0)), wait)));
         Decision { records, more }
     }
+
+    /// Which of the undecided due times up to `newest` are to run.
+    fn limits(
+        &self,
+        state: &State,
+        job: &Job,
+        spec: &Spec,
+        newest: Second,
+        now: Second,
+    ) -> CatchupLimits {
+        let mut limits = self.wanted(job, spec, newest, now);
+        if limits.at_least == 0 && is_in_time_for_offset(state, job, spec, newest, now) {
+            limits.at_least = 1;
+        }
+        // Those that have waited for a node under the former leader were not missed either.
+        if let Some(since) = without_node_since(state, spec) {
+            let oldest = now.plus(-whole_seconds(spec.start_deadline));
+            limits.all_from = limits.all_from.min(since.max(oldest));
+        }
+        limits
+    }
+}
+
+/// Whether a node can still start `due` within the start deadline, which counts from its offset.
+fn is_in_time_for_offset(state: &State, job: &Job, spec: &Spec, due: Second, now: Second) -> bool {
+    let Some(spread) = Spread::of(&job.spec) else { return false };
+    let mut nodes = state.members().filter(|member| is_node_of(member, spec));
+    nodes.any(|it| state.offset_start(job, spread, it.id, due) + spec.start_deadline >= now.wall())
 }

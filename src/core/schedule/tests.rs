@@ -330,6 +330,22 @@ fn decisions_depend_on_the_policy_the_window_and_the_deadline() {
 }
 
 #[test]
+fn a_due_time_in_an_outage_runs_if_its_offset_is_ahead() {
+    let spread = Duration::from_secs(80_000);
+    let spec = Spec { spread: Some(spread), catchup: Catchup::Skip, ..spec("@every 24h") };
+    for (late, decisions) in [(-1, "u86400"), (60, "u86400"), (61, "s86400-86400(1)")] {
+        let mut leader = Office::new();
+        leader.put(&spec, 0);
+        let node = &leader.state.members().next().unwrap().name;
+        let offset = crate::job::Spread(spread).offset(&spec.name, node).as_secs() as i64;
+        assert!(offset > 100);
+        let now = 86_400 + offset + late;
+        leader.lead(now);
+        assert_eq!(leader.fire(now), decisions, "{late}");
+    }
+}
+
+#[test]
 fn a_decision_is_not_repeated_before_its_record_is_applied() {
     let mut leader = Office::new();
     let id = leader.put(&spec("@every 10s"), 0);

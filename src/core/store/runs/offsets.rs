@@ -72,10 +72,16 @@ impl State {
     }
 
     /// Skips the runs of the job that wait for their offset, because an operator has suspended it.
+    /// One whose offset has passed without a release, as on a full disk, is missed.
     pub(super) fn cancel_offsets(&mut self, id: JobId, index: Index, wall: Wall) {
         let Some(job) = self.job(id) else { return };
-        let runs = job.open_fires().flat_map(|fire| fire.runs_in(Queue::Offset)).collect();
-        self.end_queued(runs, (FinalState::Skipped, Reason::Suspended), index, wall);
+        let runs = job.open_fires().flat_map(|fire| fire.runs_in(Queue::Offset));
+        let is_overdue = |run: &RunId| {
+            job.execution(*run).is_some_and(|it| it.recorded_start().second() < wall.second())
+        };
+        let (overdue, ahead) = runs.partition(is_overdue);
+        self.end_queued(overdue, (FinalState::Missed, Reason::Suspended), index, wall);
+        self.end_queued(ahead, (FinalState::Skipped, Reason::Suspended), index, wall);
     }
 
     /// The same for all jobs.

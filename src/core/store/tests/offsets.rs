@@ -89,6 +89,15 @@ fn a_suspension_skips_the_runs_that_wait_for_their_offset() {
         );
     }
     check(
+        "an outage has kept it beyond its offset",
+        &[
+            ("put a spread=60 mark=10", "put 1"),
+            ("claim 1 due=20", "claimed 1 as 2"),
+            ("pause", "paused"),
+            ("show 1", "mark 20, 0/0/1, Untriggered, 2: 1 missed"),
+        ],
+    );
+    check(
         "the due time is from before the pause",
         &[
             ("put a spread=60 mark=50", "put 1"),

@@ -82,12 +82,13 @@ impl Oracle {
     pub(super) fn check_offsets(&mut self, record: &Record, wall: Wall) {
         let is_pause =
             matches!(record, Record::Operation(Operation::Pause(_) | Operation::PauseUntil(..)));
-        for (&run, (claim, _)) in &self.starts.waiting {
+        for (&run, (claim, start)) in &self.starts.waiting {
             let is_off = self.state.job(claim.job).is_none_or(|job| job.facts.disabled);
             if (is_pause || is_off) && !self.ended.contains_key(&run) {
                 self.counts.cancelled += 1;
-                self.ended
-                    .insert(run, Ending::decided(FinalState::Skipped, Reason::Suspended, wall));
+                let is_overdue = start.second() < wall.second();
+                let end = if is_overdue { FinalState::Missed } else { FinalState::Skipped };
+                self.ended.insert(run, Ending::decided(end, Reason::Suspended, wall));
             }
         }
         self.starts.waiting.retain(|run, _| !self.ended.contains_key(run));
