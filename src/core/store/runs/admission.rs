@@ -17,6 +17,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
 use super::fires::{Fire, Killed, Queue, Run, RunState};
+use crate::job::node_files::Source;
 use crate::job::{Feature, Lock, SpecReader};
 use crate::store::jobs::Job;
 use crate::store::jobs::facts::{Facts, Overlap};
@@ -221,12 +222,22 @@ impl State {
     pub fn namesake_runs(&self, job: &Job) -> impl Iterator<Item = RunId> {
         let counts = job.facts.overlap != Overlap::Allow && self.supports(Feature::Outcomes);
         let deleted = if counts { Some(self.deleted.values()) } else { None };
-        let is_same = |other: &Job| {
-            let user = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
-            other.name == job.name && user(other) == user(job)
+        let user = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
+        let is_same = move |other: &Job| {
+            (other.name == job.name || self.is_renamed(other, job)) && user(other) == user(job)
         };
         let namesakes = deleted.into_iter().flatten().filter(move |other| is_same(other));
         namesakes.flat_map(|other| other.open_runs())
+    }
+
+    /// Whether `new` is the job of a file that was named `old` before its node was renamed.
+    fn is_renamed(&self, old: &Job, new: &Job) -> bool {
+        let node = old.open_runs().next().and_then(|run| self.member(run.node));
+        let Some(start) = node.and_then(|node| new.name.strip_suffix(&*node.name)) else {
+            return false;
+        };
+        let Some(former) = old.name.strip_prefix(start) else { return false };
+        Source::of(&old.spec).is_some_and(|source| source.node == former)
     }
 
     /// What `run` waits for; `None` if it is not queued.

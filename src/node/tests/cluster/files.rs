@@ -221,8 +221,29 @@ fn the_jobs_of_a_node_that_is_removed_or_renamed_are_deleted() {
     world.fault(Fault::Agent(WORKER, 1_000 * SECOND));
     world.pass(40 * SECOND);
     assert_eq!(jobs(&world), "a@f a.new@f b@f<a");
+    world.clients.keeps_bodies = true;
+    let who =
+        world.operate_with(0, (Method::Delete, "/v1/members/n4?dry-run=effect".into()), "".into());
+    world.pass(SECOND);
+    let effects = &world.uploads.complete[&who];
+    assert!(effects.contains("2 jobs of its files will be deleted"), "{effects}");
     assert_eq!(request(&mut world, Method::Delete, "/v1/members/n4", ""), 200);
     assert_eq!(jobs(&world), "a.new@f");
+}
+
+#[test]
+fn the_job_of_a_file_does_not_overlap_with_its_run_under_a_former_name_of_the_node() {
+    let mut world = with_two_workers(4);
+    for at in [WORKER, LIAR] {
+        world.machines[at].launcher.lasts = Some(std::time::Duration::from_secs(900));
+        store(&mut world, at, &[("f", "[a]|concurrency = forbid")]);
+    }
+    assert_eq!(request(&mut world, Method::Post, "/v1/jobs/a.n5/run", ""), 200);
+    world.machines[LIAR].name = "new".into();
+    world.fault(Fault::Agent(LIAR, SECOND));
+    world.pass(40 * SECOND);
+    assert_eq!(request(&mut world, Method::Post, "/v1/jobs/a.new/run", ""), 409);
+    assert_eq!(request(&mut world, Method::Post, "/v1/jobs/a.n4/run", ""), 200);
 }
 
 #[test]
