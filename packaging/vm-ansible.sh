@@ -103,7 +103,8 @@ check "they are gone" test "$(names)" = "bellwether-backup.$node"
 changes 0 remove.yml
 
 step "removing the package names what no longer runs, and a purge keeps the files"
-echo '#bellwether a 2026-01-01T00:00:15Z @daily root true' >/etc/cron.d/moved
+echo '#bellwether a 2026-01-01T00:00:15Z @daily root true' >/opt/moved
+ln -s /opt/moved /etc/cron.d/moved
 dpkg -r bellwether >/tmp/removed 2>&1
 check "the crontab" grep -Fx /etc/cron.d/moved /tmp/removed
 check "the file" grep -Fx /etc/bellwether/jobs.d/bellwether-backup.conf /tmp/removed

@@ -43,7 +43,7 @@ fi
 
 %preun
 if [ $1 -eq 0 ]; then
-    crontabs=$(grep -rls '^#bellwether ' /etc/crontab /etc/cron.d /var/spool/cron || :)
+    crontabs=$(grep -Rls -D skip '^#bellwether ' /etc/crontab /etc/cron.d /var/spool/cron || :)
     if [ -n "$crontabs" ]; then
         printf '%%s\n' "bellwether: warning: the lines that were moved from these crontabs no longer run:" \
             "$crontabs" "To give them back to cron, remove '#bellwether NAME TIME ' from each line," \

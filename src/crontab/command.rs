@@ -84,7 +84,7 @@ impl CronCommand {
             let is_url = script.contains("://") && input.starts_with(|c: char| c.is_ascii_digit());
             if is_open || is_format || is_url {
                 let why = "a % without a backslash ends the command, which looks like a mistake; \
-                           cron has never run it otherwise";
+                           cron ends it there too";
                 warnings.push(why.into());
             }
         }

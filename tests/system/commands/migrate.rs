@@ -89,7 +89,11 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
     let saved = fs::read_dir(host.file("saved")).expect("a directory").flatten();
     assert!(saved.map(|file| fs::read_to_string(file.path()).expect("text")).eq([CRONTAB]));
 
-    check_command(&mut host.migrate(&["--check"]), 0, &["The jobs agree with crontab of"], &[]);
+    for (node, code, wanted) in [("old", 1, "names no node"), ("n1", 0, "The jobs agree with")] {
+        let job = json!({"name": name, "tags": {"node": node}}).to_string();
+        super::check(&host.agent, &["api", "PATCH", "/v1/jobs", "-d", &job], 0, &[], &[]);
+        check_command(&mut host.migrate(&["--check"]), code, &[wanted], &[]);
+    }
     for (changed, wanted) in [
         (table.replace("0 3 1 1", "0 4 1 1"), "line 2: runs with its old text"),
         (table.replace(&name, "gone"), "line 2: runs nowhere: the job gone"),

@@ -32,6 +32,8 @@ pub(super) enum MismatchKind {
     Twice,
     /// The line is moved, and its job is gone or was never enabled.
     Nowhere,
+    /// The job is bound to a node that does not exist.
+    NoNode,
     /// The comment of a moved line was edited.
     Edited,
     /// That comment was removed.
@@ -50,6 +52,9 @@ impl Mismatch {
                 "runs nowhere: the job {job} is gone or not finished; use migrate cron --undo, or \
                  remove the line; {RENAMED}"
             ),
+            MismatchKind::NoNode => {
+                format!("runs nowhere: tags.node of the job {job} names no node; use job edit")
+            }
             MismatchKind::Edited => format!(
                 "runs with its old text: the job {job} does not follow this comment; use job edit, \
                  or migrate cron --undo and migrate again"

@@ -168,6 +168,8 @@ struct Planner<'a, 'b> {
     on_host: Vec<HostJob>,
     /// The labels of the crontabs that must not change now, and of those that cannot.
     postponed: Vec<String>,
+    /// The jobs that are bound to a node that does not exist.
+    without_node: BTreeSet<String>,
     skipped: Vec<String>,
     /// The warnings of the agent, each with the names of its jobs.
     warnings: BTreeMap<String, Vec<String>>,
@@ -181,9 +183,14 @@ impl<'a, 'b> Planner<'a, 'b> {
         let mut stored = BTreeSet::new();
         let mut moved = BTreeMap::<_, Vec<_>>::new();
         let mut on_host = Vec::new();
+        let mut without_node = BTreeSet::new();
+        let nodes: Vec<_> = cx.client.get("/v1/members")?;
         let prefix = host.origin_prefix();
         each(cx.client.open(&ListedJob::all(cx)?)?, &mut |job: ListedJob| {
             stored.insert(job.name.clone());
+            if job.lacks_node(&nodes) {
+                without_node.insert(job.name.clone());
+            }
             on_host.extend(job.on_host(&host.node));
             if let Some((origin, job)) = job.moved().filter(|it| it.0.starts_with(&prefix)) {
                 moved.entry(origin).or_default().push(job);
@@ -202,6 +209,7 @@ impl<'a, 'b> Planner<'a, 'b> {
             stored,
             moved,
             on_host,
+            without_node,
             postponed: Vec::new(),
             skipped: Vec::new(),
             warnings: BTreeMap::new(),
@@ -273,7 +281,11 @@ impl<'a, 'b> Planner<'a, 'b> {
         if site.source.why_ignored(self.rules.dialect).is_none() {
             active = read_crontab(&marker::blanked(crontab), &self.rules).jobs;
         }
-        compare(crontab, &active, moved, &self.on_host)
+        let mut found = compare(crontab, &active, moved, &self.on_host);
+        for job in moved.iter().filter(|job| self.without_node.contains(&job.name)) {
+            found.push(Mismatch { line: None, job: job.name.clone(), kind: MismatchKind::NoNode });
+        }
+        found
     }
 
     /// The content of `site`, for which it also sets the rules. With `--all`, one crontab that

@@ -10,7 +10,8 @@ use crate::crontab::read::why_ignored;
 use crate::crontab::{ImportRules, ImportedJob};
 
 /// The remedy for a job that names the crontab of another node.
-pub(super) const RENAMED: &str = "if the node was renamed, correct the job's metadata.crontab";
+pub(super) const RENAMED: &str =
+    "if the node was renamed, correct the job's tags.node and metadata.crontab";
 
 /// A stored job that was made from a line of the crontab.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::RestoredJob;
+use bellwether_api::types::{Member, RestoredJob};
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::Feature;
@@ -96,6 +96,13 @@ impl ListedJob {
             schedule: self.schedule.clone(),
             is_from_cron: is_of_cron_dir || self.metadata.contains_key(CRONTAB_KEY),
         })
+    }
+
+    /// Whether the job is enabled, and bound to none of these `nodes`.
+    pub(super) fn lacks_node(&self, nodes: &[Member<'_>]) -> bool {
+        let Some(tag) = self.keys.node() else { return false };
+        let name = tag.split_once(':').map_or(tag, |(name, _count)| name);
+        !self.disabled && nodes.iter().all(|node| node.name != name)
     }
 
     /// The job and its [origin](RealSite::origin); `None` if it is not from a crontab.
