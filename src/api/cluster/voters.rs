@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use bellwether_base::ident::NodeId;
 use bellwether_consensus::cluster::{LEARNERS_MAX, VOTERS_MAX};
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::{Impairment, Member, MemberState, Servers};
+use bellwether_core::store::{Member, MemberState, Servers};
 use bellwether_http::Response;
 
 use super::{ambiguous, member_named, member_object, namesakes};
@@ -84,11 +84,12 @@ pub(crate) fn transfer(call: &Call<'_>) -> Handled {
     if let Some(to) = to.filter(|to| !voters.contains(to)) {
         return Err(conflict(&format!("node {to} does not vote; add it first")));
     }
-    let lacks_space = |node| {
-        matches!(call.view.impairment(node), Some(Impairment::DiskLow | Impairment::DiskFull))
-    };
-    if to.is_some_and(lacks_space) && !lacks_space(call.view.me) {
-        return Err(conflict("that server would hand over again at once; free space on its disk"));
+    if let Some(to) = to
+        && let Some(cause) = call.view.impairment(to)
+        && cause.hands_over_to(call.view.impairment(call.view.me))
+    {
+        let name = name_of(call.view, to);
+        return Err(conflict(&format!("{name} {}, so it cannot lead", cause.said_of(1))));
     }
     if voters.as_slice() == [call.view.me] {
         return Err(conflict("there is no other voter that could lead"));

@@ -126,12 +126,10 @@ impl Leader {
         }
         let consensus = cx.replica.consensus();
         let does_better = |node: &NodeId| {
-            let is_fit = match self.dispatch.condition(*node).map(|condition| condition.cause) {
-                None => true,
-                Some(Impairment::DiskLow | Impairment::NoLauncher) => is_full,
-                Some(Impairment::DiskFull | Impairment::NoResponse) => false,
-            };
-            is_fit && self.sessions.is_responsive(*node, cx.now.mono) && consensus.is_heard(*node)
+            let other = self.dispatch.condition(*node).map(|condition| condition.cause);
+            own.cause.hands_over_to(other)
+                && self.sessions.is_responsive(*node, cx.now.mono)
+                && consensus.is_heard(*node)
         };
         let voters = cx.replica.state().servers().voters.iter().copied();
         if let Some(to) = consensus.transfer_target().into_iter().chain(voters).find(does_better) {

@@ -52,6 +52,15 @@ impl JsonSchema for Impairment {
 }
 
 impl Impairment {
+    /// Whether a leader with this impairment hands over to a server with `other`.
+    pub fn hands_over_to(self, other: Option<Self>) -> bool {
+        match other {
+            None => true,
+            Some(Self::DiskLow | Self::NoLauncher) => self == Self::DiskFull,
+            Some(Self::DiskFull | Self::NoResponse) => false,
+        }
+    }
+
     /// Whether the node starts no runs.
     pub fn stops_runs(self) -> bool {
         self != Self::DiskLow

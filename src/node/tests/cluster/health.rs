@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use bellwether_base::ident::{Epoch, NodeId};
 use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::store::{Record, node_subject};
 use bellwether_http::Method;
@@ -194,5 +195,22 @@ fn a_server_that_gets_no_journal_says_so_until_it_votes() {
     for at in 0..4 {
         let ready = shown(&mut world, at, "/ready");
         assert!(ready.contains(r#""reasons":[]"#), "{ready}");
+    }
+}
+
+#[test]
+fn a_leader_that_steps_down_does_not_name_its_predecessor() {
+    for seed in 0..4 {
+        let mut world = calm_with(Crew { voters: 3, spares: 0, workers: 0 }, seed);
+        let first = world.leader().expect("there is a leader");
+        let second = (first + 1) % 3;
+        let to = format!(r#"{{"to":"n{}"}}"#, second + 1);
+        assert_eq!(ask(&mut world, first, (Method::Post, "/v1/voters/transfer"), &to), 200);
+        let node = world.machines[second].node.as_mut().expect("it runs");
+        let me = node.local.me();
+        let earlier = NodeId::new(first as u32 + 1).expect("it is not 0");
+        node.peers.leader_named(me, None, (earlier, Epoch(1)), node.now.mono);
+        node.step_down();
+        assert_eq!(node.view().known_leader(), None);
     }
 }
