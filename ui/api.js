@@ -89,11 +89,11 @@ export const getOptional = (path, read = get) => read(path).catch((error) => {
 });
 
 /**
- * Reads a list of runs with their key `unknown_since`, unless a leader of 0.2.0 refuses that.
+ * Reads a list of runs with the keys that a leader of 0.2.0 refuses, or else without them.
  * @param {string} path that ends with the parameter `fields`
  * @returns {Promise<object[]>}
  */
-export const getRuns = (path) => get(`${path},unknown_since`).catch((error) => {
+export const getRuns = (path) => get(`${path},unknown_since,still_running`).catch((error) => {
   if (error.status === 400) return get(path);
   throw error;
 });

@@ -126,7 +126,8 @@ export const rerunButton = (job, { id }, attributes) => may("run", job) && butto
  * @returns {Element | false}
  */
 export const killButton = (run, job = { name: run.job_name }) =>
-  moment(run.finished_at) === null && run.state !== "terminating" && may("run", job) && button({
+  (moment(run.finished_at) === null || Boolean(run.still_running))
+  && run.state !== "terminating" && may("run", job) && button({
     verb: "Kill",
     title: `Kill run ${run.id} of ${run.job_name}`,
     isDrastic: true,

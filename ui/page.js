@@ -185,8 +185,8 @@ function showFailure(failure) {
   $("trouble").querySelector("input")?.focus();
 }
 
-const leaderless = () => banner("lost", h("b", "The cluster has no leader."),
-  " No jobs start until one is elected; missed due times are then caught up.",
+const leaderless = () => banner("lost", h("b", "This server reaches no leader."),
+  " Without a leader no jobs start; missed due times are caught up later.",
   " This page may lack recent changes. ", h("a", { href: "#/nodes" }, "Show the nodes"));
 
 async function pauseBanner() {

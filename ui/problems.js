@@ -94,7 +94,7 @@ export function circumstancesOf(state) {
   return [
     since && `${before} ${short(since)}`,
     until && `until ${short(until)}`,
-    number > 1 && `${number.toLocaleString("en")} ${counted || "runs"}`,
+    number > 1 && `${number.toLocaleString("en")}${state.more ? "+" : ""} ${counted || "runs"}`,
     node && !reason.split(/,? /).includes(node)
       && `on ${node}${nodes > 1 ? ` (${state.failed_nodes} of ${nodes})` : ""}`,
   ].filter(Boolean).join(", ");

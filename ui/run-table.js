@@ -27,7 +27,8 @@ export const runTable = (runs, job) => table(
     job ? null : jobLink(run.job_name),
     [h("a", { href: runPath(run) }, hasStarted(run)
       ? time(run.started_at)
-      : h("span.whole", "not started ", h("small", `due ${short(run.scheduled_for)}`))),
+      : h("span.whole", run.unknown_since ? "may be running " : "not started ",
+        h("small", `due ${short(run.scheduled_for)}`))),
       parseInt(run.skipped_count, 10) > 1 && h("small", `${run.skipped_count} due times`)],
     duration(run),
     run.node_name && h("span.whole", run.node_name),
@@ -38,10 +39,11 @@ export const runTable = (runs, job) => table(
   ]));
 
 /**
- * @param {{finished_at: string}} run
+ * Whether a run has not ended, or is lost but still has a process.
+ * @param {{finished_at: string, still_running?: boolean}} run
  * @returns {boolean}
  */
-export const isOpen = (run) => moment(run.finished_at) === null;
+export const isOpen = (run) => moment(run.finished_at) === null || Boolean(run.still_running);
 
 /**
  * The word for the state of a run. Nobody knows that of an open run whose node does not respond.

@@ -79,6 +79,7 @@ struct World {
     live: BTreeSet<NodeId>,
     heard_until: BTreeMap<NodeId, Mono>,
     last_heard: LastHeard,
+    invalid_files: BTreeMap<NodeId, Vec<String>>,
     live_servers: Vec<(NodeId, String)>,
     former_servers: Vec<(NodeId, String)>,
     api_address: Option<SocketAddr>,
@@ -113,6 +114,7 @@ impl World {
             is_server: true,
             live: BTreeSet::new(),
             heard_until: BTreeMap::new(),
+            invalid_files: BTreeMap::new(),
             last_heard: LastHeard::default(),
             live_servers: Vec::new(),
             former_servers: Vec::new(),
@@ -163,11 +165,10 @@ impl World {
 
     fn view(&self) -> ApiView<'_> {
         static NO_FAILURES: BTreeMap<RecipientId, String> = BTreeMap::new();
-        static VALID: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
         let leads = LeaderView {
             dispatch: &self.dispatch,
             sessions: &self.sessions,
-            invalid_files: &VALID,
+            invalid_files: &self.invalid_files,
             delivery_failures: &NO_FAILURES,
         };
         ApiView {

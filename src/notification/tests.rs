@@ -1089,10 +1089,14 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
         (Failure, 2, "unreachable", "node_failure", lost),
         (Failure, 3, "impaired", "node_failure", low),
         (Recovery, 3, "reachable", "node_recovery", back),
+        (Recovery, 2, "reachable", "node_recovery", "Node db1 works again, after 1h."),
         (Recovery, 3, "removed", "node_recovery", removed),
     ] {
         let mut world = World::new();
         world.quorum = Quorum { voters: 3, responding, full: 0, has_leader: true };
+        if responding == 2 {
+            world.failed.insert(node());
+        }
         if text == removed {
             let other = vec![NodeId::new(2).unwrap()];
             let member = Member { id: other[0], ..world.state.member(node()).unwrap().clone() };

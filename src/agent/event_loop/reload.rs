@@ -47,7 +47,7 @@ impl Agent<'_> {
             info!(count; "{success}");
         }
         for why in &file.errors {
-            error!(why, count; "the token file has an error; only unchanged tokens stay valid");
+            error!(why, count; "the token file has an error; it grants nothing new");
         }
         self.report(ProblemKind::TokenFileInvalid, file.errors)
     }

@@ -13,6 +13,7 @@ use bellwether_base::text::abridged;
 use bellwether_base::time::{Mono, Wall};
 use bellwether_core::job::Feature;
 use bellwether_core::job::fields::value::Word;
+use bellwether_core::run::blocked::replace_command;
 use bellwether_core::run::dispatch::SESSIONS_WITHIN;
 use bellwether_core::store::{Condition, Impairment, Member, MemberState};
 
@@ -215,7 +216,13 @@ pub(super) fn warnings(view: &ApiView<'_>, has_role: bool) -> Vec<(&'static str,
     let mut warnings = Vec::new();
     for &(cause, _) in Impairment::WORDS {
         // The reasons of this node have its own impairment.
-        let Some(named) = view.name_impaired(cause, &|node| node != view.me) else { continue };
+        let Some(mut named) = view.name_impaired(cause, &|node| node != view.me) else { continue };
+        if cause == Impairment::NoResponse {
+            let voters = view.state.servers().wanted.iter();
+            for command in voters.filter_map(|voter| replace_command(view.state, *voter)) {
+                named += &format!("; a replaced server still has its vote: {command}");
+            }
+        }
         let code = if cause == Impairment::NoResponse { NODE_FAILED } else { NODE_IMPAIRED };
         warnings
             .push((code, if has_role { named } else { format!("a node {}", cause.said_of(1)) }));

@@ -11,6 +11,7 @@ use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Second;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::ORDERS_END_AFTER;
+use bellwether_core::run::blocked::replace_command;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::store::{
     Execution, Finished, Impairment, Job, Killed, Member, MemberState, Operation,
@@ -112,15 +113,9 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
     let servers = call.view.state.servers();
     if servers.voters.contains(&member.id) || servers.wanted.contains(&member.id) {
         let name = &member.name;
-        let is_new = |other: &Member| {
-            other.id != member.id && other.server && other.state == MemberState::Registered
-        };
-        let remedy = if namesakes(call.view, name).any(is_new) {
-            format!("replace {name}")
-        } else {
-            "remove".into()
-        };
-        return Err(conflict(&format!("{name} votes; first: bellwether voters {remedy} {name}")));
+        let command = replace_command(call.view.state, member.id)
+            .unwrap_or_else(|| format!("bellwether voters remove {name}"));
+        return Err(conflict(&format!("{name} votes; first: {command}")));
     }
     // A node gets the store number of the one that takes over its name, after a longer silence.
     let is_successor = |other: &Member| other.id != member.id && other.store == member.store;

@@ -150,7 +150,7 @@ fn blocked(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
     Some(JobState {
         state: JobStateName::Blocked.into(),
         blocked_by,
-        since: Some(blockage.since),
+        since: Some(blockage.since).max(view.condition(blockage.run.node).map(|it| it.since)),
         reason: blockage.reason.into(),
         advice: blockage.advice.into(),
         node_name: blockage.node.into(),
@@ -183,12 +183,14 @@ fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -
     let since = unaccounted_since(view);
     let mut state = None;
     let mut count = 0;
+    let mut more = false;
     for due in job.due_times() {
         let is_meant = |(other, shown): &(FinalState, HistoryEntry<'_>)| {
             *other == end && shown.finished_at() >= Some(since)
         };
         let Some((_, shown)) = unaccounted(&due).into_iter().find(is_meant) else { continue };
         count += u64::from(due.count);
+        more |= due.range().is_some_and(|skip| skip.more);
         if state.is_none() {
             let at = last_due_time(view, job, &due);
             let mut shown =
@@ -201,7 +203,7 @@ fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -
             state = Some(JobState { scheduled_for: Some(at.wall()), ..shown });
         }
     }
-    Some(JobState { count: Some(count), ..state? })
+    Some(JobState { count: Some(count), more, ..state? })
 }
 
 /// The worst of the `others` that has a cause is why the job is late.

@@ -243,6 +243,8 @@ fn check_alone(view: &ApiView<'_>, job: &Job) -> Result<(), ApiError> {
     let hinders = |run: &RunId| view.state.queue_of(*run) != Some(Queue::Offset);
     let what = if let Some(run) = job.open_runs().find(hinders) {
         format!("the run {} is open", execution_id(view.state, run))
+    } else if let Some(run) = view.still_running(job).next() {
+        format!("the lost run {} is still running", execution_id(view.state, run))
     } else if let Some(run) = job.owed_retries().next() {
         format!("the run {} is retried", execution_id(view.state, run))
     } else {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_base::ident::NodeId;
+use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Now, Wall};
 use bellwether_core::run::dispatch::RunContact;
-use bellwether_core::store::{Condition, Execution, Impairment, RunState};
+use bellwether_core::store::{Condition, Execution, Impairment, Job, RunState};
 
 use crate::{ApiView, LeaderView};
 
@@ -22,6 +22,17 @@ impl LeaderView<'_> {
 }
 
 impl ApiView<'_> {
+    /// Whether `run` was given up as lost, but its node is back and reports a process.
+    pub(crate) fn is_still_running(&self, run: RunId) -> bool {
+        let is_found = |leads: LeaderView<'_>| leads.dispatch.is_found(run);
+        self.state.lost_run(run).is_some() && self.leads.is_some_and(is_found)
+    }
+
+    /// Such runs of `job`.
+    pub(crate) fn still_running(&self, job: &Job) -> impl Iterator<Item = RunId> {
+        job.lost_runs().filter(|run| self.is_still_running(*run))
+    }
+
     /// Since when an open run has been running; `None` if this node does not know that it is.
     pub(crate) fn running_since(&self, execution: &Execution) -> Option<Wall> {
         let since = self.leads?.dispatch.running_since(execution)?;

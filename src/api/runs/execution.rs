@@ -40,6 +40,7 @@ pub(super) struct ExecutionFacts<'a> {
     pub(super) kill_at: Option<Wall>,
     pub(super) unknown_since: Option<Wall>,
     pub(super) held_up: bool,
+    pub(super) still_running: bool,
     /// Whether the job was deleted while the run was open.
     pub(super) job_deleted: bool,
     /// Only for the list of open runs: whether the node is reachable, and when it last responded.
@@ -89,6 +90,7 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             kill_at: run.kill_at,
             unknown_since: run.unknown_since,
             held_up: run.held_up,
+            still_running: run.still_running,
             nothing_to_do: run.ending.is_some_and(|ending| ending.is_idle()),
             job_deleted: run.job_deleted,
             reachable: run.contact.map(|contact| contact.0),
@@ -136,6 +138,7 @@ mod tests {
         kill_at: None,
         unknown_since: None,
         held_up: false,
+        still_running: false,
         job_deleted: false,
         contact: None,
     };

@@ -210,13 +210,12 @@ pub(super) fn busy(call: &Call<'_>) -> Handled {
 pub(super) fn open_runs<'a>(
     view: &ApiView<'a>,
 ) -> (impl Iterator<Item = (RunId, JobId)> + use<'a>, usize) {
-    let is_found = |run| view.leads.is_some_and(|leads| leads.dispatch.is_found(run));
     let state = view.state;
     let scope = view.scope.clone();
     let is_shown = move |&(_, job): &(RunId, JobId)| {
         !scope.is_limited() || state.job_or_deleted(job).is_some_and(|job| scope.contains(job))
     };
-    let found = state.lost_runs().filter(|&(run, _)| is_found(run)).filter(&is_shown);
+    let found = state.lost_runs().filter(|&(run, _)| view.is_still_running(run)).filter(&is_shown);
     let mut found = found.collect::<Vec<_>>().into_iter().peekable();
     let all = state.open_runs();
     let count = if view.scope.is_limited() { all.filter(&is_shown).count() } else { all.len() };

@@ -81,6 +81,7 @@ pub(crate) fn node_of(view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> String {
 pub(crate) fn reason_of(view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>) -> String {
     match shown {
         HistoryEntry::Skip(_, _, skip) => reason::of_skip(skip.reason).into_owned(),
+        HistoryEntry::Run(run) if view.is_still_running(run.id()) => reason::STILL_RUNNING.into(),
         HistoryEntry::Run(execution) => match Cause::of_result(job, execution) {
             Some(cause) => cause.describe(Some(&[])) + &late_report(execution),
             None => reason::of_open(view, execution).reason,

@@ -113,7 +113,7 @@ impl Cause {
         let known = self.launcher_message(tail).or_else(|| self.request_failure(tail));
         let mut clauses = vec![known.unwrap_or_else(|| clause(ending).into_owned())];
         if ending.reason.is_none() && output.is_none() && ending.output_bytes > 0 {
-            clauses.push("the output was dropped to make room".into());
+            clauses.push("the output is no longer kept".into());
         }
         if self.has_failed() && self.is_current {
             clauses.extend(self.limit());
@@ -215,6 +215,9 @@ impl Wait {
     }
 }
 
+/// The reason of a lost run that has a process.
+pub(crate) const STILL_RUNNING: &str = "it was abandoned, but is still running";
+
 /// What is wrong with a node that has no connection to the leader.
 const UNREACHABLE: &str = "cannot be reached";
 
@@ -313,6 +316,9 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::SkipCode) => {
             let code = ending.exit_code.unwrap_or_default();
             format!("it exited with status {code}, which is among its skip_codes").into()
+        }
+        Some(Reason::Suspended) if ending.end == FinalState::Missed => {
+            "it was overdue when the job was disabled or the cluster paused".into()
         }
         Some(Reason::Suspended) => {
             "the job was disabled, or the cluster paused, before the offset of its node".into()

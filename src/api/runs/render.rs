@@ -168,6 +168,7 @@ struct RunProgress {
     started_at: Wall,
     reason: String,
     held_up: bool,
+    still_running: bool,
     kill_at: Option<Wall>,
     unknown_since: Option<Wall>,
     contact: Option<(bool, Wall)>,
@@ -181,14 +182,14 @@ fn progress(
     output: Option<&[u8]>,
 ) -> RunProgress {
     let mut held_up = false;
+    let still_running = view.is_still_running(execution.id());
     let reason = match execution.run.state {
         RunState::Open | RunState::Queued(_) => {
             let wait = reason::of_open(view, execution);
             held_up = wait.is_held_up;
             wait.reason
         }
-        // The list of open runs contains a finished run only if it was given up and is still alive.
-        RunState::Ended(_) if style.contact => "it was abandoned, but is still running".into(),
+        RunState::Ended(_) if still_running => reason::STILL_RUNNING.into(),
         RunState::Ended(_) => {
             let output =
                 if style.output_max == Some(0) { Some(output.unwrap_or_default()) } else { output };
@@ -202,6 +203,7 @@ fn progress(
         started_at: started(view, execution),
         reason,
         held_up,
+        still_running,
         kill_at: if unknown_since.is_none() { kill_at(view, job, execution) } else { None },
         unknown_since,
         contact: if shows_contact { Some(contact(view, execution.run.node)) } else { None },
@@ -228,6 +230,7 @@ pub fn execution_object<'a>(
         started_at,
         reason,
         held_up: false,
+        still_running: false,
         kill_at: None,
         unknown_since: None,
         contact: None,
@@ -276,6 +279,7 @@ fn run_object<'a>(
         inputs: job.inputs(execution.group),
         skipped: None,
         held_up: progress.held_up,
+        still_running: progress.still_running,
         kill_at: progress.kill_at,
         unknown_since: progress.unknown_since,
         job_deleted: state.job(job.id).is_none(),
@@ -335,6 +339,7 @@ fn skip_object<'a>(job: &'a Job, index: Index, wall: Wall, skip: &'a Skip) -> ty
         kill_at: None,
         unknown_since: None,
         held_up: false,
+        still_running: false,
         job_deleted: false,
         contact: None,
     }

@@ -97,6 +97,11 @@ fn a_voter_whose_name_a_new_server_has_is_to_be_replaced() {
     world.apply(Record::Node(member(3, "s")));
     world.apply(Record::Config(Servers::of(ClusterId(5), vec![node(1), node(2)])));
     world.talk(&[("DELETE /v1/members/s", "409 | ~ bellwether voters replace s s")]);
+    world.now.mono = Mono(60_000_000_000);
+    world.peer.origin = CallerOrigin::UnixSocket;
+    world.talk(&[("GET /ready", "200 | ~ still has its vote: bellwether voters replace s s")]);
+    let advice = bellwether_core::run::blocked::advice(&world.state, node(2), None);
+    assert!(advice.ends_with("voters replace s s"), "{advice}");
 }
 
 /// Claims a run of `name` on these nodes, and returns its group.

@@ -342,6 +342,8 @@ fn a_lost_run_that_is_still_alive_is_listed_and_can_be_killed() {
     let found = "200 | X-Total-Count: 3 | ~ \"state\":\"lost\" | ~ but is still running";
     world.talk(&[
         ("GET /v1/busy", found),
+        ("GET /v1/jobs/a/executions/6-n2-1", "200 | ~ \"still_running\":true"),
+        ("POST /v1/jobs/a/run?dry-run=effect", "200 | ~ 1 lost run will go on beside it"),
         ("DELETE /v1/jobs/a", "200"),
         ("GET /v1/busy", found),
         ("POST /v1/jobs/a/executions/6-n2-1/kill", "200 | ~ \"state\":\"lost\""),
@@ -349,6 +351,29 @@ fn a_lost_run_that_is_still_alive_is_listed_and_can_be_killed() {
     assert!(world.state.is_to_end(run));
     world.end(6, 2, FinalState::Killed, b"");
     world.talk(&[("GET /v1/busy", "200 | X-Total-Count: 2")]);
+}
+
+#[test]
+fn no_view_takes_a_run_that_may_be_alive_for_unstarted_or_ended() {
+    let mut world = world();
+    let run = RunId { group: Index(6), node: node(2), attempt: 1 };
+    world.end(6, 1, FinalState::Succeeded, b"");
+    world.end(6, 3, FinalState::Succeeded, b"");
+    world.dispatch = Dispatch::new(Epoch(2), &world.state, &world.scheduler, world.now);
+    world.now.mono = world.now.mono + Duration::from_secs(60);
+    world.talk(&[
+        ("GET /v1/jobs/a/why", "200 | ~ It may be running | ! waits"),
+        ("POST /v1/jobs/a/executions/6-n2-1/forget", "200"),
+        ("PATCH /v1/jobs/a\n\n{\"concurrency\":\"forbid\"}", "201"),
+    ]);
+    world.dispatch = Dispatch::new(Epoch(3), &world.state, &world.scheduler, world.now);
+    world.dispatch.session_began(&world.state, node(2), world.now);
+    world.dispatch.report(&world.state, run, RunReport::Running(NOON), world.now);
+    world.talk(&[
+        ("GET /v1/jobs/a/why", "200 | ~ still running | ~ bellwether kill 6-n2-1"),
+        ("GET /v1/jobs/a?fields=states", "200 | ~ still running"),
+        ("POST /v1/jobs/a/run", "409 | ~ the lost run 6-n2-1 is still running"),
+    ]);
 }
 
 #[test]

@@ -507,3 +507,12 @@ fn a_selection_by_user_is_not_forwarded_to_a_leader_that_would_ignore_it() {
         }
     }
 }
+
+#[test]
+fn the_names_of_invalid_files_are_outside_of_each_scope() {
+    for (scope, wanted) in [(Scope::default(), "200 | ~ hidden"), (of_ann(), "200 | ! hidden")] {
+        let mut world = as_scoped(plain(), Role::Read, scope);
+        world.invalid_files.insert(node(1), vec!["/jobs.d/hidden.conf".into()]);
+        world.talk(&[("GET /v1/members", wanted)]);
+    }
+}

@@ -221,7 +221,8 @@ fn a_run_on_a_node_that_does_not_respond_is_unknown_and_keeps_its_start_when_it_
     }
     world.apply(Record::Operation(Operation::Remove(node(2))));
     check(&mut world, "failing lost missed");
-    let lost = "200 | ~ It started at 2026-06-01 12:01 on n2 and was lost at 2026-06-01 12:05";
+    let lost =
+        "200 | ~ It may have run since 2026-06-01 12:01 on n2, and was lost at 2026-06-01 12:05";
     world.talk(&[
         ("GET /v1/jobs/a/why?at=6-n2-1", lost),
         ("GET /v1/jobs/a/executions/7-n2-1", r#"200 | ~ "state":"missed""#),
@@ -446,4 +447,24 @@ fn a_restored_version_has_the_time_of_the_restore() {
     pass(&mut world, 30);
     world.talk(&[(&format!("POST /v1/restore\n\n{backup}"), "200")]);
     assert_eq!(world.body("GET /v1/jobs/a/versions", 200)[0]["time"], "2026-06-01T12:30:00Z");
+}
+
+#[test]
+fn a_count_of_missed_due_times_says_that_it_has_reached_its_limit() {
+    let mut world = world();
+    world.body(&hourly(""), 201);
+    pass(&mut world, 70);
+    let job = world.state.job_named("a").unwrap();
+    world.apply(Record::Skip(Skip {
+        job: job.id,
+        clock_era: 0,
+        after: job.decided_until,
+        until: at(60).second(),
+        first: at(60).second(),
+        count: 1,
+        more: true,
+        reason: SkipReason::WindowPassed,
+        parent: None,
+    }));
+    assert_eq!(world.body("GET /v1/jobs/a?fields=states", 200)["states"][0]["more"], true);
 }

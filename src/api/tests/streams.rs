@@ -152,7 +152,7 @@ fn outputs_are_requested_in_steps_and_shown_with_their_runs() {
     let shown: serde_json::Value = serde_json::from_slice(&all).unwrap();
     for (item, number) in shown.as_array().unwrap().iter().rev().zip(0..) {
         let (wanted, reason) = match number {
-            7 => (String::new(), "the output was dropped to make room"),
+            7 => (String::new(), "the output is no longer kept"),
             _ if number % 3 == 0 => (String::new(), ""),
             _ => (format!("printed {number}"), ""),
         };

@@ -284,3 +284,9 @@ fn a_restored_job_is_not_said_to_be_disabled_since_its_creation() {
         ("GET /v1/suspensions", "200 | ~ disabled | ! 2025"),
     ]);
 }
+
+#[test]
+fn only_a_pause_without_a_body_warns_of_the_difference_to_dkron() {
+    world().talk(&[("POST /v1/pause", "200 | ~ unlike in Dkron")]);
+    world().talk(&[("POST /v1/pause\n\n{}", "200 | ! Dkron")]);
+}

@@ -98,6 +98,9 @@ json_struct! {
         /// How many due times or open runs it applies to, if that is known.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub count: Option<u64>,
+        /// Whether there are more due times than were counted.
+        #[serde(skip_serializing_if = "is_default")]
+        pub more: bool,
         /// The cause, as a clause.
         pub reason: JsonStr<'static>,
         /// What an operator can do.

@@ -53,7 +53,7 @@ json_struct! {
         pub usual_ms: Option<u64>,
         /// Processor time, in milliseconds.
         pub cpu_ms: Option<u64>,
-        /// The most memory that a process of the run had, in bytes.
+        /// The peak resident memory of the run, in bytes; see bellwether-job(5).
         pub max_rss_bytes: Option<u64>,
         /// How much the run has printed, in bytes.
         pub output_bytes: u64,
@@ -92,6 +92,9 @@ json_struct! {
         /// Whether the run is open, and its node cannot be reached or cannot start runs.
         #[serde(skip_serializing_if = "is_default")]
         pub held_up: bool,
+        /// Whether the run is lost, but its node is back and reports a process.
+        #[serde(skip_serializing_if = "is_default")]
+        pub still_running: bool,
         /// Whether the run is skipped because of its exit code, or of a condition of its unit.
         #[serde(skip_serializing_if = "is_default")]
         pub nothing_to_do: bool,
@@ -146,6 +149,9 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub unknown_since: Option<Wall>,
+        /// Whether the run is lost, but has a process.
+        #[serde(skip_serializing_if = "is_default")]
+        pub still_running: bool,
     }
 }
 
@@ -271,6 +277,7 @@ impl<'a> From<Execution<'a>> for BriefExecution<'a> {
             skipped_count: run.skipped_count,
             kill_at: run.kill_at,
             unknown_since: run.unknown_since,
+            still_running: run.still_running,
         }
     }
 }

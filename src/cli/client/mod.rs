@@ -359,7 +359,9 @@ impl<'a> ApiClient<'a> {
             format!("; it was deleted, see: bellwether why {}", escape_control(name))
         } else {
             let names = self.names("").unwrap_or_default();
-            did_you_mean(nearest(name, names.iter().map(String::as_str)))
+            let of_file = names.iter().find(|it| it.starts_with(&format!("{name}.")));
+            let similar = nearest(name, names.iter().map(String::as_str));
+            did_you_mean(of_file.map(String::as_str).or(similar))
         };
         Failure::refused(format!("there is no job {}{hint}", quoted(name)))
     }

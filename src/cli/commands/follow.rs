@@ -34,14 +34,12 @@ type Execution = types::Execution<'static>;
 
 /// The pause between two requests that check whether a run has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a start with an unknown outcome is repeated. Each try may take ten seconds.
-const REPEAT_FOR: Duration = Duration::from_secs(25);
+/// How long a start is repeated after its outcome was first unknown. A try may take ten seconds.
+const REPEAT_FOR: Duration = Duration::from_secs(15);
 /// How long a retry may take to appear after a run has failed.
 const RETRY_WITHIN: u32 = 50;
 /// How often an agent is asked in vain about a run that is followed. It may be starting again.
 const RESTART_WITHIN: u32 = 50;
-/// How often a run is requested whose start is not known.
-const TRIES: u32 = 25;
 /// Most runs that one start can have: one on each node.
 const RUNS_MAX: usize = 1_100;
 /// Largest `--tail`.
@@ -143,7 +141,8 @@ fn start_message((name, due): (&str, &str), runs: &[Execution]) -> String {
 
 /// Whether a run will not start in a moment. Its reason says why.
 fn waits(run: &Execution) -> bool {
-    run.state.is(ExecutionState::Queued) || run.held_up
+    let is_pending_retry = run.attempt > 1 && run.state.is(ExecutionState::Claimed);
+    run.state.is(ExecutionState::Queued) || run.held_up || is_pending_retry
 }
 
 /// Requests a run. If nobody knows whether it was started, the same request is sent again, so that
@@ -153,24 +152,22 @@ pub(super) fn start(
     request: impl Fn() -> Request,
 ) -> Result<ClientResponse, Failure> {
     let key = random::u64().map_err(|error| Failure::refused(error.to_string()))?;
-    let mut unknown = None;
+    let key = format!("{key:016x}");
+    let send = || cx.client.send(request().with_effect().header("Idempotency-Key", key.clone()));
+    let unknown = match send() {
+        Err(failure) if failure.code == UNKNOWN => failure,
+        other => return other,
+    };
     let give_up_at = Instant::now() + REPEAT_FOR;
-    for _ in 0..TRIES {
-        if Instant::now() > give_up_at {
-            break;
-        }
-        match cx
-            .client
-            .send(request().with_effect().header("Idempotency-Key", format!("{key:016x}")))
-        {
-            Err(failure) if failure.code == UNKNOWN => unknown = Some(failure),
+    while Instant::now() < give_up_at {
+        pause();
+        match send() {
             // The agent that got the first request may be starting again.
-            Err(failure) if failure.code == NO_RESPONSE && unknown.is_some() => {}
+            Err(failure) if failure.code == UNKNOWN || failure.code == NO_RESPONSE => {}
             other => return other,
         }
-        pause();
     }
-    Err(unknown.unwrap_or_else(|| Failure::new(UNKNOWN, "the outcome is not known")))
+    Err(unknown)
 }
 
 /// Shows the output of all runs that one start has caused, one after the other, and their retries.
@@ -383,7 +380,7 @@ fn follow_run(
 }
 
 fn is_open(run: &Execution) -> bool {
-    run.state.known().is_some_and(ExecutionState::is_open)
+    run.still_running || run.state.known().is_some_and(ExecutionState::is_open)
 }
 
 /// What became of a run, as a message.
@@ -433,6 +430,27 @@ pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         log::info!("{id} is {}: {}", named.state, named.reason);
     }
     let run = format!("{path}/executions/{}", in_path(&id));
+    match print_output(cx, &path, &id, tail) {
+        Err(failure) if failure.is(ErrorCode::Unreachable) && named.output_bytes > 0 => {
+            let kept: Execution = cx.client.get(&run)?;
+            let end = kept.output.raw().as_bytes();
+            let start = tail.map_or(Ok(0), |lines| tail_offset(end, lines)).map_err(incomplete)?;
+            cx.print_as(Content::Coloured, &end[start as usize..])?;
+            cx.out.borrow_mut().finish().map_err(Failure::write)?;
+            let message = format!("only the end is kept here; {}", failure.message);
+            Err(Failure::new(failure.code, message))
+        }
+        other => other,
+    }
+}
+
+fn print_output(
+    cx: &Context<'_>,
+    path: &str,
+    id: &str,
+    tail: Option<u64>,
+) -> Result<ExitCode, Failure> {
+    let run = format!("{path}/executions/{}", in_path(id));
     let open = || cx.client.open(&format!("{run}/output"));
     let mut offset = match tail {
         Some(lines) => tail_offset(open()?.body, lines).map_err(incomplete)?,
@@ -440,8 +458,8 @@ pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     };
     let exit_with = if cx.line.has("exit-code") { ExitWith::Run } else { ExitWith::Command };
     if cx.line.has("follow") {
-        Detach::new().is_at(&id);
-        let ended = follow_run(cx, &path, &id, offset, exit_with)?;
+        Detach::new().is_at(id);
+        let ended = follow_run(cx, path, id, offset, exit_with)?;
         let code = if exit_with == ExitWith::Run { exit_code(&ended) } else { 0 };
         return Ok(ExitCode::from(code));
     }
@@ -520,7 +538,8 @@ pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let after: Execution =
             cx.client.fetch(request.with_effect()).map_err(|failure| failure.about(&id))?;
         let planned = if is_open(run) { action } else { "stop no process for the ended run" };
-        let done = format!("{id} of {job}: {}", after.state);
+        let fate = if run.still_running { "; its process is being killed" } else { "" };
+        let done = format!("{id} of {job}: {}{fate}", after.state);
         cx.report(&done, &format!("{planned} {id} of {job}"))?;
     }
     let mut seen = BTreeSet::new();
@@ -578,8 +597,11 @@ fn run_named(cx: &Context<'_>, word: &str) -> Result<Execution, Failure> {
     }
     let path = job_path(&cx.client.full_name(word)?);
     let newest: Vec<Execution> =
-        cx.client.get(&format!("{path}/executions?output_size_limit=0&_end=1"))?;
-    newest.into_iter().next().ok_or_else(|| Failure::refused(format!("{word} has not run yet")))
+        cx.client.get(&format!("{path}/executions?output_size_limit=0&_end=2"))?;
+    // A retry that waits has no output, unlike the failure before it.
+    let is_useful = |run: &&Execution| run.attempt == 1 || !waits(run) || cx.line.has("follow");
+    let run = newest.iter().find(is_useful).or(newest.first());
+    run.cloned().ok_or_else(|| Failure::refused(format!("{word} has not run yet")))
 }
 
 #[cfg(test)]

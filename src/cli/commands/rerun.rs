@@ -68,10 +68,17 @@ fn last_failure(cx: &Context<'_>, name: &str) -> Result<Execution<'static>, Fail
     // A disabled job is not failing.
     let id = failing.map(|it| it.execution_id).or(job.last_outcome.map(|it| it.execution_id));
     if let Some(run) = run_with_id(cx, id.unwrap_or_default().raw())?
-        && let Some(ExecutionState::Ended(FinalState::Failed | FinalState::TimedOut)) =
-            run.state.known()
+        && let Some(ExecutionState::Ended(end)) = run.state.known()
     {
-        return Ok(run);
+        if matches!(end, FinalState::Failed | FinalState::TimedOut) {
+            return Ok(run);
+        }
+        if matches!(end, FinalState::Lost | FinalState::Killed) {
+            let Execution { id, state, .. } = run;
+            return Err(Failure::usage(format!(
+                "the run {id} was {state}, so it is repeated only by its ID: bellwether rerun {id}"
+            )));
+        }
     }
     let name = escape_control(name);
     Err(Failure::usage(format!(

@@ -48,6 +48,7 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
     let since = state.since.map_or(String::new(), |since| format!(" {}", cx.since(since)));
     let on = if node_name.is_empty() { String::new() } else { format!(" on {node_name}") };
     let times = match state.count {
+        Some(count) if state.more => format!(" more than {count} times"),
         Some(count @ 2..) => format!(" {count} times"),
         Some(_) | None => String::new(),
     };
@@ -73,7 +74,9 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
         }
         Some(JobStateName::Lost | JobStateName::Missed) => {
             let last = if times.is_empty() { "" } else { ", last" };
-            format!("{}{times}{last} at {}{on}", state.state, cx.time(state.scheduled_for))
+            let is_lost = state.state.is(JobStateName::Lost) && !node_name.is_empty();
+            let at = if is_lost { state.since } else { state.scheduled_for };
+            format!("{}{times}{last} at {}{on}", state.state, cx.time(at))
         }
         Some(JobStateName::Long) => return format!("running longer than usual{since}{on}"),
         Some(JobStateName::Late) => format!("late{since}"),

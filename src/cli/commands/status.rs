@@ -295,7 +295,7 @@ fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
             Some(start) if kind.is(SuspensionKind::Planned) => {
                 format!("silence planned to begin at {}", cx.time(start))
             }
-            Some(since) => format!("{kind} {}", cx.since(since)),
+            Some(since) => format!("{kind} since {}", cx.time(since)),
             None => kind.to_string(),
         };
         let about = head + &details(cx, *until, author, note);
@@ -332,6 +332,8 @@ fn running(cx: &Context<'_>) -> Result<String, Failure> {
         let since = cx.since(run.started_at);
         match (run.unknown_since, state.known()) {
             (Some(since), _) => unknown.push(format!("{head} {}", cx.since(since))),
+            // Only a leader knows whether a claimed run has started.
+            (_, Some(ExecutionState::Claimed)) if run.reachable.is_none() => unknown.push(head),
             (_, Some(ExecutionState::Claimed | ExecutionState::Queued)) => {
                 waiting.push(if reason.is_empty() { head } else { format!("{head}: {reason}") });
             }
@@ -343,7 +345,7 @@ fn running(cx: &Context<'_>) -> Result<String, Failure> {
         Ok(())
     })?;
     let mut lines = String::new();
-    if running.is_empty() {
+    if running.is_empty() && unknown.is_empty() {
         lines += "Running: nothing\n";
     }
     let mut shown = 0;

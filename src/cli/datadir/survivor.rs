@@ -137,7 +137,7 @@ impl Plan {
                 format_utc(state.newest_wall())
             ),
             "processes of runs are not ended, and new runs may overlap with them".to_owned(),
-            format!("all other nodes are removed, and must stay stopped until reset: {others}"),
+            format!("all other nodes must stay stopped until reset: {others}"),
         ]);
         if state.members().len() > 1 {
             let what = "nodes with job files stay listed as left; their jobs miss their due times \

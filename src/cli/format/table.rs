@@ -11,6 +11,7 @@ use crate::cli::terminal::Content;
 use bellwether_api::types::{Execution, ExecutionState, JsonStr};
 use bellwether_base::time::Wall;
 use bellwether_core::cron::{Zone, civil, duration};
+use bellwether_core::store::FinalState;
 use bellwether_sys::terminal_columns;
 use std::time::Duration;
 
@@ -424,6 +425,10 @@ pub(in crate::cli) fn length(seconds: u64) -> String {
 
 /// How long a run took, such as `1m30s`; empty while it is open.
 pub(in crate::cli) fn took(run: &Execution<'_>) -> String {
+    let is_reported = run.exit_code.is_some() || run.signal.is_some();
+    if run.state.is(ExecutionState::Ended(FinalState::Lost)) && !is_reported {
+        return String::new();
+    }
     run.duration_ms.map_or(String::new(), |ms| duration::format(Duration::from_millis(ms)))
 }
 

@@ -96,6 +96,9 @@ pub fn advice(state: &State, node: NodeId, run: Option<RunId>) -> String {
 
 /// The same if the node does not respond.
 pub fn advice_if_lost(state: &State, node: NodeId, run: Option<RunId>) -> String {
+    if let Some(command) = replace_command(state, node) {
+        return format!("A new server has its name; to give that its vote: {command}");
+    }
     let name = name(state, node);
     let forget =
         run.map(|run| format!("bellwether kill {} --forget, or ", execution_id(state, run)));
@@ -105,6 +108,14 @@ pub fn advice_if_lost(state: &State, node: NodeId, run: Option<RunId>) -> String
         format!("bellwether node remove {name}")
     };
     format!("If {name} will not return: {}{remove}", forget.unwrap_or_default())
+}
+
+/// The command that gives the vote of `node` to the server that has taken its name, if one has.
+pub fn replace_command(state: &State, node: NodeId) -> Option<String> {
+    let name = &state.member(node).filter(|_| state.servers().wanted.contains(&node))?.name;
+    let mut servers = state.members().filter(|it| it.server && it.state == MemberState::Registered);
+    let is_replaced = servers.any(|it| it.id != node && it.name == *name);
+    is_replaced.then(|| format!("bellwether voters replace {name} {name}"))
 }
 
 /// A run on a failed node beside which `job` can start no other.

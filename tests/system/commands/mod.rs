@@ -326,6 +326,23 @@ fn a_run_is_requested_again_with_the_same_key() {
     assert!(keys.len() == 3 && keys.iter().all(|key| *key == keys[0]), "{keys:?}");
 }
 
+#[test]
+fn a_run_whose_outcome_stays_unknown_is_given_up_by_time() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let path = home.path().join("api.sock");
+    let listener = UnixListener::bind(&path).expect("a socket");
+    std::thread::spawn(move || {
+        for client in listener.incoming() {
+            BufReader::new(client.expect("a client")).skip_until(b'\n').expect("a request");
+        }
+    });
+    let begun = std::time::Instant::now();
+    let mut run = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    run.args(["run", "a"]).env("BELLWETHER_ADDR", &path);
+    check_command(&mut run, 4, &[], &[]);
+    assert!(begun.elapsed().as_secs() >= 15, "it outlasts a restart of the agent");
+}
+
 /// The command printed the output from its beginning again, or gave up.
 #[test]
 fn a_run_is_followed_across_a_restart_of_the_agent_and_no_byte_is_repeated() {
@@ -450,6 +467,24 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
     check(&agents[2], &["status", "--quiet"], 1, &[why], &[]);
     check(&agents[2], &["status"], 1, &[why, "need attention:\n", "no leader"], &[]);
     check(&agents[2], &["run", "ok"], 3, &[], &["leader"]);
+}
+
+#[test]
+fn commands_say_what_is_known_while_nodes_are_down() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let mut agents = Net::draw().found(3, home.path(), |agent| agent);
+    let job = r#"{"name":"a","schedule":"@manually","command":"seq 99999","tags":{"node":"n3"}}"#;
+    check(&agents[0], &["api", "/v1/jobs", "-d", job], 0, &[], &[]);
+    check(&agents[0], &["run", "a", "-f"], 0, &[], &[]);
+    check(&agents[0], &["voters", "transfer", "n1"], 0, &[], &[]);
+    agents[2].kill9();
+    check(&agents[0], &["output", "a", "--tail", "2"], 3, &["99998\n99999\n"], &["only the end"]);
+
+    check(&agents[0], &["add", "b", "@manually", "--run-on", "any", "sleep 600"], 0, &[], &[]);
+    check(&agents[0], &["run", "b"], 0, &[], &[]);
+    agents[1].kill9();
+    wait_until(DEADLINE, "no leader", || (agents[0].get("/ready").status == 503).then_some(()));
+    status_with(&agents[0], "Unknown: b on n");
 }
 
 /// Waits until the output of `status` has `part`, and returns it.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::mistakes::{line, succeed};
 use super::{check_command, status_with};
-use crate::common::{Agent, at_terminal, typing_at_terminal};
+use crate::common::{Agent, DEADLINE, at_terminal, typing_at_terminal, wait_until};
 
 fn add(agent: &Agent, name: &str, keys: Value) {
     let mut job = json!({"name": name, "schedule": "@manually", "command": "true", "shell": true});
@@ -169,6 +169,28 @@ fn a_rerun_of_a_job_repeats_its_failure_and_no_success() {
     add(&agent, "a", json!({"command": "echo $BELLWETHER_TRIGGER"}));
     succeed(&agent, "rerun a -f", &["rerun\n"], &[]);
     check_command(&mut line(&agent, "rerun a"), 2, &[], &["no present failure"]);
+    add(&agent, "a", json!({"command": "echo up; exec sleep 600"}));
+    succeed(&agent, "run a", &[], &[]);
+    wait_for_text(&agent, "output a", "up\n");
+    succeed(&agent, "kill a", &[], &[]);
+    succeed(&agent, "output a -f", &[], &[]);
+    check_command(&mut line(&agent, "rerun a"), 2, &[], &["was killed, so it is repeated only"]);
+}
+
+fn wait_for_text(agent: &Agent, words: &str, text: &str) {
+    wait_until(DEADLINE, text, || {
+        let printed = line(agent, words).output().expect("it runs").stdout;
+        String::from_utf8_lossy(&printed).contains(text).then_some(())
+    });
+}
+
+#[test]
+fn the_output_of_a_job_whose_retry_waits_is_that_of_its_failure() {
+    let agent = Agent::start();
+    add(&agent, "a", json!({"command": "echo boom; false", "retries": 1, "retry_backoff": "4m"}));
+    succeed(&agent, "run a", &[], &[]);
+    wait_for_text(&agent, "runs a", "it is retried at");
+    succeed(&agent, "output a", &["boom"], &[]);
 }
 
 #[test]

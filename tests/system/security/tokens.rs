@@ -173,10 +173,7 @@ fn tokens_are_read_again_and_a_bad_file_adds_none() {
         fs::set_permissions(file.path(), fs::Permissions::from_mode(mode)).expect("it is ours");
         agent.signal(libc::SIGHUP);
         let line = agent.wait_for_log(&why);
-        assert!(
-            line.contains("only unchanged tokens stay valid") && !line.contains("secret"),
-            "{line}"
-        );
+        assert!(line.contains("it grants nothing new") && !line.contains("secret"), "{line}");
         assert_eq!([&old, &new].map(|made| status(&agent, made)), [200, 401]);
     }
     file.write(&new.line);

@@ -17,6 +17,7 @@ use bellwether_core::store::{
 use super::reply::with_cause;
 use super::{Explained, WhyQuestion};
 use crate::jobs::state;
+use crate::runs::contact::unknown_since;
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
 use crate::runs::reason::{self, Cause};
 use crate::runs::render::HistoryEntry;
@@ -194,6 +195,8 @@ impl<'a> WhyQuestion<'a> {
             let advice = advice(self.view.state, run.run.node, Some(run.id()));
             let (slug, text) = if runs {
                 ("running", format!("It is open since {since}, but {node} {what}."))
+            } else if unknown_since(self.view, run).is_some() {
+                ("waiting", format!("It may be running since {since}, but {node} {what}."))
             } else {
                 ("waiting", format!("It was claimed and waits: {node} {what}."))
             };
@@ -239,8 +242,8 @@ impl<'a> WhyQuestion<'a> {
         } else if ending.end == FinalState::Lost {
             let lost = self.show(ending.finished.second());
             let is_known = ending.started < ending.finished;
-            let began = if is_known { format!("started at {started}") } else { "ran".into() };
-            format!("It {began} on {node}{others} and {state}{tries} at {lost}")
+            let since = if is_known { format!(" since {started}") } else { String::new() };
+            format!("It may have run{since} on {node}{others}, and {state}{tries} at {lost}")
         } else {
             format!("It ran at {started} on {node}{others} and {state}{tries} after {took}")
         };
@@ -256,6 +259,12 @@ impl<'a> WhyQuestion<'a> {
         {
             let node = node_name(self.view.state, lost.id());
             text = format!("Its run on {node} was lost. {text}");
+        }
+        if self.view.is_still_running(last.id()) {
+            let id = execution_id(self.view.state, last.id());
+            let advice = format!("To end it: bellwether kill {id}");
+            let text = format!("{text}: {}.", reason::STILL_RUNNING);
+            return Explained { advice, ..Explained::new("ran", text) };
         }
         let Some(cause) = Cause::of_result(self.job, last) else { unreachable!("it has ended") };
         if cause.needs_output() && last.may_have_output() {

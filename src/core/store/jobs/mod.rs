@@ -186,7 +186,7 @@ impl Job {
     }
 
     /// The runs that were given up but may still be alive.
-    pub(super) fn lost_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+    pub fn lost_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         self.past.iter().flat_map(|past| &past.lost).map(|lost| lost.summary.id())
     }
 
