@@ -11,7 +11,7 @@ use bellwether_sys::file::copy_security_context;
 /// file has a hidden name, which cron ignores.
 pub(super) fn replace(path: &Path, bytes: &[u8], owner: (u32, u32), mode: u32) -> io::Result<()> {
     let target = path.canonicalize().unwrap_or_else(|_| path.into());
-    let dir = target.parent().filter(|dir| *dir != "").unwrap_or(Path::new("."));
+    let dir = target.parent().filter(|dir| *dir != Path::new("")).unwrap_or(Path::new("."));
     let mut file = tempfile::NamedTempFile::new_in(dir)?;
     file.write_all(bytes)?;
     fchown(&file, Some(owner.0), Some(owner.1))?;

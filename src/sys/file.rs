@@ -82,7 +82,7 @@ impl Dir {
     /// Those of mkdir(2), open(2) and fsync(2).
     pub fn create(path: &Path) -> io::Result<Self> {
         let make = || DirBuilder::new().mode(DIRECTORY_MODE).create(path);
-        let above = path.parent().map(|above| if above == "" { Path::new(".") } else { above });
+        let above = path.parent().map(|it| if it == Path::new("") { Path::new(".") } else { it });
         let made = match (make(), above) {
             (Err(error), Some(above)) if error.kind() == io::ErrorKind::NotFound => {
                 Self::create(above)?;
