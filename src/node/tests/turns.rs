@@ -44,7 +44,7 @@ impl Turns {
     /// with the same name.
     pub(super) fn claim(
         &mut self,
-        (claim, group): (&Claim, Index),
+        (claim, group, wall): (&Claim, Index, Wall),
         spec: &Spec,
         namesakes: &[RunId],
         owes: &dyn Fn(RunId) -> bool,
@@ -62,11 +62,8 @@ impl Turns {
         if nodes.iter().all(is_held) && !is_rerun && claim.trigger != FireTrigger::Manual {
             return Admission { skipped: nodes.len(), ..admission };
         }
-        // Runs with offsets come one by one. Those of one fire may overlap.
-        let is_holder = |it: &Target| it.run.group == group && !it.is_queued;
-        let has_place = !spec.runs_on_each() && targets.iter().any(is_holder);
-        let is_rival = |other: &Target| other.run.group != group && !has_place;
-        for other in targets.clone().into_iter().filter(is_rival) {
+        let is_placed = has_place(targets, spec, group);
+        for other in targets.clone().into_iter().filter(|it| it.run.group != group && !is_placed) {
             let meets =
                 |&node: &NodeId| overlap(spec, RunId { group, node, attempt: 1 }, other.run);
             let replaces = spec.concurrency == Concurrency::Replace && !is_rerun;
@@ -84,17 +81,18 @@ impl Turns {
             list.push(other.run);
             targets.retain(|target| target.run != other.run);
         }
+        // A queued rerun gets the place of what was replaced.
+        self.started.extend(start_next(targets, spec, wall));
+        let is_placed = has_place(targets, spec, group);
+        let is_rival = |other: &Target| other.run.group != group && !is_placed;
         let first_rerun = targets.iter().find(|other| other.is_rerun).map(|other| other.run.group);
         for &node in nodes.iter().filter(|node| !is_held(node)) {
             let run = RunId { group, node, attempt: 1 };
             let others = targets.iter().filter(|it| is_rival(it) && overlap(spec, run, it.run));
             let others =
                 others.filter(|other| !other.is_rerun || Some(other.run.group) == first_rerun);
-            let mut queued: Vec<Index> = others
-                .clone()
-                .filter(|other| other.is_queued && !other.is_rerun)
-                .map(|other| other.run.group)
-                .collect();
+            let queued = others.clone().filter(|other| other.is_queued && !other.is_rerun);
+            let mut queued: Vec<Index> = queued.map(|other| other.run.group).collect();
             queued.dedup();
             let is_free = others.count() == 0;
             let is_queued = match spec.concurrency {
@@ -138,20 +136,8 @@ impl Turns {
             Some(policy) => policy == Concurrency::Forbid && target.is_queued && !target.is_rerun,
         };
         let skipped = targets.extract_if(.., is_skipped).map(|one| one.run).collect();
-        while let Some(spec) = spec {
-            let holds = |own: &Target, other: &Target| {
-                let is_earlier = own.is_rerun && other.is_rerun && other.run.group < own.run.group;
-                is_earlier
-                    || own.run.group != other.run.group
-                        && !other.is_queued
-                        && overlap(spec, own.run, other.run)
-                        && spec.concurrency != Concurrency::Allow
-            };
-            let is_next =
-                |own: &Target| own.is_queued && !targets.iter().any(|other| holds(own, other));
-            let Some(next) = targets.iter().position(is_next) else { break };
-            targets[next].is_queued = false;
-            self.started.insert(targets[next].run, wall);
+        if let Some(spec) = spec {
+            self.started.extend(start_next(&mut targets, spec, wall));
         }
         if !targets.is_empty() {
             self.jobs.insert(job, targets);
@@ -200,4 +186,30 @@ impl Turns {
 /// Whether two runs of a job must not be open at the same time.
 fn overlap(spec: &Spec, one: RunId, other: RunId) -> bool {
     !spec.runs_on_each() || one.node == other.node
+}
+
+/// Whether only the fire `group` holds the place. Its runs with offsets come one by one.
+fn has_place(targets: &[Target], spec: &Spec, group: Index) -> bool {
+    let mut holders = targets.iter().filter(|it| !it.is_queued).peekable();
+    !spec.runs_on_each() && holders.peek().is_some() && holders.all(|it| it.run.group == group)
+}
+
+/// Takes the runs from the queue that nothing holds any longer, and returns them.
+fn start_next(targets: &mut [Target], spec: &Spec, wall: Wall) -> Vec<(RunId, Wall)> {
+    let mut started = Vec::new();
+    loop {
+        let holds = |own: &Target, other: &Target| {
+            let is_earlier = own.is_rerun && other.is_rerun && other.run.group < own.run.group;
+            is_earlier
+                || own.run.group != other.run.group
+                    && !other.is_queued
+                    && overlap(spec, own.run, other.run)
+                    && spec.concurrency != Concurrency::Allow
+        };
+        let is_next =
+            |own: &Target| own.is_queued && !targets.iter().any(|other| holds(own, other));
+        let Some(next) = targets.iter().position(is_next) else { return started };
+        targets[next].is_queued = false;
+        started.push((targets[next].run, wall));
+    }
 }

@@ -183,7 +183,9 @@ impl State {
         let found = self.job(id).and_then(|job| Some((job, job.fire(run.group)?)));
         let Some((job, fire)) = found else { unreachable!("a deleted job has no queue") };
         let mut taken = TakenPlaces::of(job, Some(fire.group));
-        if !job.facts.per_node && fire.unfinished().any(Run::has_place) {
+        // After a change of the job, several fires may have that place.
+        let holders = job.open_fires().filter(|it| it.unfinished().any(Run::has_place));
+        if !job.facts.per_node && holders.map(|it| it.group).eq([fire.group]) {
             taken.places.clear();
         }
         self.admission_among(&taken, job, (fire.trigger, &[run.node]), wall)[0]

@@ -74,6 +74,22 @@ fn a_run_hinders_no_other_one_before_its_offset_and_is_then_admitted() {
 }
 
 #[test]
+fn a_change_of_the_nodes_lets_no_run_overlap_with_an_earlier_one() {
+    check(
+        "two fires have had places on different nodes",
+        &[
+            ("put a spread=60 forbid each", "put 1"),
+            ("claim 1 hand on=2", "claimed 1 as 2"),
+            ("claim 1 due=500 on=1,2", "claimed 1 as 3"),
+            ("release 3.1", "released 1 3.1"),
+            ("put a spread=60 forbid", "put 1"),
+            ("release 3.2", "released 1 3.2"),
+            ("show 1", "mark 500, 0/0/1, Untriggered, 2: 2 open, 3: 1 open 2 skipped"),
+        ],
+    );
+}
+
+#[test]
 fn a_suspension_skips_the_runs_that_wait_for_their_offset() {
     for (line, answer) in [("pause", "paused"), ("put a spread=60 each off", "put 1")] {
         check(

@@ -68,7 +68,7 @@ impl Oracle {
                 }
             }
         }
-        let admission = self.turns.claim((&claim, index), spec, &namesakes, &owes, &waits);
+        let admission = self.turns.claim((&claim, index, wall), spec, &namesakes, &owes, &waits);
         let Admission { skipped, dropped, given_up, replaced } = admission;
         for run in dropped {
             let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
