@@ -234,7 +234,7 @@ impl World {
                 self.observe();
                 self.tell_disk();
                 self.turn();
-                if round >= 8 && self.disk.is_idle() {
+                if round >= 8 && self.disk.is_idle() && !self.launcher.is_busy() {
                     break;
                 }
             }

@@ -142,6 +142,10 @@ impl Oracle {
             let is_child = !spec.parent_job.is_empty();
             (!is_child).then(|| cron::parse(&spec.schedule).unwrap().schedule)
         };
+        if read(&old) != read(&spec) {
+            // The clock was set back behind what an earlier schedule had decided.
+            self.decided.retain(|id, (_, last)| *id != job.id || *last <= job.decided_until);
+        }
         let moves = read(&old) != read(&spec)
             || old.starts_at != spec.starts_at
             || (old.disabled && !spec.disabled)

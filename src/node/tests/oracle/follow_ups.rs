@@ -93,7 +93,10 @@ impl Oracle {
     fn leaves_a_failure(&self, group: Index) -> bool {
         let Some(earlier) = self.fires_before.get(&group) else { return false };
         let (_, targets) = &self.fires[&group];
-        let mut has_succeeded = BTreeMap::new();
+        // A run that its claim has skipped has no end here.
+        let claimed = earlier.iter().filter_map(|it| self.fires.get(it)).flat_map(|it| &it.1);
+        let left_out = claimed.filter(|node| !targets.contains(node));
+        let mut has_succeeded: BTreeMap<_, _> = left_out.map(|&node| (node, false)).collect();
         for (run, ending) in &self.ended {
             if earlier.contains(&run.group) && !targets.contains(&run.node) {
                 has_succeeded.insert(run.node, is_done(ending));
