@@ -199,7 +199,13 @@ first_boot() {
     check "run" bellwether api POST /v1/jobs/long/run
     until_true 10 "it runs" has long '"state":"running"'
     launcher=$(property bellwether-launcher MainPID)
+    agent=$(property bellwether MainPID)
+    echo 'max-runing = 5' >>$conf
+    check "an upgrade with a mistake" prints "the old agent runs" dpkg -i new.deb
+    check "the agent is not stopped" kill -0 "$agent"
+    sed -i '$d' $conf
     check "upgrade" dpkg -i new.deb
+    check "the agent is restarted" fails kill -0 "$agent"
     until_true 10 "the agent is ready" bellwether status --quiet
     check "the launcher is the same process" \
         test "$(property bellwether-launcher MainPID)" = "$launcher"

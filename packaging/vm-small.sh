@@ -68,6 +68,12 @@ check "no process was restarted" kill -0 "$agent" "$launcher"
 check "no run has failed" test "$(bellwether api /v1/stats | jq '[.stats[].failed_count] | add')" = 0
 step "the data directory took at most $most MB; memory at most $(memory VmHWM) MB"
 
+step "a reload works when root has filled the disk"
+cat /dev/zero >/rest 2>/dev/null || sync
+cat /dev/zero >>/rest 2>/dev/null || :
+systemctl reload bellwether || fail "reload"
+rm /rest
+
 step "a purge empties a data directory that is a mount point"
 check "remove" dpkg -r bellwether
 mount --bind $data $data

@@ -46,8 +46,10 @@ if [ $1 -eq 0 ]; then
     crontabs=$(grep -Rls -D skip '^#bellwether ' /etc/crontab /etc/cron.d /var/spool/cron || :)
     if [ -n "$crontabs" ]; then
         printf '%%s\n' "bellwether: warning: the lines that were moved from these crontabs no longer run:" \
-            "$crontabs" "To give them back to cron, remove '#bellwether NAME TIME ' from each line," \
-            "or install bellwether again and run: bellwether migrate cron --all --undo" >&2
+            "$crontabs" "To give them back to cron, install bellwether again and run:" \
+            "bellwether migrate cron --all --undo" \
+            "If you remove '#bellwether NAME TIME ' from each line instead, also delete" \
+            "/var/lib/bellwether, or a later installation runs the lines a second time." >&2
     fi
     files=$(find /etc/bellwether/jobs.d /etc/bellwether/cron.d -mindepth 1 -maxdepth 1 2>/dev/null || :)
     if [ -n "$files" ]; then
@@ -72,7 +74,11 @@ if [ -d /run/systemd/system ]; then
     systemctl daemon-reload || :
     # The launcher executes its new version and keeps the jobs that run.
     systemctl try-reload-or-restart %{launcher} || :
-    systemctl try-restart %{agent} || :
+    if systemctl --quiet is-active %{agent} && ! bellwether check-config >/dev/null; then
+        echo "bellwether: the old agent runs until you correct this and restart it" >&2
+    else
+        systemctl try-restart %{agent} || :
+    fi
 fi
 
 %files
