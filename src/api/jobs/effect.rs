@@ -103,7 +103,8 @@ impl Effect {
             (FinalState::Lost, "was lost, and may have succeeded,"),
         ] {
             let mut nodes = BTreeSet::new();
-            for due in job.ended_due_times().filter(|due| Some(due.at) == claim.due) {
+            let all = job.ended_due_times();
+            for due in all.filter(|due| job.may_repeat(due, claim.due, Some(&claim.inputs))) {
                 for (execution, ending) in due.results() {
                     let is_repeated =
                         claim.targets.contains(&execution.run.node) || due.outcome() == Some(end);

@@ -8,7 +8,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::{FIRST, format_utc};
 use bellwether_core::cron::moment::{Direction, Form};
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::{DueTime, Ending, FinalState, FireTrigger, Job, SkipReason};
+use bellwether_core::store::{DueTime, Ending, FinalState, Fire, FireTrigger, Job, SkipReason};
 use bellwether_http::Response;
 
 use super::history::id_of;
@@ -124,7 +124,17 @@ fn add_lacking(
 ) {
     let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
     let mut lacks = BTreeMap::new();
-    for due in due_times(view, job, range, RERUNS_MAX + 1).values() {
+    let mut all = Vec::from_iter(due_times(view, job, range, RERUNS_MAX + 1).into_values());
+    // After an outage, a child follows several due times of its parent in one second.
+    let key = |due: &DueTime<'_>| (due.at, job.parent_due_of(due));
+    let mut known: BTreeSet<_> = all.iter().map(key).collect();
+    for due in job.due_times().filter(|due| due.trigger() == FireTrigger::Parent) {
+        if range.contains(&due.at) && job.parent_due_of(&due).is_some() && known.insert(key(&due)) {
+            all.push(due);
+        }
+    }
+    all.sort_by_key(key);
+    for due in &all {
         if due.is_open() {
             preview.open += u64::from(due.reruns() > 0);
             continue;
@@ -143,7 +153,9 @@ fn add_lacking(
                 continue;
             }
         } else if plan.due_times.len() < room {
-            plan.due_times.push(listed(view, due.at, &shown));
+            let shares_time = all.iter().filter(|other| other.at == due.at).nth(1).is_some();
+            let shown = if shares_time { &lacking[0] } else { &shown };
+            plan.due_times.push(FailedDueTime { shares_time, ..listed(view, due.at, shown) });
         } else {
             plan.more = true;
             continue;
@@ -219,7 +231,7 @@ fn add_left_out(
 }
 
 /// The due times in `range`, and of each range of skipped ones the first `max`. A manual run has
-/// one only once it is rerun. Of several in one second, the one counts that is open or has not
+/// one only while it is rerun. Of several in one second, the one counts that is open or has not
 /// succeeded.
 fn due_times<'a>(
     view: &ApiView<'_>,
@@ -227,8 +239,8 @@ fn due_times<'a>(
     range: &RangeInclusive<Second>,
     max: usize,
 ) -> BTreeMap<Second, DueTime<'a>> {
-    let all =
-        job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || due.reruns() > 0);
+    let is_rerun = |due: &DueTime<'_>| due.reruns() > 0 && due.is_open();
+    let all = job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || is_rerun(due));
     let mut single: Vec<_> =
         all.filter(|due| due.range().is_none() && range.contains(&due.at)).collect();
     single.sort_by_cached_key(|due| {
@@ -257,7 +269,8 @@ fn absent(at: Second) -> DueTime<'static> {
 }
 
 fn is_open(job: &Job, due: &DueTime<'_>) -> bool {
-    due.is_open() || job.open_reruns().any(|fire| fire.due == Some(due.at))
+    let repeats_it = |fire: &Fire| job.may_repeat(due, fire.due, job.inputs(fire.group));
+    due.is_open() || job.open_reruns().any(repeats_it)
 }
 
 /// The due time that the query names by its time, or by its day if that has only one. With `all`,
@@ -352,7 +365,8 @@ fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDue
         HistoryEntry::Skip(..) => None,
     };
     let state = state.map_or(shown.state(view), ExecutionState::Ended).into();
-    FailedDueTime { scheduled_for: at.wall(), state, execution_id: id_of(view, shown).into() }
+    let execution_id = id_of(view, shown).into();
+    FailedDueTime { scheduled_for: at.wall(), state, execution_id, shares_time: false }
 }
 
 fn rerun_of(

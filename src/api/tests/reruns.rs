@@ -527,3 +527,15 @@ fn of_the_fires_of_a_child_in_one_second_a_rerun_is_first_for_the_failed_one() {
         }
     }
 }
+
+#[test]
+fn a_manual_run_does_not_become_a_due_time_by_a_failed_rerun() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201"), ("POST /v1/jobs/a/run", "200")]);
+    let manual = world.state.applied().0;
+    world.end(manual, 1, Failed, b"");
+    let (group, _) = rerun(&mut world, &format!("executions/{manual}-n1-1/rerun"));
+    world.end(group, 1, Failed, b"");
+    pass(&mut world, 5);
+    assert_eq!(planned(&mut world, ""), [0; 0]);
+}

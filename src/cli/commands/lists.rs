@@ -508,11 +508,15 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let why: Explanation<'_> = read_json(response)?;
     let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
+    let mut next = cx.time(why.next_run);
+    if cx.is_terminal && why.next_run.is_some() && why.timezone != cx.zone().name() {
+        next += &format!(", {}", cx.zone().name());
+    }
     for (label, value) in [
         ("Time", if cx.line.args.len() > 1 { understood(cx, &why) } else { String::new() }),
         ("Hint", why.advice.to_string()),
         ("Schedule", why.schedule.clone().unwrap_or_default().to_string()),
-        ("Next run", cx.time(why.next_run)),
+        ("Next run", next),
         ("Offsets", why.offsets.as_ref().map(Offsets::in_words).unwrap_or_default()),
     ] {
         if !value.is_empty() {

@@ -58,7 +58,7 @@ fn lists_begin_with_the_state_and_have_the_clock_time_with_the_distance() {
     check_seen(&agent, "jobs", 160, &["^STATE +NAME   SCHEDULE", r"\(Asia/Tokyo\)"]);
     check_seen(&agent, "runs", 80, &[r"^✕ timed out +\S+\s+slow +DAY \d\d:\d\d \(\d+s ago\)"]);
     check_seen(&agent, "upcoming", 80, &[r"^DAY 23:30 \(in \w+\) +night"]);
-    check_seen(&agent, "why night", 80, &["Asia/Tokyo", r"Next run: DAY 23:30 \(in"]);
+    check_seen(&agent, "why night", 80, &["Asia/Tokyo", r"Next run: DAY 23:30 \(in .*\), \w"]);
     succeed(&agent, "status", &["status 3: \"1 of 6 failed\"\n"], &[]);
 }
 
@@ -209,4 +209,21 @@ fn a_dry_run_names_the_consequences() {
     ] {
         succeed(&agent, &format!("{words} --dry-run"), &["would "], &[wanted]);
     }
+}
+
+#[test]
+fn a_rerun_repeats_each_failure_of_a_child_that_has_several_in_one_second() {
+    let agent = Agent::start();
+    add(&agent, "a", json!({}));
+    add(&agent, "child", json!({"parent_job": "a", "command": "false"}));
+    for _ in 0..8 {
+        agent.post("/v1/jobs/a/run?wait=1m", "").expect(200);
+    }
+    let has_failed = || agent.get("/v1/jobs/child").json()["error_count"] == 8;
+    wait_until(DEADLINE, "all have failed", || has_failed().then_some(()));
+    let command = "echo $BELLWETHER_PARENT_SCHEDULED_FOR";
+    add(&agent, "child", json!({"parent_job": "a", "command": command}));
+    let done = line(&agent, "rerun child --since 1h -f").output().expect("it runs");
+    assert_eq!(String::from_utf8_lossy(&done.stdout).lines().count(), 8, "{done:?}");
+    succeed(&agent, "rerun child --since 1h", &["has no failed or missed"], &[]);
 }

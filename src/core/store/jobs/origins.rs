@@ -2,7 +2,7 @@
 
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
-use bellwether_base::time::Wall;
+use bellwether_base::time::{Second, Wall};
 
 use super::Job;
 use crate::job::{RunOn, SpecReader};
@@ -56,6 +56,22 @@ impl Job {
     /// The inputs of the oldest fire of `due` that has any.
     pub fn inputs_of(&self, due: &DueTime<'_>) -> Option<&Inputs> {
         due.runs.iter().find_map(|(execution, _)| self.inputs(execution.group))
+    }
+
+    /// The due time of the parent that `due` follows, if that is known.
+    pub fn parent_due_of(&self, due: &DueTime<'_>) -> Option<Wall> {
+        self.inputs_of(due)?.parent_due
+    }
+
+    /// Whether a rerun for the second `at` with these `inputs` may be one of `due`.
+    pub fn may_repeat(
+        &self,
+        due: &DueTime<'_>,
+        at: Option<Second>,
+        inputs: Option<&Inputs>,
+    ) -> bool {
+        let both = self.parent_due_of(due).zip(inputs.and_then(|it| it.parent_due));
+        at == Some(due.at) && both.is_none_or(|(own, other)| own == other)
     }
 
     /// Whether the fire `rerun` has the inputs of `original`. The job may have got more parameters.

@@ -160,7 +160,8 @@ impl Trial {
         // The fires of a child that were missed in a row have only one time.
         let are_ranges_whole = job.name == CHILD
             || without.iter().all(is_missed) && without.len() as u64 == history.in_ranges("missed");
-        let is_in_order = offered.is_sorted_by(|one, next| one < next);
+        let is_in_order =
+            offered.is_sorted_by(|one, next| one < next || one == next && job.name == CHILD);
         let case = || {
             let times = |all: &BTreeSet<i64>| Vec::from_iter(all.iter().map(|at| time_of(*at)));
             let wrong = times(&(&with_runs ^ &wanted));
