@@ -74,6 +74,11 @@ impl Quorum {
         self.has_leader && self.working() < self.voters && self.tolerates() == 0
     }
 
+    /// Whether full disks leave no majority.
+    pub(crate) fn is_stalled(self) -> bool {
+        self.full > 0 && self.working() <= self.voters / 2
+    }
+
     /// The state as a clause, such as `4 of 5 voters respond; 1 more may fail`.
     pub fn describe(self) -> String {
         let Self { voters, full, has_leader, .. } = self;
@@ -86,7 +91,7 @@ impl Quorum {
         let count = format!("{working} of {} {verb}", counted(voters, "voter"));
         match (self.tolerates(), working == voters) {
             _ if !has_leader => format!("{count}; there is no leader, so nothing is started"),
-            _ if full > 0 && working <= voters / 2 => format!("{count}, so no due time starts"),
+            _ if self.is_stalled() => format!("{count}, so no due time starts"),
             (0, true) => "if one of the voters fails, nothing is started".into(),
             (1, true) => "one of the voters may fail".into(),
             (more, true) => format!("{more} of the voters may fail at the same time"),
@@ -106,7 +111,11 @@ impl LeaderView<'_> {
 impl ApiView<'_> {
     /// The voters, and how many of them respond.
     pub fn quorum(&self) -> Quorum {
-        let voters = &self.state.servers().voters;
+        self.quorum_of(&self.state.servers().voters)
+    }
+
+    /// The same if these were the voters.
+    pub(crate) fn quorum_of(&self, voters: &[NodeId]) -> Quorum {
         let responding = voters.iter().filter(|&&node| self.responds(node)).count();
         let is_full = |node: &&NodeId| self.impairment(**node) == Some(Impairment::DiskFull);
         let full = voters.iter().filter(is_full).count();

@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use bellwether_base::ident::NodeId;
 use bellwether_consensus::cluster::{LEARNERS_MAX, VOTERS_MAX};
 use bellwether_core::json::object::ToJson;
+use bellwether_core::run::blocked::replace_command;
 use bellwether_core::store::{Member, MemberState, Servers};
 use bellwether_http::Response;
 
@@ -114,10 +115,11 @@ pub(crate) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8> {
     };
     let members = servers.wanted.iter().filter_map(|&node| view.state.member(node));
     let left = members.filter(|member| member.state == MemberState::Left).map(|member| {
-        format!(
-            "{} ({}) has left but is still a voter; replace or remove it",
-            member.name, member.id
-        )
+        let remedy = match replace_command(view.state, member.id) {
+            Some(command) => format!("give its vote to the new server: {command}"),
+            None => "replace or remove it".to_owned(),
+        };
+        format!("{} ({}) has left but is still a voter; {remedy}", member.name, member.id)
     });
     let is_left_out = |member: &&Member| {
         let lists = [&servers.voters, &servers.learners, &servers.wanted];
@@ -210,6 +212,13 @@ fn want(call: &Call<'_>, add: &[NodeId], remove: &[NodeId]) -> Handled {
     }
     if wanted == servers.wanted {
         return list(call);
+    }
+    // A voter with a full disk would still agree to the change.
+    let is_stalled = |voters| call.view.quorum_of(voters).is_stalled();
+    if is_stalled(&wanted) && !is_stalled(&servers.wanted) {
+        let message = "no majority of these voters could write, so no due time would start; first \
+                       free the full disk, see: bellwether voters";
+        return Err(conflict(message));
     }
     let change = Change::Voters(Servers { wanted, ..servers.clone() });
     let then = OnApplied::Voters { is_pretty: false };

@@ -100,6 +100,7 @@ fn a_voter_whose_name_a_new_server_has_is_to_be_replaced() {
     world.now.mono = Mono(60_000_000_000);
     world.peer.origin = CallerOrigin::UnixSocket;
     world.talk(&[("GET /ready", "200 | ~ still has its vote: bellwether voters replace s s")]);
+    world.talk(&[("GET /v1/voters", "200 | ~ the new server: bellwether voters replace s s")]);
     let advice = bellwether_core::run::blocked::advice(&world.state, node(2), None);
     assert!(advice.ends_with("voters replace s s"), "{advice}");
 }

@@ -428,6 +428,7 @@ fn cluster(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
     notes.extend(out_of_service(&members));
     if quorum.working() < quorum.voters {
         notes.push(quorum.describe());
+        notes.extend(voters.warnings.iter().map(ToString::to_string));
     }
     if quorum.voters < servers {
         let verb = if quorum.voters == 1 { "votes" } else { "vote" };

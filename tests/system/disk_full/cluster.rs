@@ -46,6 +46,7 @@ fn a_server_with_a_full_disk_is_named_gets_no_runs_and_does_not_count_as_a_voter
     wait_for_status(&servers[0], "n3 has a full disk");
     wait_for_status(&servers[0], "2 of 3 voters can write; if another fails, nothing is started");
     check(&servers[0], &["nodes"], 0, &["alive, disk full"], &[]);
+    check(&servers[0], &["voters", "remove", "n2"], 1, &[], &["no due time would start"]);
     check(
         &servers[0],
         &["voters", "transfer", "n3"],
