@@ -179,6 +179,13 @@ enum EntryValue<'a> {
 /// Splits a line into its key and its value.
 fn split(line: &str) -> Result<(&str, EntryValue<'_>), String> {
     let equals = line.find('=').unwrap_or(line.len());
+    // A password with a `=` would become part of the name, which is not masked.
+    let key = line[..equals].split("<<").next().unwrap_or_default().trim();
+    if let Some((word, _)) = key.split_once(char::is_whitespace)
+        && word.starts_with("env.")
+    {
+        return Err(format!("{} has no \"=\"; write key = value", quoted(word)));
+    }
     if let Some((key, end)) = line.split_once("<<").filter(|(key, _)| key.len() < equals) {
         let key = key.trim();
         let end = end.trim();
@@ -398,7 +405,8 @@ fn is_plain(key: &str, (part, value): (&String, &Value)) -> bool {
         }
         value => value.is_string() || value.is_number(),
     };
-    is_name(part) && is_value
+    let has_blank = key == "env" && part.contains(char::is_whitespace);
+    is_name(part) && is_value && !has_blank
 }
 
 /// Writes one entry.
@@ -505,6 +513,16 @@ mod tests {
         let rule = serde_json::json!({ "mail": "b, c", "on": ["late", "long"] });
         let job = serde_json::json!({ "name": "a", "notify": [rule] });
         assert_eq!(write(&job, &context()), text);
+    }
+
+    #[test]
+    fn the_value_of_a_variable_without_its_sign_is_neither_stored_nor_quoted() {
+        for line in ["env.PW: c2Vj=", "env.PW c2Vj==", "env.PW\tc2Vj", "env.PW: c2Vj<<x\nx"] {
+            let errors = parse(format!("[a]\n{line}").as_bytes()).expect_err(line);
+            assert!(errors[0].1.contains("env.PW") && !errors[0].1.contains("c2Vj"), "{errors:?}");
+        }
+        let job = serde_json::json!({ "name": "a", "env": { "A B": "c" } });
+        assert_eq!(parse_one(&write(&job, &context())).unwrap().keys["env"], job["env"]);
     }
 
     #[test]
