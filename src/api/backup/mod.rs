@@ -32,6 +32,7 @@ use super::{ApiAction, ApiView, Call, Handled, JobStyle, Scope};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::{StableHash, mix};
 use bellwether_base::text::escape_control;
+use bellwether_core::cron::explain::differs_in_dkron;
 use bellwether_core::job::warnings::{lasting, limited};
 use bellwether_core::job::{Context, Draft, Kept, Mode, RunOn, Spec};
 use bellwether_core::store::{
@@ -570,6 +571,9 @@ impl Restore {
         let more = more.chain(launcher_warning(view, job.spec()));
         let more = more.chain(self.plan.locks.warning(&view.within(&editor.scope), job.spec()));
         let more = more.chain(super::jobs::recipients::notify_warnings(view, job.spec()));
+        let is_from_dkron = !self.plan.is_apply && kept.created_at.is_none();
+        let in_dkron = if is_from_dkron { differs_in_dkron(&job.spec().schedule) } else { None };
+        let more = more.chain(in_dkron.map(|what| format!("schedule: {what}")));
         self.warn(&put, more.chain(job.warnings).collect());
         let created = kept.created_at;
         let updated = kept.updated_at;

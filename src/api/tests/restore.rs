@@ -465,3 +465,18 @@ fn an_answer_names_a_limited_number_of_invalid_jobs() {
         assert!(answer.contains(part), "{count}{query}: {part}");
     }
 }
+
+#[test]
+fn an_export_of_dkron_gets_a_warning_for_a_schedule_that_has_meant_other_times() {
+    for (query, schedule, wanted) in [
+        ("", "0 */5 * * *", "200 | ~ read the second first"),
+        ("?dry-run", "0 0 0 */2 * 1", "200 | ~ as in 1-31/2"),
+        ("", "0 0 0 1 * */2", "200 | ~ both day fields"),
+        ("", "0 0 0 */2 * *", "200 | ! Dkron"),
+        ("", "0 0 0 1-31/2 * 1", "200 | ! Dkron"),
+        ("?apply", "0 */5 * * *", "200 | ! Dkron"),
+    ] {
+        let job = format!(r#"{{"name":"a","command":"x","schedule":"{schedule}"}}"#);
+        World::new().talk(&[(&format!("POST /v1/restore{query}\n\n[{job}]"), wanted)]);
+    }
+}

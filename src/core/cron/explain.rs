@@ -35,6 +35,11 @@ pub fn explain(expression: &Expression, zone: &Zone, from: Second) -> Explanatio
     Explanation { sentence: in_words(expression, zone), warnings, in_dkron }
 }
 
+/// How Dkron reads `schedule`, if that differs.
+pub fn differs_in_dkron(schedule: &str) -> Option<String> {
+    traps::seconds_first(&super::parse(schedule).ok()?).or_else(|| traps::step_of_days(schedule))
+}
+
 /// The due times of `expression` in words, see [`Explanation::sentence`].
 pub fn in_words(expression: &Expression, zone: &Zone) -> String {
     match &expression.schedule.0 {
