@@ -31,6 +31,9 @@ impl Agent<'_> {
             let name = if listed.is_ca { "client CA" } else { "client certificate" };
             rules.push(AccessRule::new(name, format!("{} {}", listed.subject, listed.sha256)));
         }
+        if rules.is_empty() && self.conns.tls().is_some() {
+            rules.push(AccessRule::new("client-cert-auth", "false"));
+        }
         self.note(NodeEvent::Access(AccessSource::Certificates, rules));
     }
 

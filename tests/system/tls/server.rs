@@ -58,6 +58,8 @@ fn curl_and_openssl_get_tls_1_2_and_1_3_and_nothing_else() {
         site.check(&script, code, wanted);
     }
     agent.wait_for_log("a TLS connection has failed");
+    let grants = agent.unix().get("/v1/audit/node?action=grant").expect(200).text();
+    assert!(grants.contains("client-cert-auth"), "{grants}");
     if is_root() {
         let stream = as_user(NOBODY, || TcpStream::connect(at)).expect("it listens");
         let stream = site.certificate.client(None).0.connect("127.0.0.1", Box::new(stream));
