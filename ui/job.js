@@ -127,10 +127,10 @@ function status(job, failure) {
     const text = last ? `Last outcome: ${outcomeOf(last)}` : !job.status && "It has not run yet";
     return banner(last?.outcome ?? "idle", h("b", sentence(text || "idle")), next);
   }
-  const success = job.last_success && ` The last success was ${away(job.last_success)}.`;
+  const success = job.last_success && ` A run last succeeded ${away(job.last_success)}.`;
   return states.map((one, at) => banner(one.state,
     h("b", sentence(one.state).slice(0, -1)), circumstancesOf(one) && `: ${circumstancesOf(one)}`,
-    ".", one.state === "failing" && success, at === 0 && next,
+    ".", one.state === "failing" && !(one.nodes > 1) && success, at === 0 && next,
     one.reason && h("p.cause", causeOf(one, failure), " ", one.execution_id
       && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run")),
     at === 0 && nodeRemedies(one, job) && h("div.tools", nodeRemedies(one, job))));

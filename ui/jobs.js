@@ -124,7 +124,7 @@ function jobTable(jobs, sort, address) {
     h("a.sorter", { href: address({ sort: key }), "aria-current": sort === key && "true" }, text);
   return table(
     ["State", sorter("Name", ""), "Schedule", sorter("Next run", "next"), "Last outcome",
-      "Last 10"],
+      "Last 10 runs"],
     jobs.map((job) => [
       job.name,
       [selectBox(job), statesOf(job)],

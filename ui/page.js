@@ -186,7 +186,7 @@ function showFailure(failure) {
 }
 
 const leaderless = () => banner("lost", h("b", "This server reaches no leader."),
-  " Without a leader no jobs start; missed due times are caught up later.",
+  " Without a leader no jobs start; the key catchup of each job says what runs afterwards.",
   " This page may lack recent changes. ", h("a", { href: "#/nodes" }, "Show the nodes"));
 
 async function pauseBanner() {

@@ -404,12 +404,17 @@ impl<'a> NotificationFacts<'a> {
 
     /// The last due time that a notification of missed runs is about, if the history has it.
     fn missed_due(&self) -> Option<Second> {
-        if self.notification.run.is_some() {
-            return self.execution?.due;
+        if let Some(execution) = self.execution {
+            return execution.due;
         }
+        // The history folds a missed run into a skip, which later misses extend.
         let at = self.notification.since.second();
-        let (.., skip) = self.job?.skips().rfind(|(_, wall, _)| wall.second() == at)?;
-        Some(skip.until)
+        let job = self.job?;
+        if let Some((.., skip)) = job.skips().rfind(|(_, wall, _)| wall.second() == at) {
+            return Some(skip.until);
+        }
+        let covering = job.skips().rfind(|(_, wall, skip)| skip.first <= at && at < wall.second());
+        covering.map(|(.., skip)| skip.first)
     }
 
     fn why_resolved(&self) -> &'static str {

@@ -388,6 +388,10 @@ fn missed_due_times_have_a_reason() {
     world.apply("05:01", Record::Skip(skip));
     let missed =
         Notification { count: 2, ..notification(job, NotificationKind::Missed, "05:01", None) };
+    let folded = Some(RunId { group: Index(1), node: node(), attempt: 1 });
+    let first = notification(job, NotificationKind::Missed, "03:01", folded);
+    let mail = world.mail(&[Notification { count: 1, ..first }], 0);
+    assert!(mail.contains("invoices missed 1 run at 03:00"), "{mail}");
     let mail = world.mail(&[missed], 0);
     assert!(mail.contains("invoices missed 2 runs at 05:00"), "{mail}");
     assert!(

@@ -112,6 +112,7 @@ fn a_file_is_read_with_what_is_beside_it() {
         [("git/c.timer", DAILY), ("git/c.timer.d/1.conf", AT_4), ("git/c.service", SERVICE)];
     check(&files, "git/c.timer", "c.service 0 4 * * *", 0, " 0 remarks");
     check(&[("c.timer", DAILY)], "c.timer", "c.service 0 0 * * *", 0, "c.service is not beside");
+    check(&[("systemd/user/c.timer", DAILY)], "systemd/user/c.timer", "", 0, "a unit of a user");
     check(&[], "lib/t@x.timer", "t@x.service 0 0 * * *", 0, " 0 remarks");
     let changed = [("etc/a-b.timer.d/1.conf", AT_4)];
     check(

@@ -6,7 +6,7 @@ use serde_json::Map;
 
 use bellwether_base::ident::{Index, RunId, check_job_name};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::{self, moment::Direction};
+use bellwether_core::cron::{self, civil, moment::Direction};
 use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
 use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, Queue, SET_KEY, check_chain};
@@ -25,6 +25,7 @@ use crate::response::etag::check_version;
 use crate::response::fields::Fields;
 use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE};
 use crate::runs::leftovers::after_deletion;
+use crate::runs::skipped::scheduled;
 use crate::{
     ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
 };
@@ -238,6 +239,15 @@ fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> 
         && let Some(current) = Terms::of_job(&old)
     {
         warnings.extend(current.replaced(Terms::of_job(new), view.now.wall));
+    }
+    if new.disabled && !stored.facts.disabled {
+        let mut coming = scheduled(view, stored, &(view.now.wall.second().plus(1)..=civil::LAST));
+        if let (Some(last), None) = (coming.next(), coming.next())
+            && new.disabled_until.is_none_or(|until| until > last.wall())
+        {
+            let last = civil::format_utc(last.wall());
+            warnings.push(format!("it will never run again unless it is enabled before {last}"));
+        }
     }
     let is_edited = !stored.facts.disabled && *stored.spec != *put.spec;
     if new.disabled || is_edited {

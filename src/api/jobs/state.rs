@@ -112,7 +112,9 @@ fn about(view: &ApiView<'_>, job: &Job, name: JobStateName, shown: &HistoryEntry
 /// One state for each kind of open run, with the oldest such run.
 fn of_open_runs(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     let mut states: Vec<JobState> = Vec::new();
-    for execution in job.open_fires().flat_map(Fire::executions).filter(|it| it.run.is_open()) {
+    let lost = view.still_running(job).filter_map(|run| job.execution(run));
+    let open = job.open_fires().flat_map(Fire::executions).filter(|it| it.run.is_open());
+    for execution in lost.chain(open) {
         let (name, since) = kind_of(view, &execution);
         match states.iter_mut().find(|known| known.state.is(name)) {
             Some(known) => known.count = known.count.map(|count| count + 1),

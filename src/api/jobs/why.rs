@@ -256,7 +256,11 @@ impl WhyQuestion<'_> {
 
     /// The first due time of a job without any history, if that has passed.
     fn passed_unrun(&self) -> Option<Second> {
-        let first = self.job.updated.second().plus(1);
+        let mut first = self.job.updated.second().plus(1);
+        if self.view.scheduler.next_due(self.job, self.view.now).is_none() {
+            // Its only due time may have passed in a suspension.
+            first = self.job.created.second().max(self.job.anchor).plus(1);
+        }
         let decided = self.job.decided_until.min(self.view.now.wall.second());
         skipped::scheduled(self.view, self.job, &(first..=decided)).next()
     }

@@ -371,7 +371,7 @@ fn no_view_takes_a_run_that_may_be_alive_for_unstarted_or_ended() {
     world.dispatch.report(&world.state, run, RunReport::Running(NOON), world.now);
     world.talk(&[
         ("GET /v1/jobs/a/why", "200 | ~ still running | ~ bellwether kill 6-n2-1"),
-        ("GET /v1/jobs/a?fields=states", "200 | ~ still running"),
+        ("GET /v1/jobs/a?fields=states", "200 | ~ still running | ~ \"state\":\"running\""),
         ("POST /v1/jobs/a/run", "409 | ~ the lost run 6-n2-1 is still running"),
     ]);
 }

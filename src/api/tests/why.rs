@@ -442,3 +442,13 @@ fn a_due_time_at_the_start_of_a_minute_is_explained_itself() {
     world.talk(&[("POST /v1/jobs/a/run", "200")]);
     check(&mut world, "2026-06-01T13:00:00Z", "overlap", &[]);
 }
+
+#[test]
+fn the_only_due_time_of_a_job_is_not_suspended_unnoticed() {
+    let mut world = world();
+    world.body(&define("a", r#""schedule":"@at 2026-06-01T12:30:00Z""#), 201);
+    world.talk(&[("POST /v1/jobs/a/disable", "200 | ~ enabled before 2026-06-01T12:30:00Z")]);
+    pass(&mut world, 40);
+    world.body("POST /v1/jobs/a/enable", 200);
+    check(&mut world, "", "disabled", &["It was due at 2026-06-01 12:30"]);
+}

@@ -601,6 +601,11 @@ fn run_named(cx: &Context<'_>, word: &str) -> Result<Execution, Failure> {
     // A retry that waits has no output, unlike the failure before it.
     let is_useful = |run: &&Execution| run.attempt == 1 || !waits(run) || cx.line.has("follow");
     let run = newest.iter().find(is_useful).or(newest.first());
+    if let Some(run) = run
+        && newest.iter().any(|it| it.group == run.group && it.node_name != run.node_name)
+    {
+        log::info!("this is {}; for other nodes, see: bellwether runs {}", run.id, run.job_name);
+    }
     run.cloned().ok_or_else(|| Failure::refused(format!("{word} has not run yet")))
 }
 

@@ -82,7 +82,9 @@ not complete. It says nothing about runs, and needs no role.",
                 "Only jobs that are blocked, unknown, failing, lost, missed, late, long, running, \
                  queued, suspended, silenced or idle.",
             ),
-            Opt::flag("never-ran").excludes("failing").help("Only jobs that have never run."),
+            Opt::flag("never-ran")
+                .excludes("failing")
+                .help("Only jobs that have neither succeeded nor failed yet."),
             Opt::flag("deleted").help("Lists the deleted jobs that job rollback can restore."),
             Opt::value("sort", "KEY")
                 .kind(Kind::Choice(&["name", "next"]))

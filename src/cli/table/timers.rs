@@ -28,7 +28,8 @@ such a time, systemd leaves it out, but the job runs right after the gap. OnUnit
 OnUnitInactiveSec become @every, RandomizedDelaySec becomes spread, and Persistent becomes catchup
 and start_deadline. Runs never overlap. Warnings and comments name what differs from the timer.
 
-A timer is left out, with a warning, if it is masked, if it elapses only after a boot, if no
+A timer is left out, with a warning, if it is masked or in a directory systemd/user,
+if it elapses only after a boot, if no
 schedule has its times, or if its service has RemainAfterExit, Restart, RefuseManualStart or
 RefuseManualStop. The exit code is 1 only if a timer is not found or a file cannot be read; nothing
 is printed then.",

@@ -106,6 +106,9 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
     }
     let stays = format!("no crontab has a line for 1 job ({name})");
     check_command(&mut host.migrate(&["--undo"]), 0, &["no line to move back"], &[&stays]);
+    let foreign = table.replace(&name, before[0]["name"].as_str().expect("a name"));
+    fs::write(host.file("table"), foreign).expect("room");
+    check_command(&mut host.migrate(&["--undo"]), 1, &[], &["is not from this crontab"]);
     fs::write(host.file("table"), table).expect("room");
     let done = ["Moved 1 line back", "Deleted 1 job"];
     check_command(&mut host.migrate(&["--undo"]), 0, &done, &["will be lost"]);

@@ -76,6 +76,11 @@ fn add_file(path: &Path, system: &UnitPath, import: &mut Import<'_>) -> Result<(
     let name = UnitName::parse(&file_name)?;
     let beside = UnitPath(Vec::from_iter(path.parent().map(PathBuf::from)));
     let unit = beside.load(&name)?.ok_or_else(|| format!("{shown}: there is no such file"))?;
+    let full = std::path::absolute(path).unwrap_or_default();
+    if full.ancestors().any(|dir| dir.ends_with("systemd/user")) {
+        import.leave_out(&unit.name, "a job cannot start a unit of a user; give it the command");
+        return Ok(());
+    }
     let Some(timer) = timer_of(&unit, import) else { return Ok(()) };
     let real = |unit: &Unit| Vec::from_iter(unit.files.iter().flat_map(std::fs::canonicalize));
     if let Ok(Some(installed)) = system.load(&name)

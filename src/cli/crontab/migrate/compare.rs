@@ -49,8 +49,8 @@ impl Mismatch {
                 "runs twice: the job {job} has the same command; remove the line or the job"
             ),
             MismatchKind::Nowhere => format!(
-                "runs nowhere: the job {job} is gone or not finished; use migrate cron --undo, or \
-                 remove the line; {RENAMED}"
+                "runs nowhere: the job {job} is gone, unfinished or from another crontab; \
+                 {RENAMED}; otherwise use migrate cron --undo, or remove the line"
             ),
             MismatchKind::NoNode => {
                 format!("runs nowhere: tags.node of the job {job} names no node; use job edit")

@@ -366,6 +366,9 @@ impl<'a, 'b> Planner<'a, 'b> {
         } else {
             self.import(site, crontab, &moved)
         };
+        if plan.is_incomplete {
+            self.skipped.push(format!("lines of {label}"));
+        }
         if let Some(why) = plan.why_refused(&self.rules) {
             self.skip(site, &why);
             return Ok(None);

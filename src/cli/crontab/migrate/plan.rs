@@ -54,6 +54,8 @@ pub(super) struct Plan {
     pub(super) old_jobs: BTreeSet<String>,
     /// From this time on, cron may run a line at a random time, so the crontab must not change.
     pub(super) deadline: Option<Second>,
+    /// Whether an undo leaves a moved line behind.
+    pub(super) is_incomplete: bool,
     /// What a person should know, with the number of the line.
     pub(super) remarks: Vec<(usize, String)>,
 }
@@ -128,6 +130,7 @@ impl Plan {
                 // The owner of a crontab can write any name into it.
                 None if exists(name) => {
                     remark(format!("left out: the job {name} is not from this crontab; {RENAMED}"));
+                    plan.is_incomplete = true;
                     continue;
                 }
                 None => remark(format!("the job {name} no longer exists; cron will run the line")),
