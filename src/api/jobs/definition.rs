@@ -6,11 +6,13 @@ use bellwether_base::exec::Tracking;
 use bellwether_base::text::quoted;
 use bellwether_core::cron::{Zone, Zones};
 use bellwether_core::job::NamedKeys;
+use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::format::file;
 use bellwether_core::job::format::file::FileJob;
 use bellwether_core::job::{Context, Draft, Mode, Spec};
 use bellwether_core::json;
 use bellwether_core::run::tracking;
+use bellwether_core::schedule::fits;
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::Member;
 use bellwether_http::Response;
@@ -35,7 +37,7 @@ pub(crate) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
         default_zone: view.default_zone,
         default_run_on: view.settings.default_run_on,
         now: view.now.wall.second(),
-        nodes: view.state.members().filter(|member| member.work).count(),
+        nodes: view.state.members().filter(|member| fits(member, &Texts::new())).count(),
     }
 }
 

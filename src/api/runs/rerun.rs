@@ -125,6 +125,7 @@ fn add_lacking(
     let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
     let mut lacks = BTreeMap::new();
     let mut all = Vec::from_iter(due_times(view, job, range, RERUNS_MAX + 1).into_values());
+    all.retain(|due| due.trigger() != FireTrigger::Manual || due.is_open());
     // After an outage, a child follows several due times of its parent in one second.
     let key = |due: &DueTime<'_>| (due.at, job.parent_due_of(due));
     let mut known: BTreeSet<_> = all.iter().map(key).collect();
@@ -231,7 +232,7 @@ fn add_left_out(
 }
 
 /// The due times in `range`, and of each range of skipped ones the first `max`. A manual run has
-/// one only while it is rerun. Of several in one second, the one counts that is open or has not
+/// one only once it is rerun. Of several in one second, the one counts that is open or has not
 /// succeeded.
 fn due_times<'a>(
     view: &ApiView<'_>,
@@ -239,13 +240,14 @@ fn due_times<'a>(
     range: &RangeInclusive<Second>,
     max: usize,
 ) -> BTreeMap<Second, DueTime<'a>> {
-    let is_rerun = |due: &DueTime<'_>| due.reruns() > 0 && due.is_open();
-    let all = job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || is_rerun(due));
+    let all =
+        job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || due.reruns() > 0);
     let mut single: Vec<_> =
         all.filter(|due| due.range().is_none() && range.contains(&due.at)).collect();
     single.sort_by_cached_key(|due| {
         let (lacking, doubtful) = unsuccessful(job, due);
-        (due.is_open(), !lacking.is_empty(), !doubtful.is_empty())
+        let was_due = due.trigger() != FireTrigger::Manual;
+        (due.is_open(), !lacking.is_empty(), was_due, !doubtful.is_empty())
     });
     let mut found = BTreeMap::new();
     for due in single {
@@ -375,17 +377,21 @@ fn rerun_of(
     due: &DueTime<'_>,
     (repeated, is_whole): Repeated<'_, '_>,
 ) -> Rerun {
-    let mut nodes: BTreeSet<_> = repeated.iter().filter_map(HistoryEntry::node).collect();
+    let successor = |node| view.state.successor(node);
+    let mut nodes: BTreeSet<_> =
+        repeated.iter().filter_map(HistoryEntry::node).map(successor).collect();
     if job.runs_on_parent() {
         if nodes.is_empty() && due.skip.is_some() {
-            nodes.extend(origin(view.state, job, due.skip).into_iter().flat_map(|it| it.nodes));
+            let of_parent = origin(view.state, job, due.skip).into_iter().flat_map(|it| it.nodes);
+            nodes.extend(of_parent.map(successor));
         }
         return Rerun { nodes, is_whole: false, settled: None };
     }
     if is_whole || repeated.iter().any(|shown| shown.node().is_none()) {
         return Rerun { nodes, is_whole: true, settled: Some(BTreeSet::new()) };
     }
-    let others = due.results().map(|(it, _)| it.run.node).filter(|node| !nodes.contains(node));
+    let others = due.results().map(|(it, _)| successor(it.run.node));
+    let others = others.filter(|node| !nodes.contains(node));
     let settled = if job.may_lack_runs_of(due) { None } else { Some(others.collect()) };
     Rerun { nodes, is_whole, settled }
 }

@@ -539,3 +539,30 @@ fn a_manual_run_does_not_become_a_due_time_by_a_failed_rerun() {
     pass(&mut world, 5);
     assert_eq!(planned(&mut world, ""), [0; 0]);
 }
+
+#[test]
+fn a_node_that_has_taken_a_name_has_the_work_of_its_predecessor() {
+    for is_removed in [false, true] {
+        let mut world = world();
+        connect_worker(&mut world, 2);
+        connect_worker(&mut world, 3);
+        let child = define("child", r#""parent_job":"a","run_on":"parent""#);
+        world.talk(&[(&hourly(""), "201"), (&child, "201")]);
+        fire(&mut world, 1, &[Succeeded, Succeeded, Failed]);
+        for id in [2, 3] {
+            let old = world.state.member(node(id)).unwrap().clone();
+            world.apply(Record::Node(Member { state: MemberState::Left, ..old.clone() }));
+            world.apply(Record::Node(Member { id: node(id + 10), ..old }));
+            if is_removed {
+                world.apply(Record::Operation(Operation::Remove(node(id))));
+            }
+        }
+        let (group, nodes) = rerun(&mut world, "rerun?at=13:00");
+        assert_eq!(nodes, [13]);
+        world.end(group, 13, Succeeded, b"");
+        world.talk(&[
+            ("POST /v1/jobs/child/run?dry-run=effect", "200 | ~ on 3 nodes: n1, n2, n3"),
+            (&put("new", ""), "201 | ~ each of the 3 nodes"),
+        ]);
+    }
+}

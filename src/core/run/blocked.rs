@@ -112,9 +112,9 @@ pub fn advice_if_lost(state: &State, node: NodeId, run: Option<RunId>) -> String
 
 /// The command that gives the vote of `node` to the server that has taken its name, if one has.
 pub fn replace_command(state: &State, node: NodeId) -> Option<String> {
-    let name = &state.member(node).filter(|_| state.servers().wanted.contains(&node))?.name;
-    let mut servers = state.members().filter(|it| it.server && it.state == MemberState::Registered);
-    let is_replaced = servers.any(|it| it.id != node && it.name == *name);
+    let new = state.member(state.successor(node))?;
+    let name = &new.name;
+    let is_replaced = new.id != node && new.server && state.servers().wanted.contains(&node);
     is_replaced.then(|| format!("bellwether voters replace {name} {name}"))
 }
 

@@ -148,7 +148,8 @@ fn is_meant(member: &Member, spec: &Spec) -> bool {
 /// drained one is missed, so it is among them unless no other one is.
 pub fn nodes_after_parent(state: &State, spec: &Spec, nodes: &[NodeId]) -> Vec<NodeId> {
     let is_target = |node: &NodeId| state.member(*node).is_some_and(|it| is_node_of(it, spec));
-    let targets: Vec<NodeId> = nodes.iter().copied().filter(is_target).take(TARGETS_MAX).collect();
+    let nodes: BTreeSet<NodeId> = nodes.iter().map(|&node| state.successor(node)).collect();
+    let targets: Vec<NodeId> = nodes.into_iter().filter(is_target).take(TARGETS_MAX).collect();
     if targets.iter().all(|&node| state.is_drained(node)) { Vec::new() } else { targets }
 }
 

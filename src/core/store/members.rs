@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::Wall;
 
-use super::record::{Member, Reason};
+use super::record::{Member, MemberState, Reason};
 use super::{State, StateChange};
 use crate::job::Feature;
 
@@ -44,6 +44,17 @@ impl State {
         let mut former = self.former.range((node, Index(0))..=(node, Index(u64::MAX)));
         let current = self.member(node).map(|member| &member.name);
         current.or_else(|| former.next_back().map(|(_, name)| name)).map(String::as_str)
+    }
+
+    /// The node that has taken the name of `node`, as after a reset or a recovery; else `node`.
+    pub fn successor(&self, node: NodeId) -> NodeId {
+        let is_registered = |member: &Member| member.state == MemberState::Registered;
+        if self.member(node).is_some_and(is_registered) {
+            return node;
+        }
+        let name = self.last_name(node);
+        let mut namesakes = self.members().filter(|member| Some(&*member.name) == name);
+        namesakes.find(|member| is_registered(member)).map_or(node, |member| member.id)
     }
 
     /// Registers a node or updates its registration. If the node has a new data directory, it has

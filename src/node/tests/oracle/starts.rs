@@ -131,7 +131,9 @@ impl Oracle {
             return;
         }
         self.counts.on_parent += 1;
-        assert!(claim.targets.iter().all(|node| most.contains(node)), "{claim:?} after {most:?}");
+        let name = |node: &NodeId| self.state.last_name(*node);
+        let has_succeeded = |node| most.iter().any(|other| name(other) == name(node));
+        assert!(claim.targets.iter().all(has_succeeded), "{claim:?} after {most:?}");
         for member in least.iter().filter_map(|&node| self.state.member(node)) {
             let may_run = member.work && member.state == MemberState::Registered;
             assert!(!may_run || claim.targets.contains(&member.id), "{claim:?} after {least:?}");
