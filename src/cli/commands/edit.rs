@@ -107,7 +107,8 @@ pub(super) fn as_file(cx: &Context<'_>, job: &Value) -> String {
     let context = job::Context {
         zones: &zones,
         default_zone: "UTC",
-        default_run_on: RunOn::All,
+        // The file may be applied where that is the default.
+        default_run_on: RunOn::Any,
         now: cx.now.second(),
         nodes: 0,
     };

@@ -110,6 +110,7 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
     );
     let exported = ["[hello]\n", "command = echo hi; exit 3\nshell = true\n", "disabled = true\n"];
     check(&agent, &["job", "export"], 0, &exported, &[]);
+    check(&agent, &["job", "export"], 0, &["run_on = all\n"], &[]);
     let file = agent.home().join("jobs.conf");
     let text = String::from_utf8(run(&agent, &["job", "export", "hello"]).stdout).expect("UTF-8");
     std::fs::write(&file, format!("{text}[new]\nschedule = @daily\ncommand = true\n"))

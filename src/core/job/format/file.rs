@@ -330,7 +330,8 @@ fn changed(job: &Value, run_on: RunOn) -> impl Iterator<Item = (&'static JobFiel
     fields.map(|field| (field, &job[field.key])).filter(move |(field, value)| {
         let default: Value = serde_json::from_str(field.stored_default).unwrap_or_default();
         // The agent may choose another one for new jobs.
-        let is_chosen = field.key == "run_on" && run_on != RunOn::All;
+        let has_tags = job["tags"].as_object().is_some_and(|tags| !tags.is_empty());
+        let is_chosen = field.key == "run_on" && run_on != RunOn::All && !has_tags;
         !value.is_null() && (**value != default || is_chosen)
     })
 }
