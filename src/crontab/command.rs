@@ -102,6 +102,22 @@ impl CronCommand {
         warnings
     }
 
+    /// The warning about a command that goes to the background. For dash, so does one with `&>`.
+    pub(super) fn about_background(&self, is_dash: bool) -> Option<String> {
+        let mut words = self.script.split_whitespace();
+        let sign = if self.script.ends_with('&') && !self.script.ends_with("\\&") {
+            "&"
+        } else if is_dash && words.any(|word| word.starts_with("&>")) {
+            "for /bin/sh, &>"
+        } else {
+            return None;
+        };
+        Some(format!(
+            "{sign} puts the command in the background; unlike cron, the job drops what it prints \
+             after two seconds"
+        ))
+    }
+
     /// When the command exits with 1 although all is well.
     fn harmless_failure(&self) -> Option<&'static str> {
         if self.script.contains("||") {
@@ -147,6 +163,20 @@ mod tests {
             let remarks = CronCommand::split(text, Dialect::Debian).warnings().concat();
             let is_right = remarks.contains(wanted) && remarks.contains("success_codes");
             assert_eq!(is_right, !wanted.is_empty(), "{text}: {remarks}");
+        }
+    }
+
+    #[test]
+    fn a_command_in_the_background_gets_a_remark() {
+        for (text, is_dash, wanted) in [
+            ("(a; b) &", false, true),
+            ("a &>/dev/null", true, true),
+            ("a &>/dev/null", false, false),
+            ("a >/dev/null 2>&1 && b", true, false),
+            ("a & wait", true, false),
+        ] {
+            let remark = CronCommand::split(text, Dialect::Debian).about_background(is_dash);
+            assert_eq!(remark.is_some(), wanted, "{text}");
         }
     }
 

@@ -320,6 +320,8 @@ impl Reader<'_> {
         }
         check(&job).map_err(|why| format!("no job can have it: {why}"))?;
         remarks.extend(command.warnings());
+        let is_dash = self.rules.dialect == Dialect::Debian && job.get("shell") == Some("true");
+        remarks.extend(command.about_background(is_dash));
         Ok(job)
     }
 
