@@ -525,6 +525,8 @@ impl Restore {
         id: u64,
         mut object: Map<String, Value>,
     ) -> Result<RestorePart, ApiError> {
+        let is_from_dkron =
+            object.contains_key("success_count") && !object.contains_key("created_at");
         let kept = Kept::take(&mut object)?;
         let editor = self.plan.editor.clone();
         if !editor.is_admin && kept != Kept::default() {
@@ -571,7 +573,6 @@ impl Restore {
         let more = more.chain(launcher_warning(view, job.spec()));
         let more = more.chain(self.plan.locks.warning(&view.within(&editor.scope), job.spec()));
         let more = more.chain(super::jobs::recipients::notify_warnings(view, job.spec()));
-        let is_from_dkron = !self.plan.is_apply && kept.created_at.is_none();
         let in_dkron = if is_from_dkron { differs_in_dkron(&job.spec().schedule) } else { None };
         let more = more.chain(in_dkron.map(|what| format!("schedule: {what}")));
         self.warn(&put, more.chain(job.warnings).collect());

@@ -68,7 +68,7 @@ pub(super) struct RestorePlan {
     delete_up_to: Option<usize>,
     replace: bool,
     /// Whether the jobs are definitions from files, not those of a backup or of Dkron.
-    pub(super) is_apply: bool,
+    is_apply: bool,
     /// Whether a suspension without an end stays too.
     keeps_disabled: bool,
     pub(crate) is_dry: bool,

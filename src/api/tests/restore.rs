@@ -474,9 +474,9 @@ fn an_export_of_dkron_gets_a_warning_for_a_schedule_that_has_meant_other_times()
         ("", "0 0 0 1 * */2", "200 | ~ both day fields"),
         ("", "0 0 0 */2 * *", "200 | ! Dkron"),
         ("", "0 0 0 1-31/2 * 1", "200 | ! Dkron"),
-        ("?apply", "0 */5 * * *", "200 | ! Dkron"),
     ] {
-        let job = format!(r#"{{"name":"a","command":"x","schedule":"{schedule}"}}"#);
+        let job =
+            format!(r#"{{"name":"a","command":"x","schedule":"{schedule}","success_count":0}}"#);
         World::new().talk(&[(&format!("POST /v1/restore{query}\n\n[{job}]"), wanted)]);
     }
 }
