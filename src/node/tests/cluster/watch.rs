@@ -270,7 +270,8 @@ impl Watch {
             (FinalState::Missed, Some(Reason::StoreReplaced)) => {}
             // The time for which the node was unreachable or unable counts towards the deadline.
             (FinalState::Missed, Some(Reason::Unreachable | Reason::Unable(_)))
-                if claimed.has_lock && since != claimed.wall => {}
+                if claimed.has_lock && since != claimed.wall
+                    || self.oracle.slots.granted(run).is_some() => {}
             (FinalState::Missed, _) if !self.steps => {
                 let waited = entry.wall.ms_since(since);
                 let same = entry.epoch == claimed.epoch && retry.is_none();
