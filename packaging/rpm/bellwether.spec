@@ -74,7 +74,7 @@ if [ -d /run/systemd/system ]; then
     systemctl daemon-reload || :
     # The launcher executes its new version and keeps the jobs that run.
     systemctl try-reload-or-restart %{launcher} || :
-    if systemctl --quiet is-active %{agent} && ! bellwether check-config >/dev/null; then
+    if systemctl --quiet is-active %{agent} && ! timeout 60 bellwether check-config >/dev/null; then
         echo "bellwether: the old agent runs until you correct this and restart it" >&2
     else
         systemctl try-restart %{agent} || :

@@ -24,6 +24,8 @@ use super::subscribers::subscriptions;
 
 /// A condition that has lasted for this time is reported. An agent or a launcher restarts in less.
 const REPORTED_AFTER: Duration = Duration::from_secs(60);
+/// By how much the beginning of one silence may differ when the leader computes it again.
+const ROUNDING: Duration = Duration::from_millis(2);
 /// Most workers and other nodes without a vote of whose loss one recipient knows. Further ones are
 /// only counted, so that notifications about jobs still find a place.
 pub const NODE_ALERTS_MAX: usize = 100;
@@ -135,7 +137,7 @@ fn is_due(state: &State, condition: Condition, now: Wall) -> bool {
 /// a beginning exactly.
 fn is_other(state: &State, node: NodeId, condition: Condition, known: Wall, now: Wall) -> bool {
     state.condition(node) == Some(condition)
-        && condition.since > known
+        && condition.since > known + ROUNDING
         && condition.since + REPORTED_AFTER <= now
 }
 

@@ -69,7 +69,7 @@ impl Effect {
             let others = job.open_runs().count().saturating_sub(replaced);
             self.count_runs(others, "earlier run", "will go on as well");
         }
-        self.count_runs(view.still_running(job).count(), "lost run", "will go on beside it");
+        self.count_runs(job.lost_runs().count(), "lost run", "may go on beside it");
         if job.facts.disabled {
             self.add(Kind::Disabled, "it runs although it is disabled");
         }

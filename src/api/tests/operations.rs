@@ -343,7 +343,7 @@ fn a_lost_run_that_is_still_alive_is_listed_and_can_be_killed() {
     world.talk(&[
         ("GET /v1/busy", found),
         ("GET /v1/jobs/a/executions/6-n2-1", "200 | ~ \"still_running\":true"),
-        ("POST /v1/jobs/a/run?dry-run=effect", "200 | ~ 1 lost run will go on beside it"),
+        ("POST /v1/jobs/a/run?dry-run=effect", "200 | ~ 1 lost run may go on beside it"),
         ("DELETE /v1/jobs/a", "200"),
         ("GET /v1/busy", found),
         ("POST /v1/jobs/a/executions/6-n2-1/kill", "200 | ~ \"state\":\"lost\""),
@@ -364,6 +364,7 @@ fn no_view_takes_a_run_that_may_be_alive_for_unstarted_or_ended() {
     world.talk(&[
         ("GET /v1/jobs/a/why", "200 | ~ It may be running | ! waits"),
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200"),
+        ("POST /v1/jobs/a/run?dry-run=effect", "200 | ~ 1 lost run may go on beside it"),
         ("PATCH /v1/jobs/a\n\n{\"concurrency\":\"forbid\"}", "201"),
     ]);
     world.dispatch = Dispatch::new(Epoch(3), &world.state, &world.scheduler, world.now);

@@ -46,7 +46,7 @@ pub fn is_listed(name: &str, patterns: &[String]) -> bool {
 
 /// The warning about a job whose `unit` is also started by the active `timer`.
 pub fn timer_warning(unit: &str, timer: &str) -> String {
-    format!("{timer} is active and also starts {unit}; run systemctl disable --now {timer}")
+    format!("{timer} is active and also starts {unit}; stop and disable it, or mask it if static")
 }
 
 #[cfg(test)]

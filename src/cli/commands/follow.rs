@@ -427,7 +427,8 @@ pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let path = job_path(named.job_name.raw());
     let id = named.id.to_string();
     if waits(&named) || is_unstarted(&named) {
-        log::info!("{id} is {}: {}", named.state, named.reason);
+        let state = named.unknown_since.map_or(named.state.to_string(), |_| "unknown".into());
+        log::info!("{id} is {state}: {}", named.reason);
     }
     let run = format!("{path}/executions/{}", in_path(&id));
     match print_output(cx, &path, &id, tail) {

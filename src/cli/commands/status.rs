@@ -40,7 +40,7 @@ const RUNS_READ: usize = 200;
 const REASONS: [(&str, &str); 11] = [
     ("starting", "it does not have the current journal yet"),
     ("no_leader", "it reaches no leader"),
-    ("not_registered", "no leader has accepted its connection yet"),
+    ("not_registered", "it has no connection that a leader has accepted"),
     ("no_launcher", "the process that starts the jobs is missing"),
     ("clock", "its clock is wrong"),
     ("zone_missing", "the system lacks the time zone of a job; see the log"),
@@ -546,7 +546,7 @@ fn worker(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
         servers.to_string().replace(',', ", ")
     };
     let leader = if !leader.is_empty() {
-        format!("; {leader} leads")
+        format!("; {leader} {}", if ready.ready { "leads" } else { "was last known to lead" })
     } else if ready.reasons.iter().any(|code| *code == ProblemKind::NoMajority.code()) {
         "; no leader".into()
     } else {
