@@ -121,7 +121,8 @@ check_config() {
     install -d -m 755 /home/shared
     for dir in /etc/private /home/shared; do
         install -m 640 -g bellwether /dev/null $dir/tokens
-        rejected "$dir/tokens: cannot be read" "token-file = $dir/tokens"
+        rejected "$dir/tokens: the directory ${dir%/shared} can be entered only by its owner" \
+            "token-file = $dir/tokens"
     done
     chown root /var/lib/bellwether/hard
     rejected 'hard: permission denied; all files there must belong' ''
