@@ -154,9 +154,7 @@ fn add_lacking(
                 continue;
             }
         } else if plan.due_times.len() < room {
-            let shares_time = all.iter().filter(|other| other.at == due.at).nth(1).is_some();
-            let shown = if shares_time { &lacking[0] } else { &shown };
-            plan.due_times.push(FailedDueTime { shares_time, ..listed(view, due.at, shown) });
+            plan.due_times.push(listed(view, due.at, &shown));
         } else {
             plan.more = true;
             continue;
@@ -295,7 +293,7 @@ fn named_due_time<'a>(call: &Call<'_>, job: &'a Job) -> Result<DueTime<'a>, ApiE
         // A date has always stood for its midnight.
         Some((at, due)) if at == *range.start() || found.is_empty() => {
             if due != absent(at) || is_decided(at) {
-                return Ok(due);
+                return Ok(next_of_second(job, at).unwrap_or(due));
             }
             let why = "it is in the future, or the job is still disabled or paused";
             let message = format!("the due time {} is not decided yet: {why}", shown(at));
@@ -311,6 +309,15 @@ fn named_due_time<'a>(call: &Call<'_>, job: &'a Job) -> Result<DueTime<'a>, ApiE
         message += &format!("; {USE_ALL}");
     }
     refused(code, message)
+}
+
+/// Of the runs after a parent job at `at` that lack a success, the one with the oldest try.
+/// So a request for each of them repeats each once.
+fn next_of_second(job: &Job, at: Second) -> Option<DueTime<'_>> {
+    let all = job.due_times().filter(|due| due.at == at && due.trigger() == FireTrigger::Parent);
+    let ended = all.filter(|due| job.parent_due_of(due).is_some() && !is_open(job, due));
+    let lacking = ended.filter(|due| !unsuccessful(job, due).0.is_empty());
+    lacking.min_by_key(|due| due.runs.last().map(|(run, _)| run.group))
 }
 
 /// The last second of a day or a month, or else the second of `at`.
@@ -367,8 +374,7 @@ fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDue
         HistoryEntry::Skip(..) => None,
     };
     let state = state.map_or(shown.state(view), ExecutionState::Ended).into();
-    let execution_id = id_of(view, shown).into();
-    FailedDueTime { scheduled_for: at.wall(), state, execution_id, shares_time: false }
+    FailedDueTime { scheduled_for: at.wall(), state, execution_id: id_of(view, shown).into() }
 }
 
 fn rerun_of(

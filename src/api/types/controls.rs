@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use bellwether_base::time::Wall;
 use bellwether_core::audit::KeyChange;
-use bellwether_core::json::object::{is_default, json_struct};
+use bellwether_core::json::object::json_struct;
 use bellwether_core::json::rfc3339;
 
 use super::keyword::keywords;
@@ -67,9 +67,6 @@ json_struct! {
         /// The due time.
         #[serde(with = "rfc3339")]
         pub scheduled_for: Wall,
-        /// Whether another one has the same time, so that only execution_id names it.
-        #[serde(skip_serializing_if = "is_default")]
-        pub shares_time: bool,
         /// How its last run has ended.
         pub state: Keyword<ExecutionState>,
         /// The id of that execution.

@@ -133,7 +133,13 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
         plan => plan.map_err(|failure| cx.client.or_unknown(name, failure))?,
     };
     let RerunPreview { plan, backfill, .. } = &preview;
-    let due_times = planned(name, &preview);
+    let mut due_times = Vec::new();
+    for due in &plan.due_times {
+        due_times.push((due.scheduled_for, due.state.to_string()));
+    }
+    for due in backfill.iter().flat_map(|backfill| &backfill.due_times) {
+        due_times.push((due.scheduled_for, due.outcome.to_string()));
+    }
     // The agent then says what is wrong with this time.
     if let Some(at) = cx.line.option("at")
         && due_times.is_empty()
@@ -175,45 +181,18 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     Ok(if code == 0 && plan.more { REFUSED } else { code })
 }
 
-/// A due time that is to be rerun.
-struct Planned {
-    at: Wall,
-    /// Its outcome so far.
-    outcome: String,
-    /// The request, up to where another parameter may follow.
-    target: String,
-}
-
-fn planned(name: &str, preview: &RerunPreview) -> Vec<Planned> {
-    let mut all = Vec::new();
-    for due in &preview.plan.due_times {
-        let at = due.scheduled_for;
-        let target = if due.shares_time {
-            format!("{}/executions/{}/rerun?", job_path(name), in_path(due.execution_id.raw()))
-        } else {
-            due_path(name, at) + "&"
-        };
-        all.push(Planned { at, outcome: due.state.to_string(), target });
-    }
-    for due in preview.backfill.iter().flat_map(|backfill| &backfill.due_times) {
-        let at = due.scheduled_for;
-        let target = due_path(name, at) + "&all&";
-        all.push(Planned { at, outcome: due.outcome.to_string(), target });
-    }
-    all
-}
-
-/// Reruns `due_times`. Returns the exit code.
+/// Reruns `due_times`, each of which has its outcome so far. Returns the exit code.
 fn rerun_each(
     cx: &Context<'_>,
     name: &str,
-    due_times: &[Planned],
+    due_times: &[(Wall, String)],
     backfill: Option<&Backfill>,
 ) -> Result<u8, Failure> {
+    let all = if backfill.is_some() { "all&" } else { "" };
     let mut started = Vec::new();
-    for (index, Planned { at, outcome, target }) in due_times.iter().enumerate() {
+    for (index, (at, outcome)) in due_times.iter().enumerate() {
         let due = format!(" for {} ({outcome})", shown(cx, *at));
-        let response = request(cx, name, target);
+        let response = request(cx, name, &format!("{}&{all}", due_path(name, *at)));
         if response.is_err()
             && index > 0
             && let Some(backfill) = backfill
