@@ -261,7 +261,7 @@ impl Worker {
             LauncherEvent::Welcome { instance, table } => self.welcome(instance, table, now),
             LauncherEvent::Run(run, entry) => self.run_listed(run, entry, now),
             LauncherEvent::Refused(run) => self.step(run, RunEvent::Refused, now),
-            LauncherEvent::Gone => self.launcher_gone(),
+            LauncherEvent::Gone => self.launcher_gone(now),
             LauncherEvent::OrphanEnded(run) => self.orphan_ended(run, now),
             LauncherEvent::AnyWriter(_) | LauncherEvent::Leftovers(..) => {}
         }

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use bellwether_base::exec::order::{EndCause, OrphanEnd};
+use bellwether_base::exec::order::{EndCause, ExitStatus, OrphanEnd};
 use bellwether_base::ident::RunId;
 use bellwether_base::time::{Mono, Now};
 
@@ -22,6 +22,8 @@ pub(super) struct Orphan {
     owed: Option<RunEvent>,
     /// Whether a launcher has ended all processes that it could find.
     is_cleared: bool,
+    /// Whether its timeout was still ahead when the connection to the launcher ended.
+    was_in_time: bool,
 }
 
 impl Worker {
@@ -29,10 +31,11 @@ impl Worker {
     /// `end` is `None` if nobody knows how it has ended.
     pub fn process_gone(&mut self, run: RunId, end: Option<OrphanEnd>, now: Now) {
         let Some(held) = self.runs.get_mut(run) else { return };
-        if let RunPhase::Running(_, process, _) = held.phase {
+        if let RunPhase::Running(..) = held.phase {
             // If its launcher is alive, it knows more, and says so when it is connected again.
-            let deadline = process.started().zip(held.timeout).map(|(at, timeout)| at + timeout);
-            let is_late = deadline.is_some_and(|at| at <= now.mono);
+            let has_succeeded = end.as_ref().is_some_and(|it| it.status == ExitStatus::Code(0));
+            // An agent that has stood still learns late of a success that nobody has cut short.
+            let is_late = is_overdue(held, now) && !(has_succeeded && held.orphan.was_in_time);
             if held.orphan.end.is_none() {
                 held.orphan.owed = if held.killed {
                     Some(RunEvent::Killed)
@@ -69,13 +72,18 @@ impl Worker {
     }
 
     /// Handles the end of the connection to the launcher, which may be dead.
-    pub(super) fn launcher_gone(&mut self) {
+    pub(super) fn launcher_gone(&mut self, now: Now) {
         self.launcher = None;
         let running = self.runs.iter().filter_map(|(run, held)| match held.phase {
-            RunPhase::Running(_, process, _) => Some(WorkerTask::Watch(run, process)),
+            RunPhase::Running(_, process, _) => Some((run, process)),
             _ => None,
         });
-        self.tasks.extend(running);
+        for (run, process) in running.collect::<Vec<_>>() {
+            self.tasks.push_back(WorkerTask::Watch(run, process));
+            if let Some(held) = self.runs.get_mut(run) {
+                held.orphan.was_in_time = !is_overdue(held, now);
+            }
+        }
     }
 
     /// Continues with `run`, which the connected launcher does not know.
@@ -114,6 +122,12 @@ impl Worker {
             }
         }
     }
+}
+
+/// Whether the timeout has passed of a run that a launcher has last reported as running.
+fn is_overdue(held: &HeldRun, now: Now) -> bool {
+    let RunPhase::Running(_, process, _) = held.phase else { return false };
+    process.started().zip(held.timeout).is_some_and(|(at, timeout)| at + timeout <= now.mono)
 }
 
 /// When the process of an orphaned run must end. `None` if its timeout is not known.
