@@ -48,8 +48,8 @@ if [ $1 -eq 0 ]; then
         printf '%%s\n' "bellwether: warning: the lines that were moved from these crontabs no longer run:" \
             "$crontabs" "To give them back to cron, install bellwether again and run:" \
             "bellwether migrate cron --all --undo" \
-            "If you remove '#bellwether NAME TIME ' from each line instead, also delete" \
-            "/var/lib/bellwether, or a later installation runs the lines a second time." >&2
+            "If you remove '#bellwether NAME TIME ' from each line instead, a later installation" \
+            "runs the lines a second time until you delete their jobs." >&2
     fi
     files=$(find /etc/bellwether/jobs.d /etc/bellwether/cron.d -mindepth 1 -maxdepth 1 2>/dev/null || :)
     if [ -n "$files" ]; then
