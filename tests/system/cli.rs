@@ -385,3 +385,11 @@ pub(crate) fn zsh_completing(home: &Path, line: &str) -> Command {
     zsh.env("HOME", home).env("PROGRAM", env!("CARGO_BIN_EXE_bellwether"));
     zsh
 }
+
+/// An agent that is not root cannot open that file, and crashed on kernels that have no other way.
+#[test]
+fn the_program_does_not_read_its_auxiliary_vector_from_proc() {
+    let mut grep = Command::new("grep");
+    grep.args(["-aqF", "/proc/self/auxv", env!("CARGO_BIN_EXE_bellwether")]);
+    assert_eq!(grep.status().expect("grep runs").code(), Some(1));
+}
