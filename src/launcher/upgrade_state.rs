@@ -4,7 +4,6 @@
 //! new program gets this state in a file in memory, and finds the descriptors open under the same
 //! numbers.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::net::UnixListener;
@@ -67,7 +66,7 @@ fields!(UpgradeState {
 pub(super) struct Head {
     /// [`UpgradeState::FORMAT`]. Before format 3, nothing else is here.
     pub(super) format: u32,
-    pub(super) kills_leftovers: BTreeSet<RunId>,
+    pub(super) kills_leftovers: Vec<RunId>,
     pub(super) leftovers: Vec<(RunId, KeptRun)>,
 }
 

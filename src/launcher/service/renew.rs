@@ -44,7 +44,7 @@ impl Service {
         let delay = if is_complete { Duration::ZERO } else { 2 * LOOKUP_TIMEOUT };
         self.report_by = Some(clock::mono() + delay);
         self.table = Table::resumed(upgrade_state.instance, upgrade_state.slots);
-        self.table.kills_leftovers = upgrade_state.head.kills_leftovers;
+        self.table.kills_leftovers.extend(upgrade_state.head.kills_leftovers);
         self.leftovers.runs.extend(upgrade_state.head.leftovers);
         // Some of them may be in their grace period.
         self.tracker.request_sweep();
@@ -170,7 +170,7 @@ impl Service {
         UpgradeState {
             head: Head {
                 format: UpgradeState::FORMAT,
-                kills_leftovers: self.table.kills_leftovers.clone(),
+                kills_leftovers: self.table.kills_leftovers.iter().copied().collect(),
                 leftovers: self.leftovers.runs.clone().into_iter().collect(),
             },
             instance: self.table.instance(),
