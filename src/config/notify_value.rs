@@ -1,6 +1,5 @@
 //! The strings that settings about notifications accept.
 
-use bellwether_base::text::quoted;
 use bellwether_core::job::fields::http;
 use bellwether_core::job::fields::notify::{addresses, kinds, program, url};
 use bellwether_core::settings::types::NotificationValue;
@@ -19,7 +18,7 @@ pub(crate) fn read(kind: NotificationValue, text: &str) -> Result<String, String
         }
         NotificationValue::Command => program(text),
         NotificationValue::Url | NotificationValue::UrlOrCommand if is_url(text) => url(text),
-        NotificationValue::Url => Err(format!("{} is not an HTTP URL", quoted(text))),
+        NotificationValue::Url => Err("must begin with http:// or https://".into()),
         NotificationValue::UrlOrCommand => program(text),
         NotificationValue::Events => kinds(&text.into()).map(|_| text.to_owned()),
         NotificationValue::Template => Template::read(text).map(|_| text.to_owned()),

@@ -107,7 +107,7 @@ fn wrong_settings_for_notices_are_refused_with_a_reason() {
         ("--mail-ca-file=ca.pem", "must be an absolute path"),
         ("--notify-mail=", "must not be empty"),
         ("--notify-on=failed", "must hold \"failure\", \"recovery\""),
-        ("--notify-webhook=ftp://a", "\"ftp://a\" is not an HTTP URL"),
+        ("--notify-webhook=ftp://a", "must begin with http:// or https://"),
         ("--notify-command=a 'b", "never closed"),
         ("--webhook-headers=secret", "must be like \"Name: value\""),
         ("--webhook-payload={{ .Nobody }}", "has {{ .Nobody }}, which is none of .Report"),

@@ -122,7 +122,8 @@ fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
         let example = "give one such as \"https://example.com/path\"";
         return Err(match url {
             "" => invalid(URL, format!("is missing; {example}")),
-            _ => invalid(URL, format!("{} is not an HTTP URL; {example}", quoted(url))),
+            // The text may hold a secret, and the errors of files go to the log.
+            _ => invalid(URL, format!("is not an HTTP URL; {example}")),
         });
     }
     let mut options = vec![
@@ -523,10 +524,10 @@ mod tests {
             let text = options(&spec(&[("url", url)])).unwrap();
             assert!(text.starts_with(&format!("url = \"{wanted}\"\n")), "{text}");
         }
-        for url in ["file:///etc/passwd", "-K/etc/passwd", "a.example", "http://a/\nb", "://"] {
+        for url in ["file:///etc/passwd", "-K/etc/passwd", "u:secret@a", "http://a/\nb", "://"] {
             let why = check(&spec(&[("url", url)])).unwrap_err();
-            let message = format!("executor_config.url: {} is not an HTTP URL; ", quoted(url));
-            assert!(why.to_string().starts_with(&message), "{why}");
+            let message = r#"is not an HTTP URL; give one such as "https://example.com/path""#;
+            assert_eq!(why.to_string(), format!("executor_config.url: {message}"));
         }
     }
 

@@ -275,7 +275,8 @@ pub fn url(text: &str) -> Result<String, String> {
     {
         Ok(text.to_owned())
     } else {
-        Err(format!("{} is not an HTTP URL", quoted(text)))
+        // The text may be a secret.
+        Err("is not an HTTP URL; it must begin with http:// or https:// and have no blank".into())
     }
 }
 
@@ -534,7 +535,11 @@ mod tests {
                 json!({ "mail": "-oQ/tmp" }),
                 r#"notify.mail: "-oQ/tmp" is not a mail address; write ann@example.org"#,
             ),
-            (json!({ "webhook": "ftp://x" }), r#"notify.webhook: "ftp://x" is not an HTTP URL"#),
+            (
+                json!({ "webhook": "ftp://x" }),
+                "notify.webhook: is not an HTTP URL; it must begin with http:// or https:// and \
+                 have no blank",
+            ),
             (json!({ "mail": "a", "after": 0 }), "notify.after: must be an integer 1-1000"),
         ] {
             assert_eq!(read(&json), expected, "{json}");
