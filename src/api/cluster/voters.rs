@@ -10,7 +10,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_consensus::cluster::{LEARNERS_MAX, VOTERS_MAX};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::blocked::replace_command;
-use bellwether_core::store::{Member, MemberState, Servers};
+use bellwether_core::store::{Impairment, Member, MemberState, Servers};
 use bellwether_http::Response;
 
 use super::{ambiguous, member_named, member_object, namesakes};
@@ -85,8 +85,10 @@ pub(crate) fn transfer(call: &Call<'_>) -> Handled {
     if let Some(to) = to.filter(|to| !voters.contains(to)) {
         return Err(conflict(&format!("node {to} does not vote; add it first")));
     }
+    // A silent voter may be back in time, as after its restart.
     if let Some(to) = to
         && let Some(cause) = call.view.impairment(to)
+        && cause != Impairment::NoResponse
         && cause.hands_over_to(call.view.impairment(call.view.me))
     {
         let name = name_of(call.view, to);

@@ -1,5 +1,7 @@
 //! Tests of the routes for voters.
 
+use bellwether_core::store::{Condition, Impairment};
+
 use super::*;
 
 /// Three servers, a worker, and one server that has left.
@@ -127,4 +129,22 @@ fn a_worker_shows_its_status_and_refers_to_the_servers() {
         ("GET /v1/voters", "503 | ~ not_a_server"),
         ("POST /v1/leave", "200"),
     ]);
+}
+
+#[test]
+fn a_transfer_is_refused_only_if_the_new_leader_would_hand_over_again() {
+    for (cause, wanted) in [
+        (Impairment::NoResponse, "200"),
+        (Impairment::NoLauncher, "409 | ~ so it cannot lead"),
+        (Impairment::DiskFull, "409 | ~ so it cannot lead"),
+    ] {
+        let mut world = world();
+        let voters = vec![node(1), node(2), node(3)];
+        world.apply(Record::Config(Servers { voters, ..world.state.servers().clone() }));
+        if cause != Impairment::NoResponse {
+            world.heard_until.insert(node(2), world.now.mono + Duration::from_secs(1));
+        }
+        world.dispatch.set_condition(node(2), Some(Condition { cause, since: NOON }));
+        world.talk(&[("POST /v1/voters/transfer\n\n{\"to\":\"n2\"}", wanted)]);
+    }
 }
