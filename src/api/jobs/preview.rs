@@ -105,7 +105,7 @@ fn explained(
     times: &[Second],
 ) -> Handled {
     let now = call.view.now.wall.second();
-    let Explanation { sentence: text, warnings, .. } = cron::explain(expression, zone, now);
+    let Explanation { sentence: text, warnings } = cron::explain(expression, zone, now);
     let first = times.first().copied();
     let times = shown_times(times, zone);
     let text = text.into();

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::{Diagnostic, escape_control};
 use bellwether_base::time::Second;
+use bellwether_core::cron::explain::differs_in_dkron;
 use bellwether_core::cron::moment::{self, Direction};
 use bellwether_core::cron::{
     Explanation, Expression, JobTraits, SCHEDULE_MAX_BYTES, Zone, Zones, check_zone_name, civil,
@@ -105,8 +106,11 @@ fn print_times(
     if expression.schedule.is_spread() && name.is_none() {
         let _ = writeln!(err, "bellwether: warning: ~ depends on the job's name; give --name");
     }
-    let explained =
-        if line.has("explain") { Some(explain(&expression, &zone, from)) } else { None };
+    let mut explained = None;
+    if line.has("explain") {
+        let explanation = explained.insert(explain(&expression, &zone, from));
+        explanation.warnings.extend(differs_in_dkron(text));
+    }
     let traits = JobTraits { zone: &zone, name: name.unwrap_or_default(), anchor: from };
     let due = std::iter::successors(expression.schedule.next_after(from, &traits), |&last| {
         expression.schedule.next_after(last, &traits)
@@ -120,9 +124,9 @@ fn print(
     zone: &Zone,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    if let Some(Explanation { sentence, warnings, in_dkron }) = explained {
+    if let Some(Explanation { sentence, warnings }) = explained {
         writeln!(out, "{sentence}")?;
-        for warning in warnings.into_iter().chain(in_dkron) {
+        for warning in warnings {
             writeln!(out, "warning: {warning}")?;
         }
     }

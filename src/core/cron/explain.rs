@@ -22,17 +22,13 @@ pub struct Explanation {
     pub sentence: String,
     /// Warnings about probable mistakes, each a clause in the same form.
     pub warnings: Vec<String>,
-    /// What Dkron 0.7.2 makes of it, if it reads the same text otherwise. Most schedules of
-    /// crontabs have this.
-    pub in_dkron: Option<String>,
 }
 
 /// Explains the schedule of `expression` in the time zone `zone`. Warnings about clock changes
 /// cover the two years after `from`.
 pub fn explain(expression: &Expression, zone: &Zone, from: Second) -> Explanation {
-    let in_dkron = traps::seconds_first(expression);
     let warnings = traps::warnings(expression, zone, from);
-    Explanation { sentence: in_words(expression, zone), warnings, in_dkron }
+    Explanation { sentence: in_words(expression, zone), warnings }
 }
 
 /// How Dkron reads `schedule`, if that differs.

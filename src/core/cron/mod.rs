@@ -46,8 +46,8 @@ pub struct Expression {
     pub schedule: Schedule,
     /// Warnings about valid items that are probably mistakes, such as a step larger than its range.
     pub warnings: Vec<Diagnostic>,
-    /// The original text of the fields if there are five. [`explain()`] needs it because other
-    /// programs read the first field as seconds.
+    /// The original text of the fields if there are five. Dkron 0.7.2 reads the first one as
+    /// seconds.
     five_fields: Option<Box<str>>,
 }
 

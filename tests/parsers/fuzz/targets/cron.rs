@@ -26,8 +26,9 @@ pub(crate) fn cron_parse(bytes: &[u8]) {
     assert_eq!(again.schedule, expression.schedule, "{text:?}");
     assert_eq!(again.zone, expression.zone, "{text:?}");
     assert_eq!(again.to_string(), canonical, "{text:?}");
+    let in_dkron = explain::differs_in_dkron(&text);
     let explained = explain(&expression, &zone(RULES[1]), Second(1_767_225_600));
-    for clause in explained.warnings.iter().chain([&explained.sentence]) {
+    for clause in explained.warnings.iter().chain([&explained.sentence]).chain(&in_dkron) {
         assert!(!clause.is_empty() && !clause.contains(char::is_control), "{text:?}: {clause:?}");
     }
 }
