@@ -4,7 +4,8 @@ import { button } from "./actions.js";
 import { getOptional, path } from "./api.js";
 import { checkbox, input, select } from "./dom.js";
 import { may, mayDefine } from "./roles.js";
-import { count, listed, moment, options, quote, runPath } from "./text.js";
+import { isOpen } from "./states.js";
+import { count, listed, options, quote, runPath } from "./text.js";
 
 /** @typedef {import("./actions.js").Action} Action */
 
@@ -126,8 +127,7 @@ export const rerunButton = (job, { id }, attributes) => may("run", job) && butto
  * @returns {Element | false}
  */
 export const killButton = (run, job = { name: run.job_name }) =>
-  (moment(run.finished_at) === null || Boolean(run.still_running))
-  && run.state !== "terminating" && may("run", job) && button({
+  isOpen(run) && run.state !== "terminating" && may("run", job) && button({
     verb: "Kill",
     title: `Kill run ${run.id} of ${run.job_name}`,
     isDrastic: true,

@@ -10,8 +10,8 @@ import {
   causeOf, circumstancesOf, nodeRemedies, readRun, statesUnknown, undelivered,
 } from "./problems.js";
 import { may, mayDefine } from "./roles.js";
-import { RUN_FIELDS, isOpen, runTable } from "./run-table.js";
-import { banner, outcomeOf } from "./states.js";
+import { RUN_FIELDS, runTable } from "./run-table.js";
+import { banner, isOpen, outcomeOf } from "./states.js";
 import {
   away, ownZone, runPath, sentence, short, span, stamp, time, withLinks, zoneOf,
 } from "./text.js";

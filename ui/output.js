@@ -6,8 +6,7 @@ import { h, lasting } from "./dom.js";
 import { numberedNodes, tailNodes } from "./output-lines.js";
 import { readLines, readNewer, readOlder, requestWhole, search } from "./output-reader.js";
 import { draw, notice } from "./page.js";
-import { isOpen } from "./run-table.js";
-import { banner, mark } from "./states.js";
+import { banner, isOpen, mark } from "./states.js";
 import { count, size } from "./text.js";
 
 /** So many lines are shown before and after a chosen one. */

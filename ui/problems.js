@@ -6,8 +6,8 @@ import { card, h, joined } from "./dom.js";
 import { forgetButton, killButton, rerunButton, runButton, silenceButton } from "./job-actions.js";
 import { background, draw } from "./page.js";
 import { SCOPE_KEYS } from "./roles.js";
-import { canRerun, isOpen } from "./run-table.js";
-import { banner, colourOf, mark } from "./states.js";
+import { canRerun } from "./run-table.js";
+import { banner, colourOf, isOpen, mark } from "./states.js";
 import { plainLines } from "./terminal.js";
 import { count, jobLink, runPath, sentence, short, withLinks, withLocalTime } from "./text.js";
 

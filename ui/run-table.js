@@ -3,7 +3,7 @@
 import { now, path, query } from "./api.js";
 import { h, table, unseen } from "./dom.js";
 import { forgetButton, killButton } from "./job-actions.js";
-import { mark } from "./states.js";
+import { isOpen, mark } from "./states.js";
 import { away, jobLink, moment, runPath, short, span, time, withLocalTime } from "./text.js";
 
 /** The part of a query that asks for what the table shows. */
@@ -37,13 +37,6 @@ export const runTable = (runs, job) => table(
     run.node_name ? isOpen(run) && h("div.tools", killButton(run, job), forgetButton(run, job))
       : explainLink(run),
   ]));
-
-/**
- * Whether a run has not ended, or is lost but still has a process.
- * @param {{finished_at: string, still_running?: boolean}} run
- * @returns {boolean}
- */
-export const isOpen = (run) => moment(run.finished_at) === null || Boolean(run.still_running);
 
 /**
  * The word for the state of a run. Nobody knows that of an open run whose node does not respond.

@@ -5,10 +5,8 @@ import { card, facts, h, lasting } from "./dom.js";
 import { forgetButton, killButton, rerunButton } from "./job-actions.js";
 import { commandOf, paramChips } from "./job-facts.js";
 import { outputPanel } from "./output.js";
-import {
-  canRerun, duration, explainLink, hasStarted, isOpen, reasonOf, stateOf,
-} from "./run-table.js";
-import { banner, mark } from "./states.js";
+import { canRerun, duration, explainLink, hasStarted, reasonOf, stateOf } from "./run-table.js";
+import { banner, isOpen, mark } from "./states.js";
 import { exactTime, runPath, sentence, size, span, words } from "./text.js";
 
 /** Among so many runs of the job, the view looks for those beside its own; then among more. */

@@ -3,8 +3,8 @@
 import { get, getRuns, query } from "./api.js";
 import { choices, form, h, input, joined } from "./dom.js";
 import { draw } from "./page.js";
-import { RUN_FIELDS, isOpen, runTable } from "./run-table.js";
-import { FAILED_STATES, OPEN_STATES, banner } from "./states.js";
+import { RUN_FIELDS, runTable } from "./run-table.js";
+import { FAILED_STATES, OPEN_STATES, banner, isOpen } from "./states.js";
 import { count, options, ownZone, quote, sentence } from "./text.js";
 
 const PAGE_SIZE = 50;

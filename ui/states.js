@@ -1,7 +1,7 @@
 // How states look. Each has a shape, a word and a colour, so colour is never the only cue.
 
 import { h } from "./dom.js";
-import { words } from "./text.js";
+import { moment, words } from "./text.js";
 
 const RING = "M8 1.5a6.5 6.5 0 1 0 0 13a6.5 6.5 0 1 0 0-13";
 const DIAMOND = "M8 1l7 7l-7 7l-7-7z";
@@ -112,3 +112,10 @@ export const legend = (entries) => h("ul.legend", { "aria-label": "Legend" },
 export const OUTCOME_LEGEND = [
   ["fine", "Succeeded"], ["broken", "Failed"], ["absent", "Missed"], ["off", "Skipped or killed"],
 ];
+
+/**
+ * Whether a run has not ended, or is lost but still has a process.
+ * @param {{finished_at: string, still_running?: boolean}} run
+ * @returns {boolean}
+ */
+export const isOpen = (run) => moment(run.finished_at) === null || Boolean(run.still_running);

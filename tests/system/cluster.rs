@@ -1,6 +1,7 @@
 //! Tests several real agents: they found a cluster, run each due time once, and continue when some
 //! of them die. `SURVIVAL_SEED` repeats the same random moments.
 
+use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, Builder, DEADLINE, Net, Seed, make_key, pass, wait_until};
 use crate::survival::audit;
 use crate::survival::jobs::{by_hand, every_second, is_busy, testify};
@@ -469,15 +470,6 @@ fn each_node_logs_its_runs_and_the_leader_their_failures() {
     cluster.agents[leader].wait_for_log(r#" node=n4 reason="it exited with status 1""#);
 }
 
-/// Runs `bellwether WORDS` for the node of `agent`. Returns the exit code and all that it prints.
-fn command(agent: &Agent, words: &str) -> (Option<i32>, String) {
-    let words = words.replace("DIR", &agent.data_dir().to_string_lossy());
-    let mut command = std::process::Command::new(PROGRAM);
-    command.args(words.split(' ')).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
-    let done = command.output().expect("the program runs");
-    (done.status.code(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into())
-}
-
 #[track_caller]
 fn check(agent: &Agent, words: &str, code: i32, parts: &[&str]) {
     let (found, text) = command(agent, words);
@@ -554,13 +546,6 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     let mut all = starts();
     all.sort_unstable();
     assert!(all.windows(2).all(|pair| pair[0] != pair[1] && !pair[0].is_empty()), "{all:?}");
-}
-
-/// Waits until the command prints `part`, and returns all that it has printed then.
-#[track_caller]
-fn wait_for_text(agent: &Agent, words: &str, part: &str) -> String {
-    let has_part = || Some(command(agent, words).1).filter(|text| text.contains(part));
-    wait_until(AGAIN_WITHIN, &format!("{words} says {part}"), has_part)
 }
 
 /// The server `n1`, and the worker `n2`.

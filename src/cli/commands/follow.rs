@@ -504,7 +504,11 @@ fn incomplete(error: io::Error) -> Failure {
 
 /// Ends runs, or all open runs of jobs. Where none is open, it ends what ended runs have left.
 pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let action = if cx.line.has("forget") { "forget" } else { "kill" };
+    let (action, of_process) = if cx.line.has("forget") {
+        ("forget", "; its process goes on until you kill the run")
+    } else {
+        ("kill", "; its process is being killed")
+    };
     let busy: Vec<Execution> = cx.client.get("/v1/busy?output_size_limit=0")?;
     let mut runs = Vec::new();
     let mut idle = Vec::new();
@@ -539,7 +543,7 @@ pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let after: Execution =
             cx.client.fetch(request.with_effect()).map_err(|failure| failure.about(&id))?;
         let planned = if is_open(run) { action } else { "stop no process for the ended run" };
-        let fate = if run.still_running { "; its process is being killed" } else { "" };
+        let fate = if run.still_running { of_process } else { "" };
         let done = format!("{id} of {job}: {}{fate}", after.state);
         cx.report(&done, &format!("{planned} {id} of {job}"))?;
     }

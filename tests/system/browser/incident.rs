@@ -3,6 +3,7 @@
 use super::access::inspect;
 use super::driver::Browser;
 use super::{Cluster, add_job, open, run_to_end};
+use crate::common::commands::wait_for_text;
 use crate::common::{Agent, DEADLINE, leader_of, wait_until};
 use serde_json::{Value, json};
 
@@ -172,4 +173,30 @@ fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question(
     tab.click_on("document.querySelector('[data-command^=\"bellwether node remove\"]')");
     tab.confirm("Remove");
     assert_eq!(client.get("/v1/members").header("x-total-count"), Some("2"));
+}
+
+#[test]
+fn a_lost_run_that_still_has_a_process_can_be_killed() {
+    let Some(browser) = Browser::start() else { return };
+    let mut cluster = Cluster::start();
+    let leader = leader_of(&cluster.servers);
+    let victim = (leader + 2) % 3;
+    let tags = json!({"node": format!("n{}", victim + 1)});
+    add_job(cluster.follower(), "dump", json!({"command": "sleep 600", "tags": tags}));
+    let client = cluster.servers[leader].unix();
+    client.post("/v1/jobs/dump/run", "").expect(200);
+    let run = || client.get("/v1/jobs/dump/executions").json()[0].take();
+    wait_until(DEADLINE, "it runs", || (run()["state"] == "running").then_some(()));
+
+    cluster.servers[victim].signal(libc::SIGSTOP);
+    wait_for_text(&cluster.servers[leader], "kill dump --forget", "of dump: lost\n");
+    cluster.servers[victim].signal(libc::SIGCONT);
+    wait_for_text(&cluster.servers[leader], "kill dump --forget", "lost; its process goes on");
+
+    let tab = open(&browser, cluster.follower(), "");
+    tab.go(&format!("#/jobs/dump/runs/{}", run()["id"].as_str().expect("an id")), "still running");
+    tab.click(".heading", "Kill");
+    tab.confirm("Kill");
+    wait_until(DEADLINE, "it is killed", || (run()["still_running"] != true).then_some(()));
+    assert_eq!(run()["state"], "lost");
 }

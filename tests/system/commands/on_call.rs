@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::mistakes::{line, succeed};
 use super::{check_command, status_with};
+use crate::common::commands::wait_for_text;
 use crate::common::{Agent, DEADLINE, at_terminal, typing_at_terminal, wait_until};
 
 fn add(agent: &Agent, name: &str, keys: Value) {
@@ -175,13 +176,6 @@ fn a_rerun_of_a_job_repeats_its_failure_and_no_success() {
     succeed(&agent, "kill a", &[], &[]);
     succeed(&agent, "output a -f", &[], &[]);
     check_command(&mut line(&agent, "rerun a"), 2, &[], &["was killed, so it is repeated only"]);
-}
-
-fn wait_for_text(agent: &Agent, words: &str, text: &str) {
-    wait_until(DEADLINE, text, || {
-        let printed = line(agent, words).output().expect("it runs").stdout;
-        String::from_utf8_lossy(&printed).contains(text).then_some(())
-    });
 }
 
 #[test]

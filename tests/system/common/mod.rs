@@ -8,6 +8,7 @@
 mod agent;
 mod certificate;
 mod client;
+pub(crate) mod commands;
 mod executable;
 mod keeper;
 mod log;
