@@ -12,8 +12,7 @@ use bellwether_core::job::format::file::FileJob;
 use bellwether_core::job::{Context, Draft, Mode, Spec};
 use bellwether_core::json;
 use bellwether_core::run::tracking;
-use bellwether_core::schedule::fits;
-use bellwether_core::schedule::is_node_of;
+use bellwether_core::schedule::{fits, is_node_of};
 use bellwether_core::store::Member;
 use bellwether_http::Response;
 

@@ -126,11 +126,10 @@ fn add_lacking(
     let mut lacks = BTreeMap::new();
     let mut all = Vec::from_iter(due_times(view, job, range, RERUNS_MAX + 1).into_values());
     all.retain(|due| due.trigger() != FireTrigger::Manual || due.is_open());
-    // After an outage, a child follows several due times of its parent in one second.
     let key = |due: &DueTime<'_>| (due.at, job.parent_due_of(due));
     let mut known: BTreeSet<_> = all.iter().map(key).collect();
-    for due in job.due_times().filter(|due| due.trigger() == FireTrigger::Parent) {
-        if range.contains(&due.at) && job.parent_due_of(&due).is_some() && known.insert(key(&due)) {
+    for due in after_parent(job) {
+        if range.contains(&due.at) && known.insert(key(&due)) {
             all.push(due);
         }
     }
@@ -263,6 +262,12 @@ fn due_times<'a>(
     found
 }
 
+/// The due times that follow one of the parent job. After an outage, several are in one second.
+fn after_parent(job: &Job) -> impl Iterator<Item = DueTime<'_>> {
+    job.due_times()
+        .filter(|due| due.trigger() == FireTrigger::Parent && job.parent_due_of(due).is_some())
+}
+
 /// A due time of which the history has nothing.
 fn absent(at: Second) -> DueTime<'static> {
     DueTime { at, count: 1, skip: None, runs: Vec::new() }
@@ -314,8 +319,7 @@ fn named_due_time<'a>(call: &Call<'_>, job: &'a Job) -> Result<DueTime<'a>, ApiE
 /// Of the runs after a parent job at `at` that lack a success, the one with the oldest try.
 /// So a request for each of them repeats each once.
 fn next_of_second(job: &Job, at: Second) -> Option<DueTime<'_>> {
-    let all = job.due_times().filter(|due| due.at == at && due.trigger() == FireTrigger::Parent);
-    let ended = all.filter(|due| job.parent_due_of(due).is_some() && !is_open(job, due));
+    let ended = after_parent(job).filter(|due| due.at == at && !is_open(job, due));
     let lacking = ended.filter(|due| !unsuccessful(job, due).0.is_empty());
     lacking.min_by_key(|due| due.runs.last().map(|(run, _)| run.group))
 }

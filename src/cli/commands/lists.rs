@@ -209,12 +209,15 @@ pub(super) fn zone_name(job: &Job) -> &str {
 pub(super) fn foreign_zone(cx: &Context<'_>, job: &Job) -> Option<String> {
     let own = cron::parse(job.schedule.raw()).ok().and_then(|expression| expression.zone);
     let name = own.as_deref().unwrap_or(zone_name(job));
-    if name.is_empty() || name == cx.zone().name() {
-        return None;
+    is_foreign(cx, name).then(|| escape_control(name))
+}
+
+fn is_foreign(cx: &Context<'_>, zone: &str) -> bool {
+    if zone.is_empty() || zone == cx.zone().name() {
+        return false;
     }
     let year = cx.now.second()..cx.now.second().plus(366 * 86_400);
-    let agrees = FileZones::system().zone(name).is_some_and(|it| it.agrees_with(cx.zone(), year));
-    (!agrees).then(|| escape_control(name))
+    !FileZones::system().zone(zone).is_some_and(|it| it.agrees_with(cx.zone(), year))
 }
 
 /// `target` with the options, and with the zone in which the agent is to read their times.
@@ -509,7 +512,7 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let why: Explanation<'_> = read_json(response)?;
     let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
     let mut next = cx.time(why.next_run);
-    if cx.is_terminal && why.next_run.is_some() && why.timezone != cx.zone().name() {
+    if cx.is_terminal && why.next_run.is_some() && is_foreign(cx, why.timezone.raw()) {
         next += &format!(", {}", cx.zone().name());
     }
     for (label, value) in [

@@ -148,7 +148,8 @@ in bellwether(1).",
         .aliases(&["logs", "log", "job logs", "job output"])
         .guesses(&["tail"])
         .help(
-            "Shows what a run has printed. RUN is its id, and JOB means its newest run:
+            "Shows what a run has printed. RUN is its id. JOB means its newest run, or the failed
+one while its retry waits:
   bellwether output backup --tail 5
   bellwether output 8123-db1-1 -f",
         )

@@ -14,6 +14,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::Feature;
 use bellwether_core::job::node_files::{NODE_TAG, SourceKeys};
+use bellwether_core::job::spec::split_tag;
 use bellwether_sys::signal::{self, Blocked};
 use bellwether_sys::user::User;
 use bellwether_sys::{clock, user};
@@ -101,7 +102,7 @@ impl ListedJob {
     /// Whether the job is enabled, and bound to none of these `nodes`.
     pub(super) fn lacks_node(&self, nodes: &[Member<'_>]) -> bool {
         let Some(tag) = self.keys.node() else { return false };
-        let name = tag.split_once(':').map_or(tag, |(name, _count)| name);
+        let (name, _count) = split_tag(tag);
         !self.disabled && nodes.iter().all(|node| node.name != name)
     }
 
