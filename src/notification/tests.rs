@@ -16,9 +16,9 @@ use bellwether_core::cron::civil::parse_rfc3339;
 use bellwether_core::job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
 use bellwether_core::schedule::{Scheduler, earliest_start, timing};
 use bellwether_core::store::{
-    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Inputs, JobPut, Member,
-    MemberState, Notification, NotificationChanges, Operation, Overlap, Reason, Record, Servers,
-    Skip, SkipReason, State, StateChange, node_subject,
+    Claim, Condition, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Impairment, Inputs,
+    JobPut, Member, MemberState, Notification, NotificationChanges, Operation, Overlap, Reason,
+    Record, Servers, Skip, SkipReason, State, StateChange, node_subject,
 };
 
 use super::*;
@@ -1146,4 +1146,21 @@ fn a_summary_counts_each_job_once() {
     let missed = [a, a, b, a].map(|job| notification(job, NotificationKind::Missed, "03:00", None));
     assert_eq!(world.json(&missed, 0)["text"], "2 jobs with missed runs: a, b.");
     assert!(world.mail(&missed[..2], 0).contains("Subject: [missed] 1 job\n"));
+}
+
+/// The leader computes the beginning from two clocks, each of which is rounded.
+#[test]
+fn one_silence_of_a_node_is_notified_once() {
+    let on = [NotificationKind::Failure].into();
+    let rules = [NotificationRule { on, mail: "ops@example.org".into(), ..Default::default() }];
+    let mut world = World::new();
+    for (later_ms, wanted) in [(0, 1), (0, 0), (1, 0), (-1, 0), (120_000, 1)] {
+        let since = Wall(at("11:00").0 + later_ms);
+        let condition = Some(Condition { cause: Impairment::NoResponse, since });
+        world.apply(NOW, Record::Condition { node: node(), condition });
+        let mut changes = NotificationChanges::default();
+        examine_nodes(&world.state, &rules, &|_| condition, at(NOW), &mut changes);
+        assert_eq!(changes.decided.len(), wanted, "{later_ms} ms later");
+        world.apply(NOW, Record::Notifications(Box::new(changes)));
+    }
 }

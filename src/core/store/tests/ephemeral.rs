@@ -39,6 +39,48 @@ fn an_ephemeral_job_is_deleted_when_one_fire_has_succeeded_on_all_targets() {
     }
 }
 
+/// The job 3, which runs on each node, with the open runs 4.1 and 4.2.
+fn on_two_nodes(script: &str) -> World {
+    let mut world = World::default();
+    let start = format!("vote 1; node 1 n schema={SCHEMA}; put a each ephemeral");
+    for line in format!("{start}; claim 3 due=200 on=1,2; {script}").split("; ") {
+        assert!(!world.line(line).starts_with("void"), "{script}: {line}");
+    }
+    world
+}
+
+#[test]
+fn an_ephemeral_job_stays_until_reruns_have_succeeded_on_all_failed_nodes() {
+    let first = "claim 3 rerun due=200 on=1; end 7.1 succeeded";
+    let both = format!("{first}; claim 3 rerun due=200 on=2; end 9.2 succeeded");
+    for (other, reruns, is_kept) in [
+        ("succeeded", first, false),
+        ("failed", first, true),
+        ("lost", first, true),
+        ("failed", &both, false),
+    ] {
+        let world = on_two_nodes(&format!("end 4.1 failed; end 4.2 {other}; {reruns}"));
+        assert_eq!(world.state.job(JobId(3)).is_some(), is_kept, "{other}; {reruns}");
+    }
+}
+
+#[test]
+fn a_change_waits_for_each_end_that_deletes_the_job() {
+    for (end, is_kept) in [("succeeded", false), ("skipped why=idle", false), ("failed", true)] {
+        let mut world = on_two_nodes("end 4.1 succeeded");
+        let line = format!("end 4.2 {end}");
+        let record = world.record(&Vec::from_iter(line.split(' ')));
+        let actor = String::new();
+        let entry = Entry { index: Index(6), epoch: Epoch(1), wall: Wall(0), actor, record };
+        let mut unapplied = Unapplied::default();
+        unapplied.push(entry, &world.state);
+        let change = world.record(&["put", "a"]);
+        assert_eq!(unapplied.delays(&change, &world.state), !is_kept, "{end}");
+        world.line(&line);
+        assert_eq!(world.state.job(JobId(3)).is_some(), is_kept, "{end}");
+    }
+}
+
 #[test]
 fn the_other_runs_of_a_completed_job_are_those_of_a_deleted_job() {
     check(
