@@ -282,7 +282,8 @@ fn without_a_leader_reads_work_and_changes_are_refused() {
         ("GET /v1/leader", "503 | ~ \"code\":\"no_leader\""),
         ("GET /ready", "503 | Retry-After: 1 | ~ \"reasons\":[\"no_leader\",\"clock\"]"),
         ("GET /ready", "503 | ~ \"behind\":1,"),
-        ("GET /health", "200 | = {\"leader\":false,\"status\":\"healthy\"}"),
+        // Health checks often match the beginning of the text.
+        ("GET /health", "200 | = {\"status\":\"healthy\",\"leader\":false}"),
         (&put("b", ""), "503 | ~ no_leader"),
         ("PATCH /v1/jobs/a\n\n{}", "503"),
         ("DELETE /v1/jobs/a", "503"),

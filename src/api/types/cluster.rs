@@ -70,10 +70,10 @@ json_struct! {
 
     /// The response of `/health`.
     pub struct Health {
-        /// Whether this node is the leader.
-        pub leader: bool,
         /// The agent runs.
         pub status: JsonStr<'static>,
+        /// Whether this node is the leader.
+        pub leader: bool,
     }
 
     /// The response of `/ready`.
