@@ -168,7 +168,8 @@ journal() {
 
 many() {
     step "10,000 runs leave no cgroup"
-    define tiny true '"keep": 1'
+    # On a busy host, 500 runs take longer to start than the default deadline allows.
+    define tiny true '"keep": 1, "start_deadline": "10m"'
     seq 10000 | sed 's|.*|url = localhost/v1/jobs/tiny/run|' | split -l 500 - /tmp/urls-
     local urls
     for urls in /tmp/urls-*; do
