@@ -163,8 +163,8 @@ impl Batch {
         {
             return Some("runs after a gap");
         }
-        // In Ireland, systemd may lose the hour after a gap.
-        if self.zone == "Europe/Dublin" && offset(at.plus(-3_600), zone) < offset(at, zone) {
+        // In Ireland, systemd may lose the rest of the day after a gap. In London it does not.
+        if self.zone == "Europe/Dublin" && offset(at.plus(-86_400), zone) < offset(at, zone) {
             return (first("UTC", local.plus(-1), bare) == Some(local))
                 .then_some("lost by systemd");
         }
