@@ -4,6 +4,7 @@
 //! Dkron's settings for notifications are among them. Its webhooks get a request for each run.
 
 use bellwether_core::job::fields::notify::kinds;
+use bellwether_core::job::fields::url::is_url;
 use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::settings::SMTP_PORT;
 use bellwether_notification::{
@@ -12,7 +13,6 @@ use bellwether_notification::{
 
 use super::World;
 use super::given::{Findings, SettingSource};
-use super::notify_value::is_url;
 use super::value::{Address, Value, Values};
 
 /// The variables from which curl takes a proxy.

@@ -2,6 +2,7 @@
 
 use bellwether_core::job::fields::http;
 use bellwether_core::job::fields::notify::{addresses, kinds, program, url};
+use bellwether_core::job::fields::url::is_url;
 use bellwether_core::settings::types::NotificationValue;
 use bellwether_notification::Template;
 
@@ -42,12 +43,6 @@ pub(crate) fn example(kind: NotificationValue) -> &'static str {
         NotificationValue::Template => r#"{"text": "{{ .JobName }}: {{ .Success }}"}"#,
         NotificationValue::Header => "Authorization: Bearer SECRET",
     }
-}
-
-/// Whether a text begins as a URL for HTTP.
-pub(super) fn is_url(text: &str) -> bool {
-    let scheme = text.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
-    matches!(scheme.as_deref(), Some("http" | "https"))
 }
 
 /// Splits `text` at each comma before the name of a header. Other commas belong to a value.

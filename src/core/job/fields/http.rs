@@ -12,6 +12,7 @@ use bellwether_base::text::quoted;
 use super::config::{HEADERS, URL};
 use super::expression;
 use super::process::Executor;
+use super::url::is_url;
 use super::value;
 use crate::job::error::DefinitionError;
 use crate::job::spec::Spec;
@@ -117,8 +118,7 @@ fn invalid(key: &str, detail: impl Into<String>) -> DefinitionError {
 /// The options that say what to send.
 fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     let url = get(spec, URL).trim();
-    let scheme = url.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
-    if !matches!(scheme.as_deref(), Some("http" | "https")) || url.contains(char::is_control) {
+    if !is_url(url) || url.contains(char::is_control) {
         let example = "give one such as \"https://example.com/path\"";
         return Err(match url {
             "" => invalid(URL, format!("is missing; {example}")),
@@ -524,7 +524,14 @@ mod tests {
             let text = options(&spec(&[("url", url)])).unwrap();
             assert!(text.starts_with(&format!("url = \"{wanted}\"\n")), "{text}");
         }
-        for url in ["file:///etc/passwd", "-K/etc/passwd", "u:secret@a", "http://a/\nb", "://"] {
+        for url in [
+            "file:///etc/passwd",
+            "-K/etc/passwd",
+            "a.example",
+            "u:secret@a",
+            "http://a/\nb",
+            "://",
+        ] {
             let why = check(&spec(&[("url", url)])).unwrap_err();
             let message = r#"is not an HTTP URL; give one such as "https://example.com/path""#;
             assert_eq!(why.to_string(), format!("executor_config.url: {message}"));

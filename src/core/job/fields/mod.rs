@@ -20,5 +20,5 @@ pub mod request;
 pub mod secrets;
 mod unicode;
 mod unit;
-pub(super) mod url;
+pub mod url;
 pub mod value;

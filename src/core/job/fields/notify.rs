@@ -10,6 +10,7 @@ use serde_json::{Map, Value, json};
 use bellwether_base::text::quoted;
 
 use super::mailbox::mailboxes;
+use super::url::is_url;
 use super::value::{
     FieldType, Invalid, MASK, OptionalDuration, Word, check_text, requests_nothing,
 };
@@ -267,11 +268,9 @@ pub fn program(text: &str) -> Result<String, String> {
 /// What is wrong with `text`, as a clause.
 pub fn url(text: &str) -> Result<String, String> {
     check_text(text, RECIPIENT_MAX_BYTES)?;
-    let scheme = text.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
-    let is_http = matches!(scheme.as_deref(), Some("http" | "https"));
     if text.is_empty()
         || text == MASK
-        || is_http && !text.contains(|c: char| c.is_control() || c == ' ')
+        || is_url(text) && !text.contains(|c: char| c.is_control() || c == ' ')
     {
         Ok(text.to_owned())
     } else {

@@ -5,6 +5,12 @@
 
 use std::ops::Range;
 
+/// Whether a text begins as a URL for HTTP.
+pub fn is_url(text: &str) -> bool {
+    let scheme = text.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
+    matches!(scheme.as_deref(), Some("http" | "https"))
+}
+
 /// The characters that end the user, the password, the host and the port.
 const ENDS: [char; 3] = ['/', '?', '#'];
 
