@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 
 use super::mistakes::{line, succeed};
 use super::{check_command, status_with};
-use crate::common::commands::wait_for_text;
 use crate::common::{Agent, DEADLINE, at_terminal, typing_at_terminal, wait_until};
 
 fn add(agent: &Agent, name: &str, keys: Value) {
@@ -172,10 +171,17 @@ fn a_rerun_of_a_job_repeats_its_failure_and_no_success() {
     check_command(&mut line(&agent, "rerun a"), 2, &[], &["no present failure"]);
     add(&agent, "a", json!({"command": "echo up; exec sleep 600"}));
     succeed(&agent, "run a", &[], &[]);
-    wait_for_text(&agent, "output a", "up\n");
+    wait_for_stdout(&agent, "output a", "up\n");
     succeed(&agent, "kill a", &[], &[]);
     succeed(&agent, "output a -f", &[], &[]);
     check_command(&mut line(&agent, "rerun a"), 2, &[], &["was killed, so it is repeated only"]);
+}
+
+fn wait_for_stdout(agent: &Agent, words: &str, text: &str) {
+    wait_until(DEADLINE, text, || {
+        let printed = line(agent, words).output().expect("it runs").stdout;
+        String::from_utf8_lossy(&printed).contains(text).then_some(())
+    });
 }
 
 #[test]
@@ -183,7 +189,7 @@ fn the_output_of_a_job_whose_retry_waits_is_that_of_its_failure() {
     let agent = Agent::start();
     add(&agent, "a", json!({"command": "echo boom; false", "retries": 1, "retry_backoff": "4m"}));
     succeed(&agent, "run a", &[], &[]);
-    wait_for_text(&agent, "runs a", "it is retried at");
+    wait_for_stdout(&agent, "runs a", "it is retried at");
     succeed(&agent, "output a", &["boom"], &[]);
 }
 

@@ -41,12 +41,7 @@ fn an_ephemeral_job_is_deleted_when_one_fire_has_succeeded_on_all_targets() {
 
 /// The job 3, which runs on each node, with the open runs 4.1 and 4.2.
 fn on_two_nodes(script: &str) -> World {
-    let mut world = World::default();
-    let start = format!("vote 1; node 1 n schema={SCHEMA}; put a each ephemeral");
-    for line in format!("{start}; claim 3 due=200 on=1,2; {script}").split("; ") {
-        assert!(!world.line(line).starts_with("void"), "{script}: {line}");
-    }
-    world
+    outcomes::world(SCHEMA, &format!("put a each ephemeral; claim 3 due=200 on=1,2; {script}"))
 }
 
 #[test]

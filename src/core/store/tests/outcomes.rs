@@ -4,7 +4,7 @@ use super::*;
 use crate::schedule::RecentRuns;
 
 /// A cluster of one server with `schema`, and the job 3.
-fn world(schema: u16, script: &str) -> World {
+pub(super) fn world(schema: u16, script: &str) -> World {
     let mut world = World::default();
     world.line("vote 1");
     world.line(&format!("node 1 n schema={schema}"));
