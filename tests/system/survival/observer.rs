@@ -211,6 +211,7 @@ pub(crate) fn contradictions(
     let mut wrong = Vec::new();
     for (id, old) in before {
         match now.get(id) {
+            None if has_moved(old, before, now) => {}
             None => wrong.push(format!("{job}: {old} is gone")),
             Some(new) if FINAL.contains(&text(old, "state")) && old != new && !grew(old, new) => {
                 wrong.push(format!("{job}: the end {old} became {new}"));
@@ -219,6 +220,14 @@ pub(crate) fn contradictions(
         }
     }
     wrong
+}
+
+/// Whether `old`, which no node had accepted, is now there with the ID of another node.
+fn has_moved(old: &Value, before: &BTreeMap<String, Value>, now: &BTreeMap<String, Value>) -> bool {
+    let kept = ["group", "attempt", "scheduled_for", "trigger"];
+    let is_same = |new: &Value| kept.iter().all(|key| old[key] == new[key]);
+    let added = now.iter().filter(|(id, new)| !before.contains_key(*id) && is_same(new));
+    text(old, "state") == "claimed" && added.count() == 1
 }
 
 /// Whether `new` is the entry `old` of due times that were skipped in a row, with more of them.
@@ -237,4 +246,31 @@ fn grew(old: &Value, new: &Value) -> bool {
 #[track_caller]
 pub(crate) fn text<'a>(item: &'a Value, key: &str) -> &'a str {
     item[key].as_str().unwrap_or_else(|| panic!("no {key} in {item}"))
+}
+
+#[test]
+fn only_a_claimed_run_may_get_another_node() {
+    let runs = |ids: &[(u32, &str, u32)], state: &str| {
+        let mut runs = BTreeMap::new();
+        for (group, node, attempt) in ids {
+            let run = json!({"group": group, "attempt": attempt, "state": state});
+            runs.insert(format!("{group}-{node}-{attempt}"), run);
+        }
+        runs
+    };
+    let first = (7, "n1", 1);
+    let moved = (7, "n2", 1);
+    for (state, before, now, is_right) in [
+        ("claimed", &[first][..], &[moved][..], true),
+        ("running", &[first], &[moved], false),
+        ("succeeded", &[first], &[moved], false),
+        ("claimed", &[first], &[], false),
+        ("claimed", &[first], &[(8, "n2", 1)], false),
+        ("claimed", &[first], &[(7, "n2", 2)], false),
+        ("claimed", &[first], &[moved, (7, "n3", 1)], false),
+        ("claimed", &[first, moved], &[moved], false),
+    ] {
+        let wrong = contradictions("job", &runs(before, state), &runs(now, "succeeded"));
+        assert_eq!(wrong.is_empty(), is_right, "{state} {before:?} {now:?}");
+    }
 }
