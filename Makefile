@@ -24,7 +24,7 @@ test: setup check
 	CARGO="$(CARGO)" sh tests/run.sh
 
 # The released versions beside this one. Each is a row in tests/system/golden/baselines.rs.
-RELEASED ?= 8a78954 035225a 24e6d28
+RELEASED ?= 8a78954 035225a 24e6d28 343e8b73
 compat:
 	CARGO="$(CARGO)" sh tests/compat.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)
 

@@ -1,6 +1,6 @@
-//! The files of the audit log that 24e6d28 wrote.
+//! The files of the audit log that the released versions wrote.
 
-use super::baselines::THIRD;
+use super::baselines::{Baseline, FOURTH, THIRD};
 use super::compare::check;
 use super::directory::copy;
 use super::{agent, program};
@@ -14,8 +14,10 @@ fn file(dir: &Path, log: &str) -> PathBuf {
     dir.join(format!("audit/{log}-00000000000000000001.jsonl"))
 }
 
-fn start(dir: &Path) -> Agent {
-    let builder = agent().flag("--node-name", "golden").args(THIRD.flags.iter().copied());
+fn start(baseline: &Baseline, dir: &Path) -> Agent {
+    // Other tags would add a line to the log.
+    let flags = ["--node-name", "golden", "--tag", "role=web", "--tag", "zone=a ß"];
+    let builder = agent().args(flags).args(baseline.flags.iter().copied());
     builder.data_dir(dir).start()
 }
 
@@ -32,13 +34,18 @@ fn verify(dir: &Path, args: &[PathBuf]) -> String {
 
 #[test]
 fn the_chains_have_the_head_that_they_had_and_go_on_from_it() {
-    let dir = copy(&THIRD, "single");
+    check_head(&THIRD, ["changes", "runs", "refusals"]);
+    check_head(&FOURTH, ["changes", "runs", "node"]);
+}
+
+fn check_head(baseline: &Baseline, logs: [&str; 3]) {
+    let dir = copy(baseline, "single");
     let dir = dir.path();
-    let files = ["changes", "runs", "refusals"].map(|log| file(dir, log));
-    check(&THIRD, "single.head", &verify(dir, &files));
-    let agent = start(dir);
+    let files = logs.map(|log| file(dir, log));
+    check(baseline, "single.head", &verify(dir, &files));
+    let agent = start(baseline, dir);
     agent.unix().patch("/v1/jobs/ends-well", json!({"owner": "nobody"})).expect(201);
-    let head = THIRD.path("single.head");
+    let head = baseline.path("single.head");
     let later = verify(dir, &["--head".into(), head.clone()]);
     assert_ne!(later, fs::read_to_string(head).expect("it was recorded"));
 }
@@ -46,17 +53,22 @@ fn the_chains_have_the_head_that_they_had_and_go_on_from_it() {
 /// Servers of different versions must have the same hashes.
 #[test]
 fn the_records_give_the_same_lines_again() {
-    let dir = copy(&THIRD, "single");
+    check_lines(&THIRD);
+    check_lines(&FOURTH);
+}
+
+fn check_lines(baseline: &Baseline) {
+    let dir = copy(baseline, "single");
     let dir = dir.path();
     fs::remove_file(dir.join("snapshot")).expect("it was recorded");
     for log in ["changes", "runs"] {
         fs::remove_file(file(dir, log)).expect("it was recorded");
     }
-    let mut agent = start(dir);
+    let mut agent = start(baseline, dir);
     assert!(agent.stop().success());
     for log in ["changes", "runs"] {
         let lines = fs::read_to_string(file(dir, log)).expect("it is written again");
-        let recorded = fs::read_to_string(file(&THIRD.path("single"), log));
+        let recorded = fs::read_to_string(file(&baseline.path("single"), log));
         assert_eq!(lines, recorded.expect("it was recorded"), "{log}");
     }
 }

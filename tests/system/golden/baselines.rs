@@ -27,6 +27,10 @@ pub(crate) struct Baseline {
     pub(crate) upgrades_launcher: bool,
     /// Whether it has record schema 8: locks, versions, reruns, silences and timed suspensions.
     pub(crate) has_controls: bool,
+    /// Whether it has record schema 9, with the jobs of files.
+    pub(crate) has_job_files: bool,
+    /// Whether the outcomes of its due times are recorded, with their explanations.
+    pub(crate) has_outcomes: bool,
     /// Command lines, each with its exit code and a part of its output, in order.
     pub(crate) commands: &'static [(&'static str, i32, &'static str)],
 }
@@ -44,6 +48,8 @@ pub(crate) const FIRST: Baseline = Baseline {
     forwarded_restore: 503,
     upgrades_launcher: false,
     has_controls: false,
+    has_job_files: false,
+    has_outcomes: false,
     // It has no command that sends a request.
     commands: &[],
 };
@@ -78,6 +84,8 @@ pub(crate) const SECOND: Baseline = Baseline {
     forwarded_restore: 200,
     upgrades_launcher: true,
     has_controls: false,
+    has_job_files: false,
+    has_outcomes: false,
     commands: &[
         ("add greet @manually -- echo hello", 0, "greet"),
         ("add fails @manually -- false", 0, "fails"),
@@ -144,6 +152,8 @@ pub(crate) const THIRD: Baseline = Baseline {
     forwarded_restore: 200,
     upgrades_launcher: true,
     has_controls: true,
+    has_job_files: false,
+    has_outcomes: false,
     commands: &[
         ("add greet @manually --lock disk -- echo hello", 0, "greet"),
         ("add fails @manually -- false", 0, "fails"),
@@ -175,10 +185,37 @@ pub(crate) const THIRD: Baseline = Baseline {
     ],
 };
 
+/// Version 0.3.0: record schema 9 and launcher protocol 6.
+pub(crate) const FOURTH: Baseline = Baseline {
+    commit: "343e8b73",
+    rewrite_body: |body| body,
+    rewrite_reason: |reason| reason,
+    rewrite_dkron: &[],
+    stopped: &["single"],
+    flags: THIRD.flags,
+    paths: &[
+        "/v1/audit",
+        "/v1/audit/changes",
+        "/v1/audit/runs",
+        "/v1/deleted-jobs",
+        "/v1/jobs/dump.golden/versions",
+        "/v1/jobs/off.golden/versions",
+        "/v1/jobs/recreated/versions",
+        "/v1/suspensions",
+    ],
+    not_restored: &["version", "recent"],
+    forwarded_restore: 200,
+    upgrades_launcher: true,
+    has_controls: true,
+    has_job_files: true,
+    has_outcomes: true,
+    commands: THIRD.commands,
+};
+
 /// The baseline that `GOLDEN_BASELINE` names, or all of them.
 pub(crate) fn selected() -> Vec<&'static Baseline> {
     let named = std::env::var("GOLDEN_BASELINE").ok();
-    let mut all = vec![&FIRST, &SECOND, &THIRD];
+    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH];
     all.retain(|baseline| named.as_ref().is_none_or(|commit| commit == baseline.commit));
     assert!(!all.is_empty(), "{named:?} is not a baseline");
     all

@@ -3,6 +3,7 @@
 use super::answers::{ALONE, MASKED, answers, entries, path_of};
 use super::baselines::{Baseline, selected};
 use super::compare::{check, check_answers};
+use super::outcomes::check_outcomes;
 use super::{agent, program};
 use crate::common::{DEADLINE, wait_until};
 use serde_json::{Value, json};
@@ -89,6 +90,7 @@ fn check_agent(baseline: &Baseline, dir: &TempDir) {
     let paths = [&ALONE, baseline.paths].concat();
     let got = answers(baseline, &client, &paths, &masked).replace(r#""Port":,"#, r#""Port":0,"#);
     check_answers(baseline, "single.answers", &got);
+    check_outcomes(baseline, "single.outcomes", &client);
 
     client.post("/v1/unpause", "").expect(200);
     client.post("/v1/members/golden/undrain", "").expect(200);

@@ -164,7 +164,7 @@ fn servers_of_two_versions_run_each_due_time_once() {
 /// An older leader would ignore the keys that it does not know.
 #[test]
 #[ignore = "needs the released program: make compat"]
-fn the_files_of_a_node_wait_for_the_upgrade_of_all_servers() {
+fn the_files_of_a_node_wait_until_all_servers_know_them() {
     let mut cluster = Cluster::found();
     let dir = tempfile::tempdir().expect("a directory");
     let file =
@@ -182,6 +182,11 @@ fn the_files_of_a_node_wait_for_the_upgrade_of_all_servers() {
             let mut reload = Command::new(program());
             reload.args(["reload", "--data-dir"]).arg(cluster.agents[at].data_dir());
             let reload = reload.output().expect("it runs");
+            if baseline().has_job_files {
+                assert!(reload.status.success(), "{reload:?}");
+                wait_for_job(&cluster, &format!("/v1/jobs/a.n{}", at + 1));
+                continue;
+            }
             let said = String::from_utf8_lossy(&reload.stderr);
             assert!(said.contains("all servers must first be upgraded"), "{reload:?}");
             assert_eq!(reload.status.code(), Some(1));
@@ -190,9 +195,14 @@ fn the_files_of_a_node_wait_for_the_upgrade_of_all_servers() {
     cluster.replace(1, Version::This, false);
     cluster.replace(2, Version::This, false);
     for path in ["/v1/jobs/a.n1", "/v1/jobs/a.n4"] {
-        let is_there = || (cluster.agents[0].unix().get(path).status == 200).then_some(());
-        wait_until(AGAIN_WITHIN, path, is_there);
+        wait_for_job(&cluster, path);
     }
+}
+
+#[track_caller]
+fn wait_for_job(cluster: &Cluster, path: &str) {
+    let is_there = || (cluster.agents[0].unix().get(path).status == 200).then_some(());
+    wait_until(AGAIN_WITHIN, path, is_there);
 }
 
 #[test]

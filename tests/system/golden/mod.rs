@@ -19,6 +19,7 @@ mod meaning;
 mod mixed;
 mod names;
 mod notes;
+mod outcomes;
 mod records;
 mod restore;
 mod sealed;
