@@ -29,6 +29,7 @@ mod mistakes;
 mod neighbours;
 mod openapi;
 mod operations;
+mod owed;
 mod queries;
 mod reruns;
 mod restore;

@@ -102,6 +102,16 @@ pub enum InjectedFault {
     OrderOutlivesLease,
     /// A node does not report that it cannot start runs.
     ImpairmentIsHidden,
+    /// Whatever `concurrency` refuses is skipped, even without a waiver.
+    OverlapHidesMiss,
+    /// A node that returns does not catch up what it has missed.
+    ReturnCatchesNothingUp,
+    /// Caught-up due times and the children of reruns do not wait for their turn.
+    OwedWorkIsSkipped,
+    /// A clock that is set right again makes decided due times overdue.
+    CorrectedClockRepeats,
+    /// The original of a rerun is guessed from its second.
+    RerunIsGuessed,
 }
 
 /// Whether this build has the hooks for tests, which cost time.

@@ -13,8 +13,8 @@ use bellwether_core::store::{Entry, Record, State};
 
 use super::rules::{self, CORRECTION_MS, STEP_MS};
 
-/// A clock that shows an earlier time than 2026-01-01T00:00:00Z is wrong.
-pub const RELEASE: Wall = Wall(1_767_225_600_000);
+/// See [`Wall::RELEASE`].
+pub const RELEASE: Wall = Wall::RELEASE;
 /// How long a node waits after its start for a wrong clock to be set.
 pub const CLOCK_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -52,6 +52,8 @@ pub(super) struct ClockGuard {
     voters: Option<Wall>,
     /// The time since which the clock differs too much from the median.
     off_since: Option<Mono>,
+    /// The last decision time, if the voters' clocks have just followed a step of this one.
+    held_at: Option<Wall>,
 }
 
 impl ClockGuard {
@@ -64,13 +66,14 @@ impl ClockGuard {
             distrust_until: if wrong { Some(now.mono + CLOCK_TIMEOUT) } else { None },
             voters: None,
             off_since: None,
+            held_at: None,
         }
     }
 
     /// The wall time of the last check, if the clock has gone so far forward since then that the
     /// journal should say so. Call before [`ClockGuard::check`].
     pub(super) fn jumped_from(&self, now: Now) -> Option<Wall> {
-        (self.step_ms(now) > JUMP_MS).then_some(self.last.wall)
+        (self.step_ms(now) > JUMP_MS).then_some(self.last.wall).or(self.held_at)
     }
 
     /// How much further the wall clock has gone since the last check than the monotonic clock.
@@ -110,7 +113,7 @@ impl ClockGuard {
                 self.distrust_until = Some(now.mono);
                 ClockReading::Stepped
             }
-            None if step.abs() > STEP_MS => ClockReading::Stepped,
+            None if step.abs() > STEP_MS || self.held_at.is_some() => ClockReading::Stepped,
             None => ClockReading::Fine,
         }
     }
@@ -119,7 +122,13 @@ impl ClockGuard {
     /// clock. Call before [`ClockGuard::check`].
     pub(super) fn compare(&mut self, voters: Option<Wall>, now: Now) {
         let off = voters.map(|wall| now.wall.ms_since(wall).saturating_abs());
+        let was_ahead = self.ahead_ms();
+        let last_decision = self.decision_time(self.last).wall;
         self.voters = voters;
+        let has_followed = voters.is_some()
+            && self.step_ms(now).abs() <= STEP_MS
+            && was_ahead - now.wall.ms_since(self.decision_time(now).wall) > JUMP_MS;
+        self.held_at = has_followed.then_some(last_decision);
         self.off_since = if off.is_some_and(|off| off > OFF_MS) {
             self.off_since.or(Some(now.mono))
         } else {
@@ -280,6 +289,24 @@ mod tests {
         assert_eq!(guard.check(Wall(noon), at(19, noon - 4 * HOUR), true), ClockReading::Stepped);
         guard.compare(None, now);
         assert_eq!((guard.off_for_long(now), guard.decision_time(now)), (None, now));
+    }
+
+    #[test]
+    fn the_time_of_a_leader_steps_when_the_voters_follow_its_clock() {
+        let noon = RELEASE.0 + 12 * HOUR;
+        let mut guard = ClockGuard::new(Wall(noon), at(0, noon));
+        for (second, own, voters, reading) in [
+            (1, 0, 0, ClockReading::Fine),
+            (2, HOUR, 0, ClockReading::Stepped),
+            (3, HOUR, 0, ClockReading::Fine),
+            (4, HOUR, HOUR, ClockReading::Stepped),
+            (5, HOUR, HOUR, ClockReading::Fine),
+        ] {
+            let wall = noon + 1_000 * second as i64;
+            let now = at(second, wall + own);
+            guard.compare(Some(Wall(wall + voters)), now);
+            assert_eq!(guard.check(Wall(noon), now, true), reading, "second {second}");
+        }
     }
 
     /// The lines of the log after all batches are durable.

@@ -78,6 +78,7 @@ impl Recovery {
                 count: 1,
                 more: false,
                 reason: SkipReason::Lost,
+                node: None,
                 parent: Some(end),
             }));
         }

@@ -78,7 +78,8 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
     let entry = |(index, record)| Entry {
         index: Index(index),
         epoch: Epoch(1),
-        wall: RELEASE,
+        // The state takes from this record when a recipient was told.
+        wall: if let Record::Notifications(changes) = &record { changes.until } else { RELEASE },
         actor: "test".into(),
         record,
     };

@@ -4,6 +4,7 @@
 //! `NODE_SEEDS=n` runs n simulations, and `NODE_SEED=n` repeats one. `NODE_TELL=1` prints all
 //! events.
 
+mod clocks;
 mod cluster;
 mod disk;
 mod jobs;

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use bellwether_base::ident::{JobId, RecipientId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::job::fields::recipient::recipients;
+use bellwether_core::job::fields::recipient::{recipients, rules as rules_of};
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
-use bellwether_core::schedule::{JobHealth, RecentRuns, RunStarts, Scheduler, earliest_start};
+use bellwether_core::schedule::{
+    JobHealth, RecentRuns, RunStarts, Scheduler, deadline_giver, earliest_start,
+};
 use bellwether_core::store::{
     DueTime, Execution, FinalState, Job, Notification, NotifiedAlert, Silence, State, Status,
 };
@@ -116,10 +118,10 @@ pub(super) fn examine(
         .map(|(recipient, notified)| (recipient, *notified))
         .collect();
     let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
-    let forgotten = ended_misses(state, id, rules);
+    let forgotten = ended_misses(state, id, rules, wall);
     let mut findings = Examination { forgotten, ..Examination::default() };
     if !rules.is_empty()
-        && let Some(job) = state.job(id)
+        && let Some(job) = notifying_job(state, id)
     {
         // For people, a disabled job keeps the alert that it had.
         if job.facts.disabled {
@@ -171,12 +173,27 @@ pub(super) fn examine(
     findings
 }
 
+/// The job `id`, unless it is deleted, or about to be because the node of its file was removed.
+pub(super) fn notifying_job(state: &State, id: JobId) -> Option<&Job> {
+    let job = state.job(id)?;
+    let is_orphan = state.nodes_with_files().next().is_some()
+        && state.supports(Feature::OwedWork)
+        && job.source().is_some_and(|it| state.members().all(|member| member.name != it.node));
+    if is_orphan { None } else { Some(job) }
+}
+
 /// The keys of the notified misses of the job `id` that are over, or whose recipient has left.
-fn ended_misses(state: &State, id: JobId, rules: &[NotificationRule]) -> Vec<(JobId, RecipientId)> {
+fn ended_misses(
+    state: &State,
+    id: JobId,
+    rules: &[NotificationRule],
+    now: Wall,
+) -> Vec<(JobId, RecipientId)> {
     let is_named = |to| rules.iter().flat_map(recipients).any(|one| one.id() == to);
     let mut ended = Vec::new();
     for (key @ (_, to), notified) in state.notifications().notified_misses(id) {
-        if !is_named(to) || state.job(id).is_none_or(|job| has_made_good(job, notified.since)) {
+        let is_over = |job| has_made_good(job, notified.since, now);
+        if !is_named(to) || state.job(id).is_none_or(is_over) {
             ended.push(key);
         }
     }
@@ -185,12 +202,15 @@ fn ended_misses(state: &State, id: JobId, rules: &[NotificationRule]) -> Vec<(Jo
 
 /// Whether `job` has succeeded, or had nothing to do, on all its nodes after the miss at `since`.
 /// For the health of the job, those on which it did not start do not count.
-fn has_made_good(job: &Job, since: Wall) -> bool {
+fn has_made_good(job: &Job, since: Wall, now: Wall) -> bool {
+    // A miss by a clock that was ahead is older than any result of the corrected one.
+    let is_after =
+        |at: Option<Wall>| at >= Some(since) || now < since && at.is_some_and(|at| at <= now);
     // Without a history, the counts are all that is known.
     if job.facts.keep == 0 {
-        return job.counts().last_success >= Some(since);
+        return is_after(job.counts().last_success);
     }
-    let is_good = |due: DueTime<'_>| due.is_done() && due.finished() >= Some(since);
+    let is_good = |due: DueTime<'_>| due.is_done() && is_after(due.finished());
     let counts = |due: &DueTime<'_>| {
         due.is_done() || due.outcome().is_some_and(|end| end != FinalState::Skipped)
     };
@@ -203,7 +223,8 @@ impl Examined<'_> {
     fn alert(&mut self, rule: &NotificationRule) -> Option<Alert> {
         let wants = |kind| rule.on.contains(&kind);
         let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
-        let health = JobHealth::of(self.scheduler, self.job, &self.recent, self.starts, after);
+        let health =
+            JobHealth::of(self.state, self.scheduler, self.job, &self.recent, self.starts, after);
         let health = health.active(self.state.paused().is_some());
         if let Some(since) = health.failing_since.and(self.recent.failing_since) {
             let wants_failure = wants(NotificationKind::Failure);
@@ -217,10 +238,9 @@ impl Examined<'_> {
                 return None;
             }
         }
-        let times = [
-            (NotificationKind::Late, health.late_from),
-            (NotificationKind::Long, health.long_from),
-        ];
+        let late_from = if self.hears_of_parent(rule) { None } else { health.late_from };
+        let times =
+            [(NotificationKind::Late, late_from), (NotificationKind::Long, health.long_from)];
         if wants(NotificationKind::Long)
             && health.long_from.is_none_or(|from| from > self.now)
             && let Some(from) = self.may_be_long_from()
@@ -244,6 +264,13 @@ impl Examined<'_> {
             }
         }
         found
+    }
+
+    /// Whether the job has the deadline of a job above it, and `rule` is one of that job, too.
+    fn hears_of_parent(&self, rule: &NotificationRule) -> bool {
+        let [_, defaults] = self.resolver.rules;
+        deadline_giver(self.state, self.job)
+            .is_some_and(|giver| rules_of(&giver.spec, defaults).contains(rule))
     }
 
     /// The earliest time from which an open run can be long, whether or not it is known to run.

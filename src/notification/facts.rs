@@ -3,6 +3,7 @@
 //! All texts here are in one line and free of control characters, whatever the names, notes and
 //! outputs of jobs contain.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use bellwether_api::{Cause, why_skipped};
@@ -13,11 +14,11 @@ use bellwether_core::cron::{self, Zone};
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::SpecReader;
 use bellwether_core::run::blocked::{Blockage, advice};
-use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
     DueTime, Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, JobTiming,
-    Notification, Reason, RunState, Skip, SkipReason, State, Status, subject_node,
+    Notification, Reason, RunState, Skip, SkipEntry, SkipReason, State, Status, subject_node,
 };
 
 use super::context::MessageContext;
@@ -48,6 +49,8 @@ pub(super) struct NotificationFacts<'a> {
     /// notification itself.
     alert: NotificationKind,
     missed_because: String,
+    /// Whether all missed runs are those of `node`, however many.
+    is_bound: bool,
     /// Whether the recipient knows of missed due times that are not over.
     has_misses: bool,
     now: Wall,
@@ -81,6 +84,11 @@ impl<'a> NotificationFacts<'a> {
         let name = name.or_else(|| about_node.as_ref().map(|node| format!("node {}", node.name)));
         let run = execution.map(|execution| execution.id()).or(notification.run);
         let node = run.map(|run| node_name(state, run).into_owned());
+        let skip = job
+            .filter(|_| alert == NotificationKind::Missed)
+            .and_then(|job| skip_of(job, notification));
+        let of_skip = skip.and_then(|(index, _, skip)| skip_node_name(state, *index, skip));
+        let node = node.or(of_skip.map(Cow::into_owned));
         let node = node.or_else(|| about_node.as_ref().map(|node| node.name.clone()));
         let may_be_blocked = matches!(
             alert,
@@ -97,7 +105,8 @@ impl<'a> NotificationFacts<'a> {
             about_node,
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
             missed_because: job
-                .map_or_else(String::new, |job| missed(context, job, execution, &clock)),
+                .map_or_else(String::new, |job| missed(context, job, (execution, skip), &clock)),
+            is_bound: execution.is_none() && skip.is_some_and(|(.., skip)| skip.node.is_some()),
             has_misses: misses.any(|((_, to), _)| to == notification.recipient),
             clock,
             alert,
@@ -241,13 +250,7 @@ impl<'a> NotificationFacts<'a> {
             NotificationKind::Missed if self.is_lost() => {
                 format!("A run of {name}{on} was lost at {at}{rerun}{}.", self.reason())
             }
-            NotificationKind::Missed => {
-                let because = &self.missed_because;
-                let colon = if because.is_empty() { "" } else { ": " };
-                let runs = runs(notification.count);
-                let at = self.missed_due().map_or(at, |due| self.clock.show_with_zone(due.wall()));
-                format!("{name} missed {runs} at {at}{rerun}{colon}{because}.")
-            }
+            NotificationKind::Missed => self.missed_text(at, &on),
             NotificationKind::Late => format!("{name} is late: {}.", self.no_success()),
             NotificationKind::Long => format!("{name} runs{on} for {}{rerun}.", self.runs_for()),
             NotificationKind::Start => format!("{name} started{on} at {at}{rerun}."),
@@ -262,6 +265,16 @@ impl<'a> NotificationFacts<'a> {
                 format!("This is a test: you will be notified of problems with {name}.")
             }
         }
+    }
+
+    /// `at` is the time of the notification, and `on` names the node of its run.
+    fn missed_text(&self, at: String, on: &str) -> String {
+        let because = &self.missed_because;
+        let colon = if because.is_empty() { "" } else { ": " };
+        let count = self.notification.count;
+        let at = self.missed_due().map_or(at, |due| self.clock.show_with_zone(due.wall()));
+        let on = if self.is_bound || count == 1 { on } else { "" };
+        format!("{} missed {} at {at}{on}{}{colon}{because}.", self.name, runs(count), self.rerun())
     }
 
     /// The id of the run for users.
@@ -298,9 +311,18 @@ impl<'a> NotificationFacts<'a> {
         self.ending().is_some_and(|ending| ending.end == FinalState::Succeeded)
     }
 
-    /// When the job last succeeded.
+    /// When the job last succeeded. A message that says that it is late may be sent after the
+    /// success that has ended that.
     pub(super) fn last_success(&self) -> Option<Wall> {
-        self.job.and_then(|job| job.counts().last_success)
+        let job = self.job?;
+        let last = job.counts().last_success;
+        let since = self.notification.since;
+        if self.alert != NotificationKind::Late || last < Some(since) {
+            return last;
+        }
+        let endings = job.executions().filter_map(|execution| execution.run.outcome());
+        let successes = endings.filter(|ending| ending.end == FinalState::Succeeded);
+        successes.map(|ending| ending.finished).filter(|at| *at < since).max()
     }
 
     /// The note of the job; empty if it has none.
@@ -430,7 +452,9 @@ impl<'a> NotificationFacts<'a> {
 
     fn no_success(&self) -> String {
         let last = self.last_success().map(|at| self.clock.show_with_zone(at));
-        let since = last.map_or("yet".into(), |last| format!("since {last}"));
+        let has_any = self.job.is_some_and(|job| job.counts().success_count > 1);
+        let unknown = if has_any { "in time" } else { "yet" };
+        let since = last.map_or(unknown.into(), |last| format!("since {last}"));
         format!("no success {since}{}", self.why_late())
     }
 
@@ -508,17 +532,24 @@ fn zone(context: &MessageContext<'_>, job: &Job) -> Zone {
     context.zones.zone(own.as_deref().unwrap_or(timezone)).unwrap_or_else(Zone::utc)
 }
 
+/// The entry of the skips of `job` that `notification` is about, or else the newest missed one.
+fn skip_of<'a>(job: &'a Job, notification: &Notification) -> Option<&'a SkipEntry> {
+    let missed = || job.skips().filter(|(.., skip)| skip.reason.outcome() != FinalState::Skipped);
+    let at = notification.since.second();
+    missed().find(|(_, wall, _)| wall.second() >= at).or_else(|| missed().next_back())
+}
+
 /// Why the last due times of the job were missed, as a clause.
 fn missed(
     context: &MessageContext<'_>,
     job: &Job,
-    run: Option<Execution>,
+    (run, skip): (Option<Execution>, Option<&SkipEntry>),
     clock: &LocalClock,
 ) -> String {
     if let Some(cause) = run.and_then(|run| Cause::of(job, &run)) {
         return escape_control(&cause.describe(Some(&[])));
     }
-    let Some((.., skip)) = job.skips().next_back() else { return String::new() };
+    let Some((.., skip)) = skip else { return String::new() };
     let covers = |skip: &Skip, from: Wall, until: Wall| {
         from.second() <= skip.until && skip.first <= until.second()
     };

@@ -16,6 +16,7 @@ mod escaping;
 mod facts;
 mod mail;
 mod message;
+mod misses;
 mod nodes;
 mod outbox;
 pub(crate) mod outcome;

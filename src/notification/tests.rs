@@ -384,6 +384,7 @@ fn missed_due_times_have_a_reason() {
         more: false,
         reason: SkipReason::NoNode,
         parent: None,
+        node: None,
     };
     world.apply("05:01", Record::Skip(skip));
     let missed =
@@ -841,6 +842,7 @@ fn a_new_leader_does_not_repeat_missed_due_times() {
         more: false,
         reason: SkipReason::WindowPassed,
         parent: None,
+        node: None,
     };
     world.apply("03:00", Record::Skip(skip));
     for expected in [&[NotificationKind::Missed][..], &[]] {
@@ -982,6 +984,7 @@ fn with_an_older_server_misses_during_a_failure_are_told_unless_they_go_on_from_
             more: false,
             reason: SkipReason::WindowPassed,
             parent: None,
+            node: None,
         };
         world.apply(NOW, Record::Skip(skip));
         let kinds: Vec<_> = decide(&world).decided.iter().map(|one| one.kind).collect();

@@ -9,18 +9,18 @@ use std::time::Duration;
 
 use bellwether_base::codec::Codec;
 use bellwether_base::exec::DELIVERY;
-use bellwether_base::ident::{Index, JobId, NodeId, RecipientId, RunId};
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::SpecReader;
-use bellwether_core::job::fields::recipient::{recipients, rules};
+use bellwether_core::job::fields::recipient::rules;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{RunStarts, Scheduler};
 use bellwether_core::store::{
-    Execution, FinalState, Job, JobCursor, Notification, NotificationChanges, Reason, Skip,
-    SkipReason, SkippedTimes, State, StateChange,
+    Job, JobCursor, Notification, NotificationChanges, SkippedTimes, State, StateChange,
 };
 
-use super::alerts::examine;
+use super::alerts::{examine, notifying_job};
+use super::misses::{MissEvent, is_notified, missed_in_silence, missed_since, notify_misses};
 use super::runs::RunEvents;
 use super::subscribers::subscriptions;
 
@@ -35,47 +35,8 @@ const CHANGE_BYTES: usize = 63;
 const CHANGED_MAX: usize = 100_000;
 /// Most misses of one job that wait. Further lost runs are dropped and counted.
 const EVENTS_MAX: usize = 16;
-/// Most due times of one job that are searched for its last success on all nodes.
-const SEARCHED_MAX: usize = 1_000;
 /// A new leader notifies of events of its predecessor that are not older than this.
 const CATCH_UP: Duration = Duration::from_secs(3_600);
-
-/// Due times that a job has missed, or a run that was lost.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct MissEvent {
-    at: Wall,
-    /// How many due times were missed; 0 for a lost run.
-    count: u32,
-    run: Option<RunId>,
-    /// The first due time, if it was found in an entry of the history that several skips share.
-    /// The former leader may have decided about some of them.
-    shared_from: Option<Wall>,
-}
-
-impl MissEvent {
-    fn new(at: Wall, count: u32, run: Option<RunId>) -> Self {
-        Self { at, count, run, shared_from: None }
-    }
-
-    /// `None` unless the run was missed or lost. A retry that never started leaves a failure.
-    fn of_run(at: Wall, execution: &Execution) -> Option<Self> {
-        let ending = execution.run.outcome()?;
-        let is_drained = ending.reason == Some(Reason::Drained);
-        let count = match ending.end {
-            // Whoever has asked for that rerun was told at once.
-            FinalState::Missed if is_drained && execution.trigger.is_requested() => return None,
-            FinalState::Missed => 1,
-            FinalState::Lost => 0,
-            _ => return None,
-        };
-        Some(Self::new(at, count, Some(execution.id())))
-    }
-
-    /// Each lost run is notified, because someone must check its effects.
-    fn is_lost(&self) -> bool {
-        self.count == 0
-    }
-}
 
 /// The jobs that may need a notification.
 #[derive(Debug)]
@@ -92,6 +53,8 @@ pub struct Watch {
     /// What happened before this time is not notified.
     since: Wall,
     changed: BTreeMap<JobId, Vec<MissEvent>>,
+    /// The jobs whose misses a silence may have hidden, with the start of that silence.
+    silenced: BTreeMap<JobId, Wall>,
     /// When jobs must be examined again, in order of time and by job.
     deadlines: BTreeSet<(Second, JobId)>,
     deadline_of: BTreeMap<JobId, Second>,
@@ -110,6 +73,7 @@ impl Watch {
             runs: RunEvents::new(state, defaults),
             since: oldest.max(state.notifications().until()),
             changed: BTreeMap::new(),
+            silenced: silenced_jobs(state),
             deadlines: BTreeSet::new(),
             deadline_of: BTreeMap::new(),
         }
@@ -123,6 +87,10 @@ impl Watch {
             self.cursor = JobCursor::START;
         } else if let Some(job) = change.job() {
             self.note(state, job, None);
+            // They are late when it is.
+            for child in state.descendants(job) {
+                self.note(state, child, None);
+            }
         }
         for run in state.ended() {
             self.note(state, run.job, MissEvent::of_run(at, &run.execution));
@@ -132,7 +100,7 @@ impl Watch {
             self.note(
                 state,
                 skip.job,
-                is_notified(skip).then_some(MissEvent::new(at, count, None)),
+                is_notified(state, skip).then_some(MissEvent::new(at, count, None)),
             );
         }
     }
@@ -198,7 +166,7 @@ impl Watch {
         if self.has_caught_up {
             changes.decided = self.runs.decide(state, defaults);
         }
-        for (id, mut events) in jobs {
+        for (id, events) in jobs {
             let count = changes.decided.len() + changes.forgotten.len();
             if count + address_bytes / CHANGE_BYTES >= CHANGES_MAX {
                 self.changed.entry(id).or_insert(events);
@@ -211,26 +179,8 @@ impl Watch {
             self.watch(id, findings.again);
             let mut new = findings.notifications;
             let mut forgotten = findings.forgotten;
-            events.retain(|event| {
-                state.job(id).is_some_and(|job| job.silence_at(event.at).is_none())
-            });
-            if !events.is_empty() {
-                // Whoever hears of missed due times need not hear that a success is overdue.
-                new.retain(|notification| notification.kind != NotificationKind::Late);
-            }
-            for event in merge_misses(events) {
-                for notification in notifications_of(id, &rules, event, &new) {
-                    if is_new_to_recipient(
-                        state,
-                        &rules,
-                        (&notification, event),
-                        &new,
-                        &mut forgotten,
-                    ) {
-                        new.push(notification);
-                    }
-                }
-            }
+            let events = self.unsilenced(state, id, events, now);
+            notify_misses(state, (id, &rules), events, &mut new, &mut forgotten);
             let added = subscriptions(state, id, &rules, &new);
             address_bytes += added.iter().map(|one| one.to_bytes().len()).sum::<usize>();
             changes.addresses.extend(added);
@@ -247,6 +197,35 @@ impl Watch {
             self.since = self.since.max(changes.until);
         }
         changes
+    }
+
+    /// The events of the job `id` that are to be notified now: those of `events` that no silence
+    /// hides, and those that a silence has hidden until now.
+    fn unsilenced(
+        &mut self,
+        state: &State,
+        id: JobId,
+        mut events: Vec<MissEvent>,
+        now: Wall,
+    ) -> Vec<MissEvent> {
+        let mut since = self.silenced.remove(&id);
+        let Some(job) = notifying_job(state, id) else { return Vec::new() };
+        for hidden in events.extract_if(.., |event| job.silence_at(event.at).is_some()) {
+            let start = job.silence_at(hidden.at).map(|silence| silence.since);
+            since = since.into_iter().chain(start).min();
+        }
+        let Some(since) = since.filter(|_| state.supports(Feature::OwedWork)) else {
+            return events;
+        };
+        let Some(silence) = job.silence_at(now) else {
+            // The history also has the events after the silence.
+            let missed = missed_in_silence(job, since);
+            return if missed.is_empty() { events } else { missed };
+        };
+        self.silenced.insert(id, since);
+        let end = Some(silence.until.second_rounded_up());
+        self.watch(id, self.deadline_of.get(&id).copied().into_iter().chain(end).min());
+        events
     }
 
     /// The jobs to examine now, with their misses.
@@ -279,7 +258,7 @@ impl Watch {
             if !self.searched.insert(*id) {
                 continue;
             }
-            let found = missed_since(job, self.since.max(job.updated));
+            let found = missed_since(state, job, self.since.max(job.updated));
             // The history also has the misses under this leader.
             if !found.is_empty() {
                 *events = found;
@@ -325,6 +304,17 @@ impl Watch {
     }
 }
 
+/// The jobs with a silence whose end the former leader has not seen, with the start of that.
+fn silenced_jobs(state: &State) -> BTreeMap<JobId, Wall> {
+    let seen = state.notifications().until();
+    let mut jobs = BTreeMap::new();
+    for job in state.silenced_jobs(seen).filter_map(|id| state.job(id)) {
+        let starts = job.silences().unended(seen).map(|silence| silence.since);
+        jobs.extend(starts.min().map(|since| (job.id, since)));
+    }
+    jobs
+}
+
 /// Whoever hears that a job has recovered does not need to hear that its run has succeeded.
 fn remove_successes_that_recover(decided: &mut Vec<Notification>) {
     let recoveries = decided.iter().filter(|one| one.kind == NotificationKind::Recovery);
@@ -333,122 +323,6 @@ fn remove_successes_that_recover(decided: &mut Vec<Notification>) {
         let is_success = one.kind == NotificationKind::Success && one.report.is_none();
         !is_success || !recovered.contains(&(one.job, one.recipient))
     });
-}
-
-/// `events` with one for all due times that the job has missed.
-fn merge_misses(events: Vec<MissEvent>) -> Vec<MissEvent> {
-    let mut merged: Vec<MissEvent> = Vec::new();
-    for event in events {
-        match merged.iter_mut().find(|first| !event.is_lost() && !first.is_lost()) {
-            Some(first) => {
-                first.count = first.count.saturating_add(event.count);
-                first.shared_from = first.shared_from.into_iter().chain(event.shared_from).min();
-            }
-            None => merged.push(event),
-        }
-    }
-    merged
-}
-
-/// Whether `notification` tells its recipient something new. Missed due times are notified once
-/// until the job succeeds, and again when a reminder is due; the old alert is then added to
-/// `forgotten`.
-fn is_new_to_recipient(
-    state: &State,
-    rules: &[NotificationRule],
-    (notification, event): (&Notification, MissEvent),
-    new: &[Notification],
-    forgotten: &mut Vec<(JobId, RecipientId)>,
-) -> bool {
-    let Notification { job, recipient, at, .. } = *notification;
-    if event.is_lost() {
-        return true;
-    }
-    let known = state.notifications().notified_misses(job).find(|((_, to), _)| *to == recipient);
-    let Some((key, notified)) = known else {
-        let ends = |new: &Notification| new.recipient == recipient && new.kind.ends_alert();
-        return state.supports(Feature::Outcomes)
-            || forgotten.contains(&(job, recipient))
-            || new.iter().any(ends)
-            || !has_missed_before(state, (job, recipient), event);
-    };
-    if forgotten.contains(&key) {
-        return true;
-    }
-    let own = rules.iter().filter(|rule| recipients(rule).any(|to| to.id() == recipient));
-    let is_due = own.filter_map(|rule| rule.remind).any(|remind| notified.at + remind <= at);
-    if is_due {
-        forgotten.push(key);
-    }
-    is_due
-}
-
-/// Whether a job has missed due times before `event`, while the recipient knew of its alert. With
-/// an older server, the state keeps only that alert, so the history must tell.
-fn has_missed_before(state: &State, (id, to): (JobId, RecipientId), event: MissEvent) -> bool {
-    let alert = state.notifications().notified(id).find(|(other, _)| *other == to);
-    let (Some(job), Some((_, alert))) = (state.job(id), alert) else { return false };
-    let mut due_times = job.due_times().take(SEARCHED_MAX);
-    let success = due_times.find(|due| due.outcome() == Some(FinalState::Succeeded));
-    let since = success.and_then(|due| due.finished()).unwrap_or(job.created);
-    let misses = missed_since(job, since.min(alert.since));
-    let all: u64 = misses.iter().map(|miss| u64::from(miss.count)).sum();
-    let decided = state.notifications().until();
-    all > u64::from(event.count) || event.shared_from.is_some_and(|first| first <= decided)
-}
-
-/// The notifications about an event. Whoever hears that its run has failed does not need them.
-fn notifications_of(
-    job: JobId,
-    rules: &[NotificationRule],
-    event: MissEvent,
-    new: &[Notification],
-) -> Vec<Notification> {
-    let MissEvent { at, count, run, .. } = event;
-    let kind = NotificationKind::Missed;
-    let wanted = rules.iter().filter(|rule| rule.on.contains(&kind));
-    let to = wanted.flat_map(|rule| recipients(rule).map(|recipient| recipient.id()));
-    let knows = |recipient| {
-        let says_so = |new: &Notification| {
-            new.kind == NotificationKind::Failure && run.is_some() && new.run == run
-        };
-        new.iter().any(|new| new.recipient == recipient && says_so(new))
-    };
-    let notification = |recipient| Notification {
-        job,
-        recipient,
-        kind,
-        at,
-        since: at,
-        count,
-        run,
-        report: None,
-        first: None,
-    };
-    let to: BTreeSet<RecipientId> = to.collect();
-    to.into_iter().filter(|to| !knows(*to)).map(notification).collect()
-}
-
-/// What the history of `job` says about missed due times and lost runs after `since`.
-fn missed_since(job: &Job, since: Wall) -> Vec<MissEvent> {
-    let skips = job.skips().rev().take_while(|(_, wall, _)| *wall > since);
-    let mut events = Vec::new();
-    for (_, wall, skip) in skips.filter(|(.., skip)| is_notified(skip)) {
-        let shared_from = (skip.count > 1).then(|| skip.first.wall());
-        events.push(MissEvent { shared_from, ..MissEvent::new(*wall, skip.count, None) });
-    }
-    // A run may have ended after those that began later.
-    for execution in job.newest_executions() {
-        if let Some(ending) = execution.run.outcome().filter(|ending| ending.finished > since) {
-            events.extend(MissEvent::of_run(ending.finished, &execution));
-        }
-    }
-    events
-}
-
-/// Whether recipients hear of `skip`. They don't if the definition of the job has asked for it.
-fn is_notified(skip: &Skip) -> bool {
-    !matches!(skip.reason, SkipReason::Overlap | SkipReason::Withdrawn)
 }
 
 /// Marks the ids of those that deliver test messages.

@@ -12,9 +12,11 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Wall;
+use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::tracking;
+use bellwether_core::schedule::clock_behind;
 use bellwether_core::schedule::tags_of;
 use bellwether_core::store::{Member, MemberState};
 use bellwether_http::Response;
@@ -223,6 +225,9 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
     }))
 }
 
+/// The warning in `/ready` while the clock is earlier than the records.
+const CLOCK_BEHIND: &str = "clock_behind";
+
 fn warnings(view: &ApiView<'_>) -> Vec<JsonStr<'static>> {
     let mut codes = view.warnings.to_vec();
     if view.state.paused().is_some() {
@@ -230,6 +235,9 @@ fn warnings(view: &ApiView<'_>) -> Vec<JsonStr<'static>> {
     }
     if view.scheduler.waits_for_clock(view.now) {
         codes.push("clock_set_back");
+    }
+    if clock_behind(view.state, view.now.wall).is_some() {
+        codes.push(CLOCK_BEHIND);
     }
     for kind in view.host.problems().keys() {
         if !view.not_ready.contains(&kind.code()) {
@@ -256,6 +264,12 @@ fn problems<'a>(view: &ApiView<'a>, role: Option<Role>) -> Vec<Problem<'a>> {
     if view.not_ready.contains(&DEFINITION_UNREADABLE) {
         let message = "a job does not run, because its definition cannot be read; see the log";
         add(DEFINITION_UNREADABLE, message);
+    }
+    if let Some(latest) = clock_behind(view.state, view.now.wall) {
+        let now = format_utc(view.now.wall.second().wall());
+        let latest = format_utc(latest.second().wall());
+        let message = format!("the clock shows {now}, but the journal has records from {latest}");
+        problems.push(Problem { code: CLOCK_BEHIND.into(), message: message.into() });
     }
     problems
 }

@@ -23,8 +23,9 @@ use super::{ambiguous, member_named, member_object, namesakes};
 use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::definition::{malformed, optional_object};
+use crate::jobs::effect::children_in_pause;
 use crate::jobs::expiry;
-use crate::jobs::suspension::{Terms, about_queued};
+use crate::jobs::suspension::{Terms, about_offsets, about_queued};
 use crate::router::params::NOTE;
 use crate::runs::render::{HistoryEntry, Style};
 use crate::types::{JsonStr, PauseState};
@@ -177,7 +178,13 @@ pub(crate) fn pause(call: &Call<'_>) -> Handled {
     // Clients of Dkron send no body.
     let unlike_dkron = || call.body().is_empty().then(|| UNLIKE_DKRON.to_owned());
     let warnings = |first: Option<String>| {
-        JsonStr::all(first.into_iter().chain(about_queued(queued, None)).chain(unlike_dkron()))
+        let offsets = about_offsets(call.view, state.open_runs().map(|(run, _)| run));
+        let children = children_in_pause(call.view);
+        JsonStr::all(
+            [first, about_queued(queued, None), offsets, children, unlike_dkron()]
+                .into_iter()
+                .flatten(),
+        )
     };
     if let Some(current) = current
         && (current == wanted || current.prevail(call, wanted))

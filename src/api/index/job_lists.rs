@@ -13,7 +13,7 @@ use std::time::Duration;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Mono, Second};
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{DELETED_MAX, JOBS_MAX, Job, JobCursor, StateChange};
+use bellwether_core::store::{DELETED_MAX, JOBS_MAX, Job, JobCursor, State, StateChange};
 
 use super::order::{Order, Rank};
 use crate::response::paging::JobQuery;
@@ -237,7 +237,7 @@ impl JobLists {
     }
 
     /// Notes what a record has changed. Call [`JobLists::update`] before the next request.
-    pub(crate) fn note(&mut self, change: &StateChange) {
+    pub(crate) fn note(&mut self, state: &State, change: &StateChange) {
         let job = match *change {
             // These may change any job.
             StateChange::Members
@@ -249,8 +249,15 @@ impl JobLists {
             StateChange::Void(job) => job,
             _ => change.job(),
         };
+        let Some(job) = job else { return };
+        if self.lists.is_empty() {
+            return;
+        }
+        // The jobs after it are late when it is, and may have been missed.
+        let mut jobs = state.descendants(job);
+        jobs.push(job);
         for list in &mut self.lists {
-            list.changed.extend(job.filter(|job| list.cursor.has_passed(*job)));
+            list.changed.extend(jobs.iter().filter(|job| list.cursor.has_passed(**job)));
         }
     }
 

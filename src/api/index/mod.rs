@@ -95,7 +95,7 @@ impl Overview {
 
     /// Must be called for each record that is applied, with the state after it.
     pub fn note(&mut self, state: &State, change: &StateChange) {
-        self.lists.note(change);
+        self.lists.note(state, change);
         self.ended.note(state);
         self.due.note(change);
         self.due_at_once.note(change);

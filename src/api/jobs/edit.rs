@@ -16,7 +16,7 @@ use super::definition::{
     FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
 };
 use super::stored::stored_spec;
-use super::suspension::{Terms, about_queued};
+use super::suspension::{Terms, about_offsets, about_queued};
 use super::trigger::claim_manually;
 use super::{definition, expiry, locks, render, takeover};
 use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
@@ -25,7 +25,6 @@ use crate::response::etag::check_version;
 use crate::response::fields::Fields;
 use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE};
 use crate::runs::leftovers::after_deletion;
-use crate::runs::skipped::scheduled;
 use crate::{
     ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
 };
@@ -241,7 +240,9 @@ fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> 
         warnings.extend(current.replaced(Terms::of_job(new), view.now.wall));
     }
     if new.disabled && !stored.facts.disabled {
-        let mut coming = scheduled(view, stored, &(view.now.wall.second().plus(1)..=civil::LAST));
+        warnings.extend(about_offsets(view, stored.queued_runs()));
+        let mut coming =
+            view.past().scheduled(stored, &(view.now.wall.second().plus(1)..=civil::LAST));
         if let (Some(last), None) = (coming.next(), coming.next())
             && new.disabled_until.is_none_or(|until| until > last.wall())
         {

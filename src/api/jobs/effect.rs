@@ -9,9 +9,10 @@ use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_core::audit::changes;
+use bellwether_core::job::Feature;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{
-    Claim, DELETED_KEEP, FinalState, FireTrigger, Job, Operation, Record, Servers,
+    Claim, DELETED_KEEP, DueTime, FinalState, FireTrigger, Job, Operation, Record, Servers,
 };
 
 use crate::cluster::voters::name_of;
@@ -42,13 +43,23 @@ pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
             let open = view.state.open_runs().map(|(run, _)| run);
             effect.give_up(view, &Vec::from_iter(open.filter(|run| run.node == *node)));
             effect.delete_files(view, *node);
+            effect.settle_parents(view, *node);
         }
         (Record::Operation(Operation::Pause(_) | Operation::PauseUntil(..)), _) => {
             effect.pause(view);
         }
+        (Record::Operation(Operation::Drain(node, true)), _) => effect.drain(view, *node),
         _ => {}
     }
     effect
+}
+
+/// Says which jobs a pause would keep from following the open runs; `None` if there are none.
+pub(crate) fn children_in_pause(view: &ApiView<'_>) -> Option<String> {
+    let open: BTreeSet<JobId> = view.state.open_runs().map(|(_, job)| job).collect();
+    let parents = open.into_iter().filter_map(|job| view.job(job)).collect();
+    let names = followers(view, parents)?;
+    Some(format!("a success within the pause does not start {names}"))
 }
 
 impl Effect {
@@ -182,10 +193,47 @@ impl Effect {
         self.add(Kind::Schedules, text);
         let started = view.state.open_runs().filter(|(run, _)| view.state.queue_of(*run).is_none());
         self.count_runs(started.count(), "open run", "will continue");
-        let open: BTreeSet<JobId> = view.state.open_runs().map(|(_, job)| job).collect();
-        let parents = open.into_iter().filter_map(|job| view.job(job)).collect();
-        if let Some(names) = followers(view, parents) {
-            self.add(Kind::Children, format!("a success within the pause does not start {names}"));
+        if let Some(text) = children_in_pause(view) {
+            self.add(Kind::Children, text);
+        }
+    }
+
+    /// The children of a job for all nodes no longer wait for a node that is removed.
+    fn settle_parents(&mut self, view: &ApiView<'_>, node: NodeId) {
+        let state = view.state;
+        let lacks_node = |due: DueTime<'_>| {
+            due.results().any(|(execution, ending)| execution.run.node == node && !ending.is_done())
+        };
+        let mut parents = Vec::new();
+        for job in state.jobs().filter(|job| job.facts.per_node && view.scope.contains(job)) {
+            if state.child_count(&job.name) > 0
+                && state.awaited_due_time(job).is_some_and(lacks_node)
+            {
+                parents.push(job);
+            }
+        }
+        if state.supports(Feature::OwedWork)
+            && let Some(names) = followers(view, parents)
+        {
+            self.add(Kind::Children, format!("{names} will no longer wait for it, and may start"));
+        }
+    }
+
+    /// What has begun on a node goes on after its drain, but not what would follow there.
+    fn drain(&mut self, view: &ApiView<'_>, node: NodeId) {
+        let state = view.state;
+        let runs = state.open_runs().chain(state.owed_retries());
+        let runs: Vec<(RunId, JobId)> = runs.filter(|(run, _)| run.node == node).collect();
+        let stays = |run: RunId| state.queue_of(run).is_none() && !state.is_movable(run);
+        let bound = runs.iter().filter(|(run, _)| stays(*run)).count();
+        self.count_runs(bound, "run", "will continue there, with any retries");
+        let parents: BTreeSet<JobId> = runs.into_iter().map(|(_, job)| job).collect();
+        let parents = parents.into_iter().filter_map(|job| view.job(job));
+        let children = parents.flat_map(|parent| state.children(&parent.name));
+        let names =
+            job_names(view, children.filter(|it| it.runs_on_parent() && !it.facts.disabled));
+        if !names.is_empty() {
+            self.add(Kind::Children, format!("{names} will be missed there after an open run"));
         }
     }
 

@@ -5,8 +5,11 @@
 
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::format::canonical::disabled_reason;
+use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::run::launch::execution_id;
-use bellwether_core::schedule::{JobHealth, RecentRuns, is_node_of, replaced_in_a_row};
+use bellwether_core::schedule::{
+    JobHealth, RecentRuns, deadline_giver, departed_nodes, is_node_of, replaced_in_a_row,
+};
 use bellwether_core::store::{Execution, FinalState, Fire, Job, SkipReason};
 
 use super::stored::stored_spec;
@@ -15,7 +18,6 @@ use crate::runs::contact::unknown_since;
 use crate::runs::history::id_of;
 use crate::runs::outcomes::{self, decisive, node_of, reason_of, unaccounted};
 use crate::runs::render::HistoryEntry;
-use crate::runs::skipped::last_due_time;
 use crate::types::{BlockingRun, JobState, JobStateKeys, JobStateName};
 
 /// How long a run that was missed or lost needs attention, in milliseconds.
@@ -81,7 +83,8 @@ pub(crate) fn problems(mut states: Vec<JobState>) -> Vec<JobState> {
 
 /// Whether `job` is failing, late or long now.
 pub(crate) fn health(view: &ApiView<'_>, job: &Job, recent: &RecentRuns) -> JobHealth {
-    let health = JobHealth::of(view.scheduler, job, recent, &|run| view.running_since(run), 1);
+    let health =
+        JobHealth::of(view.state, view.scheduler, job, recent, &|run| view.running_since(run), 1);
     health.active(view.state.paused().is_some()).at(view.now.wall.second())
 }
 
@@ -91,10 +94,26 @@ pub(crate) fn unaccounted_since(view: &ApiView<'_>) -> Wall {
 }
 
 /// The name of a node that could run `job` if it were not drained.
-pub(crate) fn drained_node<'a>(view: &ApiView<'a>, job: &Job) -> Option<&'a str> {
+fn drained_node<'a>(view: &ApiView<'a>, job: &Job) -> Option<&'a str> {
     let spec = stored_spec(job).ok()?;
     let mut drained = view.state.members().filter(|member| view.state.is_drained(member.id));
     drained.find(|member| is_node_of(member, &spec)).map(|member| &*member.name)
+}
+
+/// What an operator can do about a job that has no node, because one is drained or has left.
+pub(crate) fn advice_without_node(view: &ApiView<'_>, job: &Job) -> String {
+    if let Some(node) = drained_node(view, job) {
+        return format!("{node} is drained: bellwether node undrain {node}");
+    }
+    let Ok(spec) = stored_spec(job) else { return String::new() };
+    let is_served = view.state.members().any(|member| is_node_of(member, &spec));
+    match departed_nodes(view.state, &spec).next() {
+        Some(member) if !is_served => {
+            let advice = advice_if_lost(view.state, member.id, None);
+            format!("{} has left the cluster. {advice}", member.name)
+        }
+        Some(_) | None => String::new(),
+    }
 }
 
 /// The state `name`, of which one execution is the example.
@@ -194,10 +213,14 @@ fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -
         count += u64::from(due.count);
         more |= due.range().is_some_and(|skip| skip.more);
         if state.is_none() {
-            let at = last_due_time(view, job, &due);
+            let at = view.past().last_due_time(job, &due);
             let mut shown =
                 JobState { since: shown.finished_at(), ..about(view, job, name, &shown) };
-            if due.range().is_some_and(|skip| skip.reason == SkipReason::NoNode)
+            let reason = due.range().map(|skip| skip.reason);
+            if matches!(reason, Some(SkipReason::NoNode | SkipReason::Drained)) {
+                shown.advice = advice_without_node(view, job).into();
+            }
+            if reason == Some(SkipReason::NoNode)
                 && let Some(node) = drained_node(view, job)
             {
                 shown.reason = format!("{}; {node} is drained", shown.reason.raw()).into();
@@ -214,7 +237,10 @@ fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> Jo
     let newest = job.due_times().find(|due| !due.is_open());
     let unsuccessful = newest.filter(|due| !due.is_done());
     let mut state = JobState { state: name.into(), ..JobState::default() };
-    if replaced_in_a_row(job).is_some() {
+    if let Some(giver) = deadline_giver(view.state, job) {
+        let name = if view.scope.contains(giver) { &giver.name } else { "a job" };
+        state.reason = format!("it runs after {name}, which is late").into();
+    } else if replaced_in_a_row(job).is_some() {
         state.reason = "each run is replaced by the next one before it ends".into();
     } else if let Some(cause) = others.iter().find(|it| !it.reason.is_empty()) {
         state.reason = cause.reason.clone();

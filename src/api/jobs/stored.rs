@@ -10,7 +10,7 @@ use crate::error::{ApiError, ErrorCode};
 ///
 /// # Errors
 /// 500 if this version can't read it.
-pub(super) fn stored_spec(job: &Job) -> Result<Spec, ApiError> {
+pub(crate) fn stored_spec(job: &Job) -> Result<Spec, ApiError> {
     let unreadable = |error| ApiError::new(ErrorCode::Bug, unreadable(&error)).of_job(&*job.name);
     Spec::from_bytes(&job.spec).map_err(unreadable)
 }

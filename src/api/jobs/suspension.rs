@@ -2,13 +2,19 @@
 //! already, and what its response says about that. The rules are in `docs/incidents.md`.
 
 use bellwether_base::english::counted;
-use bellwether_base::text::quoted;
+use bellwether_base::ident::RunId;
+use bellwether_base::text::{abridged, quoted};
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::Spec;
+use bellwether_core::run::launch::node_name;
+use bellwether_core::store::Queue;
 
-use crate::Call;
 use crate::router::params::EXTEND;
+use crate::{ApiView, Call};
+
+/// Most runs that one warning names.
+const NAMED_MAX: usize = 10;
 
 /// How long a suspension lasts, and why.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,6 +75,28 @@ impl<'a> Terms<'a> {
         }
         format!("this {verb} the earlier {} ({about})", self.noun)
     }
+}
+
+/// The warning that a suspension cancels those of `runs` that wait for their offset.
+pub(crate) fn about_offsets(
+    view: &ApiView<'_>,
+    runs: impl Iterator<Item = RunId>,
+) -> Option<String> {
+    let state = view.state;
+    let mut names = Vec::new();
+    for run in runs.filter(|run| state.queue_of(*run) == Some(Queue::Offset)) {
+        let job = state.open_run(run).and_then(|id| view.job(id));
+        names.extend(job.map(|job| format!("{} on {}", job.name, node_name(state, run))));
+    }
+    if names.is_empty() {
+        return None;
+    }
+    let runs = counted(names.len(), "run");
+    let names = abridged(&names, NAMED_MAX);
+    Some(format!(
+        "this cancels {runs} that spread has not started yet: {names}; only bellwether rerun \
+         makes up for such a run"
+    ))
 }
 
 /// The warning that a change does not affect `count` queued runs of `job`, or of all jobs.

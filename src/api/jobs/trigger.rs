@@ -1,25 +1,23 @@
 //! Starts jobs on request.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::Value;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::text::quoted;
-use bellwether_base::time::Second;
 use bellwether_core::job::fields::params::read_values;
 use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::{Feature, RunOn, Spec, SpecReader};
 use bellwether_core::run::dispatch::BY_HAND_MAX;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
-    NODES_WITHIN, NodeReach, TargetChoice, choose_targets, is_node_of, nodes_after_parent,
-    wanted_nodes, why_no_node,
+    NODES_WITHIN, NodeReach, Rerun, TargetChoice, choose_targets, nodes_after_parent, rerun_inputs,
+    why_no_node,
 };
 use bellwether_core::store::{
-    Claim, DueTime, FireTrigger, Inputs, Job, Origin, Overlap, Queue, Reason, RunState, SkipEntry,
-    State, TARGETS_MAX,
+    Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, OWED_WAITING_MAX, Overlap,
+    Queue, Reason, RunState, State,
 };
 use bellwether_http::{Body, Response};
 
@@ -106,18 +104,6 @@ pub fn runs_of_group(
     (with_group(Response::new(status, Body::Empty), group), stream)
 }
 
-/// Where a due time is to be repeated.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Rerun {
-    /// The nodes whose runs are repeated.
-    pub(crate) nodes: BTreeSet<NodeId>,
-    /// Whether it is wanted on as many nodes as the job has now, however few runs it repeats.
-    pub(crate) is_whole: bool,
-    /// The other nodes that have a result. They must not take over the run of another one. `None`
-    /// if they are no longer known, so that no node may.
-    pub(crate) settled: Option<BTreeSet<NodeId>>,
-}
-
 /// The claim of a manual run of `job` with the `given` values of parameters. A child follows the
 /// last success of its parent.
 ///
@@ -134,30 +120,10 @@ pub(crate) fn claim_manually(
         let params = stored_spec(job)?.params.values(given)?;
         check_not_paused(view, force)?;
         check_alone(view, job)?;
-        let parent_due = origin(view.state, job, None).map(|origin| origin.due);
+        let parent_due = view.state.last_origin(job, None).map(|origin| origin.due);
         claim(view, job, None, Inputs::new(params, parent_due))
     };
     claimed().map_err(|error: ApiError| error.of_job(&*job.name))
-}
-
-/// The newest success of the parent of `job`, or the newest one before `skip`.
-pub(crate) fn origin(state: &State, job: &Job, skip: Option<&SkipEntry>) -> Option<Origin> {
-    let parent = state.job_named(&job.timing.parent)?;
-    state.supports(Feature::Inputs).then(|| parent.last_origin(skip))?
-}
-
-/// The inputs that `due` had, and the defaults of newer parameters.
-fn repeated_inputs(state: &State, job: &Job, due: &DueTime<'_>) -> Result<Inputs, ApiError> {
-    if !state.supports(Feature::Inputs) {
-        return Ok(Inputs::default());
-    }
-    let params = stored_spec(job)?.params;
-    let former = job.inputs_of(due).cloned().unwrap_or_default();
-    let values = params.values(former.params().clone()).map_err(|error| {
-        conflict(&format!("the job no longer takes the values of that run: {error}"))
-    })?;
-    let skipped = || origin(state, job, Some(due.skip?)).map(|origin| origin.due);
-    Ok(Inputs::new(values, former.parent_due.or_else(skipped)))
 }
 
 /// The claim of a rerun of `job`.
@@ -173,37 +139,21 @@ pub(crate) fn claim_rerun(
     due: &DueTime<'_>,
     rerun: &Rerun,
 ) -> Result<Claim, ApiError> {
-    let claim = check_not_paused(view, force)
-        .and_then(|()| repeated_inputs(view.state, job, due))
-        .and_then(|inputs| claim(view, job, Some(rerun), inputs));
-    let mut claim = claim.map_err(|error| error.of_job(&*job.name))?;
-    if view.state.supports(Feature::Outcomes) {
+    let claimed = || {
+        check_not_paused(view, force)?;
         let spec = stored_spec(job)?;
-        let drained = drained_nodes(view.state, &spec, due.at, rerun, claim.targets.len());
-        claim.targets.extend(drained);
-        claim.targets.sort_unstable();
-    }
-    Ok(Claim { due: Some(due.at), ..claim })
-}
-
-/// The drained nodes that owe the work of `rerun`, and whose place none of its `found` nodes takes.
-fn drained_nodes(
-    state: &State,
-    spec: &Spec,
-    due: Second,
-    rerun: &Rerun,
-    found: usize,
-) -> BTreeSet<NodeId> {
-    let mut wanted = wanted_nodes(spec).min(TARGETS_MAX);
-    if !rerun.is_whole {
-        wanted = wanted.min(rerun.nodes.len());
-    }
-    let is_owed = |node| {
-        rerun.nodes.contains(&node) && state.is_drained(node)
-            || rerun.is_whole && state.is_drained_after(node, due)
+        let inputs = rerun_inputs(view.state, (job, &spec), due, false).map_err(|error| {
+            conflict(&format!("the job no longer takes the values of that run: {error}"))
+        })?;
+        let mut claim = claim(view, job, Some(rerun), inputs)?;
+        if view.state.supports(Feature::Outcomes) {
+            let drained = rerun.drained_nodes(view.state, &spec, due.at, claim.targets.len());
+            claim.targets.extend(drained);
+            claim.targets.sort_unstable();
+        }
+        Ok(Claim { due: Some(due.at), ..claim })
     };
-    let drained = state.members().filter(|it| is_owed(it.id) && is_node_of(it, spec));
-    drained.map(|it| it.id).take(wanted.saturating_sub(found)).collect()
+    claimed().map_err(|error: ApiError| error.of_job(&*job.name))
 }
 
 /// Whether `job` has nodes, but none for `rerun`, even if all of them respond.
@@ -211,22 +161,6 @@ pub(crate) fn lacks_node(view: &ApiView<'_>, job: &Job, rerun: &Rerun) -> bool {
     let Ok(spec) = stored_spec(job) else { return false };
     let is_empty = |rerun| choose(view.state, job, &spec, rerun, &|_| true).targets.is_empty();
     is_empty(Some(rerun)) && !is_empty(None)
-}
-
-/// The nodes on which `rerun` is wanted but will not run, even if all nodes respond.
-pub(crate) fn left_out_nodes(
-    view: &ApiView<'_>,
-    job: &Job,
-    due: Second,
-    rerun: &Rerun,
-) -> BTreeSet<NodeId> {
-    let Ok(spec) = stored_spec(job) else { return BTreeSet::new() };
-    let targets = choose(view.state, job, &spec, Some(rerun), &|_| true).targets;
-    let mut left_out = drained_nodes(view.state, &spec, due, rerun, targets.len());
-    if targets.len() < rerun.nodes.len() {
-        left_out.extend(rerun.nodes.iter().filter(|node| targets.binary_search(node).is_err()));
-    }
-    left_out
 }
 
 fn check_not_paused(view: &ApiView<'_>, force: bool) -> Result<(), ApiError> {
@@ -270,9 +204,14 @@ fn claim(
         RunState::Ended(ending) => Some(ending.reason),
         RunState::Open | RunState::Queued(_) => None,
     };
-    let runs = view.state.admission(job, (trigger, &targets), view.now.wall);
+    let kind = if rerun.is_some() { FireKind::Rerun } else { FireKind::Ordinary };
+    let runs = view.state.admission(job, (kind, &targets), view.now.wall);
     if let Some(reasons) = runs.into_iter().map(refusal).collect::<Option<Vec<_>>>() {
-        let message = if !reasons.contains(&Some(Reason::Overlap)) {
+        let is_overlap =
+            |it: &Option<Reason>| matches!(it, Some(Reason::Overlap | Reason::Hindered(_)));
+        let message = if reasons.contains(&Some(Reason::Hindered(Hindrance::Limit))) {
+            format!("{OWED_WAITING_MAX} runs of the job wait for their turn, which is the limit")
+        } else if !reasons.iter().any(is_overlap) {
             "the lock of the job is held, and too many runs wait for a lock already".into()
         } else if let Some(run) = view.state.namesake_runs(job).next() {
             let run = execution_id(view.state, run);
@@ -331,7 +270,7 @@ fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<N
         format!(
             "the job runs where {parent} has succeeded, and no such node is known; run that job"
         )
-    } else if rerun.is_some_and(|rerun| !rerun.is_whole) {
+    } else if rerun.is_some_and(|rerun| !rerun.is_whole()) {
         "the node on which it lacks a success is drained, removed or no longer a node of the job, \
          and no other node is known to lack a result"
             .into()
@@ -341,8 +280,6 @@ fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<N
     Err(ApiError::new(ErrorCode::NoNode, message))
 }
 
-/// A rerun stays on the nodes that it repeats. Another node takes the place of one that the job no
-/// longer has or, if the job may choose its nodes, that is not available.
 fn choose(
     state: &State,
     job: &Job,
@@ -350,33 +287,16 @@ fn choose(
     rerun: Option<&Rerun>,
     is_reachable: NodeReach<'_>,
 ) -> TargetChoice {
-    if spec.run_on == RunOn::Parent && rerun.is_none() {
-        let nodes = origin(state, job, None).map(|origin| origin.nodes).unwrap_or_default();
-        return TargetChoice { targets: nodes_after_parent(state, spec, &nodes), missing: 0 };
+    if let Some(rerun) = rerun {
+        return rerun.choose(state, job, spec, is_reachable);
     }
-    let salt = state.applied().0 as i64;
-    let all = choose_targets(state, spec, job.id, salt, is_reachable);
-    let Some(Rerun { nodes, is_whole, settled }) = rerun else { return all };
-    let among = |is_wanted: &dyn Fn(NodeId) -> bool| {
-        let is_candidate = |node| is_reachable(node) && is_wanted(node);
-        let mut targets = choose_targets(state, spec, job.id, salt, &is_candidate).targets;
-        targets.retain(|node| is_wanted(*node));
-        targets
-    };
-    let mut targets = among(&|node| nodes.contains(&node));
-    let wanted = if *is_whole {
-        all.targets.len() + all.missing
-    } else if spec.runs_on_each() {
-        let is_kept = |node: NodeId| state.member(node).is_some_and(|it| is_node_of(it, spec));
-        targets.len() + nodes.iter().filter(|node| !is_kept(**node)).count()
-    } else {
-        nodes.len().min(all.targets.len() + all.missing)
-    };
-    if let Some(settled) = settled {
-        targets.extend(among(&|node| !nodes.contains(&node) && !settled.contains(&node)));
+    if spec.run_on != RunOn::Parent {
+        return choose_targets(state, spec, job.id, state.applied().0 as i64, is_reachable);
     }
-    targets.truncate(wanted);
-    targets.sort_unstable();
-    let missing = if spec.runs_on_each() { 0 } else { wanted - targets.len() };
-    TargetChoice { targets, missing }
+    let nodes = state.last_origin(job, None).map(|origin| origin.nodes).unwrap_or_default();
+    let mut targets = nodes_after_parent(state, spec, &nodes);
+    if targets.iter().all(|&node| state.is_drained(node)) {
+        targets.clear();
+    }
+    TargetChoice { targets, missing: 0 }
 }

@@ -13,7 +13,6 @@ use crate::jobs::offsets;
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::runs::render::HistoryEntry;
-use crate::runs::skipped;
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::format_local;
@@ -76,6 +75,7 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
     question.add_context(&mut explained);
     question.add_awaited_lock(&mut explained);
     question.add_blockage(&mut explained, is_latest);
+    question.add_awaited_parent(&mut explained, is_latest);
     question.add_stall(&mut explained, is_latest);
     question.add_silence(&mut explained, is_latest);
     // Only the leader knows what an open run waits for.
@@ -262,7 +262,7 @@ impl WhyQuestion<'_> {
             first = self.job.created.second().max(self.job.anchor).plus(1);
         }
         let decided = self.job.decided_until.min(self.view.now.wall.second());
-        skipped::scheduled(self.view, self.job, &(first..=decided)).next()
+        self.view.past().scheduled(self.job, &(first..=decided)).next()
     }
 
     /// Why a job without any history has never run.
@@ -420,7 +420,7 @@ impl WhyQuestion<'_> {
             let text = format!("It runs after each success of {parent}, which {ended}.");
             return Some(Explained::new("parent", text));
         }
-        let (schedule, _) = skipped::schedule(self.view, valid.timing)?;
+        let (schedule, _) = self.view.past().schedule(valid.timing)?;
         let text = "It has no due times: it has only manual runs.";
         schedule.is_manual().then(|| Explained::new("not_due", text))
     }
@@ -437,17 +437,17 @@ impl WhyQuestion<'_> {
 
     /// The due time within the question.
     fn due(&self) -> Option<Second> {
-        let (schedule, zone) = skipped::schedule(self.view, self.in_force()?.timing)?;
+        let (schedule, zone) = self.view.past().schedule(self.in_force()?.timing)?;
         self.due_by(&schedule, &zone)
     }
 
     fn not_due(&self) -> Option<Explained> {
         let valid = self.in_force()?;
-        let (schedule, zone) = skipped::schedule(self.view, valid.timing)?;
+        let (schedule, zone) = self.view.past().schedule(valid.timing)?;
         if self.due_by(&schedule, &zone).is_some() {
             return None;
         }
-        let current = skipped::schedule(self.view, &self.job.timing);
+        let current = self.view.past().schedule(&self.job.timing);
         let is_due_now = current.is_some_and(|(now, zone)| self.due_by(&now, &zone).is_some());
         if is_due_now && let Some(change) = valid.ended {
             let old = &valid.timing.schedule;

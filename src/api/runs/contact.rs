@@ -5,6 +5,7 @@ use std::time::Duration;
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Now, Wall};
 use bellwether_core::run::dispatch::RunContact;
+use bellwether_core::schedule::PastTimes;
 use bellwether_core::store::{Condition, Execution, Impairment, Job, RunState};
 
 use crate::{ApiView, LeaderView};
@@ -21,7 +22,12 @@ impl LeaderView<'_> {
     }
 }
 
-impl ApiView<'_> {
+impl<'a> ApiView<'a> {
+    /// Finds due times of the past.
+    pub(crate) fn past(&self) -> PastTimes<'a> {
+        PastTimes { state: self.state, zones: self.zones }
+    }
+
     /// Whether `run` was given up as lost, but its node is back and reports a process.
     pub(crate) fn is_still_running(&self, run: RunId) -> bool {
         let is_found = |leads: LeaderView<'_>| leads.dispatch.is_found(run);

@@ -211,6 +211,7 @@ mod tests {
             more,
             reason: SkipReason::WindowPassed,
             parent: None,
+            node: None,
         };
         for (count, more, shown) in
             [(10_000, false, "10000"), (10_000, true, "\"10000+\""), (0, true, "1")]

@@ -18,7 +18,6 @@ pub(super) mod query;
 pub(super) mod reason;
 pub(super) mod render;
 pub(super) mod rerun;
-pub(super) mod skipped;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;

@@ -5,14 +5,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, RunId};
-use bellwether_core::run::launch::node_name;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{DueTime, Execution, FinalState, Job, Role};
 
 use super::history::id_of;
 use super::reason::{self, Cause};
 use super::render::HistoryEntry;
-use super::skipped::last_due_time;
 use crate::ApiView;
 use crate::types::DueTimeOutcome;
 
@@ -52,7 +50,7 @@ pub(crate) fn object(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option
     let others = runs_in(due, Role::Result).filter(|run| !pending.contains(&run.run.node));
     let counted = runs_in(due, Role::Pending).chain(others);
     Some(DueTimeOutcome {
-        scheduled_for: last_due_time(view, job, due).wall(),
+        scheduled_for: view.past().last_due_time(job, due).wall(),
         trigger: due.trigger().name().into(),
         outcome: outcome.map_or("open", |end| end.name()).into(),
         count: due.count,
@@ -69,12 +67,9 @@ pub(crate) fn object(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option
     })
 }
 
-/// The name of the node of an execution; empty for skipped due times.
+/// The name of the node of an execution; empty if skipped due times name none.
 pub(crate) fn node_of(view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> String {
-    match shown {
-        HistoryEntry::Run(execution) => node_name(view.state, execution.id()).into_owned(),
-        HistoryEntry::Skip(..) => String::new(),
-    }
+    shown.node_name(view.state).unwrap_or_default().into_owned()
 }
 
 /// Why an execution has ended so, or what it waits for, as far as that needs no output.

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::moment::Direction;
 use bellwether_core::job::fields::value::Word;
-use bellwether_core::run::launch::node_name;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{FinalState, Job};
 
@@ -132,10 +131,7 @@ impl RunQuery {
 
     /// Whether the client wants the run, if it is in one of the wanted states.
     fn takes_otherwise(&self, view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> bool {
-        let is_on = |name: &String| match shown {
-            HistoryEntry::Run(execution) => node_name(view.state, execution.id()) == **name,
-            HistoryEntry::Skip(..) => false,
-        };
+        let is_on = |name: &String| shown.node_name(view.state).is_some_and(|node| node == **name);
         // A run may be lost long after its start.
         let end = if self.hides_repeated { shown.finished_at() } else { None };
         let at = end.unwrap_or(shown.recorded_start());

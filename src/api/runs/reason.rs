@@ -20,7 +20,7 @@ use bellwether_core::job::warnings::lasting;
 use bellwether_core::run::dispatch::RunContact;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{
-    Ending, Execution, FinalState, Job, Killed, LockMiss, Reason, RunState, SkipReason,
+    Ending, Execution, FinalState, Hindrance, Job, Killed, LockMiss, Reason, RunState, SkipReason,
 };
 
 use super::contact::unknown_since;
@@ -271,6 +271,8 @@ pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> Wait {
 pub fn of_skip(reason: SkipReason) -> Cow<'static, str> {
     let fixed = match reason {
         SkipReason::Unable(cause) => return format!("its node {}", cause.past()).into(),
+        SkipReason::Hindered(cause) => of_hindrance(cause),
+        SkipReason::Drained => "each node that may run it was drained",
         SkipReason::WindowPassed => "too late to be caught up",
         SkipReason::NoNode => "no registered node may run it",
         SkipReason::Backlog => "too many runs after its parent_job were waiting already",
@@ -287,6 +289,20 @@ pub fn of_skip(reason: SkipReason) -> Cow<'static, str> {
     fixed.into()
 }
 
+fn of_hindrance(cause: Hindrance) -> &'static str {
+    match cause {
+        Hindrance::Rerun => "a rerun, or a run that follows one, was open",
+        Hindrance::CaughtUp => "earlier due times were still being caught up",
+        Hindrance::StuckRun => "an earlier run was open on a node that did not work",
+        Hindrance::DeletedJob => "a deleted job with this name still had an open run",
+        Hindrance::Unreplaced => "the run that it was to replace did not end in time",
+        Hindrance::Edit => "it was queued when concurrency was changed to forbid",
+        Hindrance::Limit => "too many runs of the job were waiting for their turn",
+        Hindrance::PartialParent => "its parent_job has not succeeded on all its nodes",
+        Hindrance::Pause => "its parent_job succeeded while the cluster was paused",
+    }
+}
+
 fn clause(ending: &Ending) -> Cow<'static, str> {
     match ending.reason {
         None => outcome(ending),
@@ -294,6 +310,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::Overlap) => "another run of the job was open".into(),
         Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)),
         Some(Reason::Unable(cause)) => of_skip(SkipReason::Unable(cause)),
+        Some(Reason::Hindered(cause)) => of_hindrance(cause).into(),
         Some(Reason::LauncherGone) => {
             "the launcher that held the process died, so nobody knows how it ended".into()
         }
@@ -318,7 +335,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
             format!("it exited with status {code}, which is among its skip_codes").into()
         }
         Some(Reason::Suspended) if ending.end == FinalState::Missed => {
-            "it was overdue when the job was disabled or the cluster paused".into()
+            "the job was disabled, or the cluster paused, before it could start".into()
         }
         Some(Reason::Suspended) => {
             "the job was disabled, or the cluster paused, before the offset of its node".into()

@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-use bellwether_base::ident::{Index, NodeId};
+use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::dispatch::RunContact;
-use bellwether_core::run::launch::{claimed_spec, node_name};
+use bellwether_core::run::launch::{claimed_spec, node_name, skip_node_name};
 use bellwether_core::schedule::usual_duration;
 use bellwether_core::store::{Execution, FireTrigger, Job, Killed, RunState, Skip, State};
 
@@ -77,11 +77,11 @@ impl HistoryEntry<'_> {
         }
     }
 
-    /// The node of the run; `None` for skipped due times.
-    pub(super) fn node(&self) -> Option<NodeId> {
+    /// The name of the node; `None` for skipped due times that name none.
+    pub(crate) fn node_name<'s>(&self, state: &'s State) -> Option<Cow<'s, str>> {
         match self {
-            HistoryEntry::Run(execution) => Some(execution.run.node),
-            HistoryEntry::Skip(..) => None,
+            HistoryEntry::Run(execution) => Some(node_name(state, execution.id())),
+            HistoryEntry::Skip(index, _, skip) => skip_node_name(state, *index, skip),
         }
     }
 
@@ -157,7 +157,9 @@ impl<'a> HistoryEntry<'a> {
                 let progress = progress(view, job, &execution, style, output);
                 run_object(view.state, job, &execution, progress, style, output)
             }
-            HistoryEntry::Skip(index, wall, skip) => skip_object(job, index, wall, skip),
+            HistoryEntry::Skip(index, wall, skip) => {
+                skip_object(view.state, job, index, wall, skip)
+            }
         }
     }
 }
@@ -315,10 +317,16 @@ fn kill_at(view: &ApiView<'_>, job: &Job, execution: &Execution) -> Option<Wall>
     Some(killed + spec.kill_grace)
 }
 
-fn skip_object<'a>(job: &'a Job, index: Index, wall: Wall, skip: &'a Skip) -> types::Execution<'a> {
+fn skip_object<'a>(
+    state: &'a State,
+    job: &'a Job,
+    index: Index,
+    wall: Wall,
+    skip: &'a Skip,
+) -> types::Execution<'a> {
     ExecutionFacts {
         job_name: &job.name,
-        node_name: "".into(),
+        node_name: skip_node_name(state, index, skip).unwrap_or_default(),
         group: index,
         attempt: 1,
         state: ExecutionState::Ended(skip.reason.outcome()),

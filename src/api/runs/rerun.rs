@@ -8,33 +8,33 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::{FIRST, format_utc};
 use bellwether_core::cron::moment::{Direction, Form};
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::{DueTime, Ending, FinalState, Fire, FireTrigger, Job, SkipReason};
+use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::schedule::{
+    RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open, next_of_second,
+};
+use bellwether_core::store::{
+    DueTime, Ending, Execution, Feature, FinalState, FireTrigger, Job, SkipReason,
+};
 use bellwether_http::Response;
 
 use super::history::id_of;
-use super::outcomes::{decisive, node_of};
+use super::outcomes::decisive;
 use super::render::HistoryEntry;
-use super::skipped::{not_rerun, scheduled};
 use super::{existing_job, find_named};
 use crate::error::{ApiError, ErrorCode, Remedy};
-use crate::jobs::trigger::{Rerun, claim_rerun, lacks_node, left_out_nodes, origin};
+use crate::jobs::stored::stored_spec;
+use crate::jobs::trigger::{claim_rerun, lacks_node};
 use crate::jobs::why::why_absent;
 use crate::response::etag::check_version;
 use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
 use crate::types::{Backfill, ExecutionState, FailedDueTime, PastDueTime, RerunPreview};
 use crate::{ApiAction, ApiView, Call, Handled, conflict};
 
-/// Most open reruns of one job.
-pub(crate) const RERUNS_MAX: usize = 100;
-
 /// The end of a message that refuses what `all` allows.
 const USE_ALL: &str = "rerun --all runs it anyway";
 
-/// Results of one due time.
-type Results<'a> = Vec<HistoryEntry<'a>>;
-
 /// The results that a rerun repeats, and whether it is to do the whole work of their due time.
-type Repeated<'r, 'a> = (&'r Results<'a>, bool);
+type Work<'r> = (&'r Repeated, bool);
 
 /// Lists the due times that lack a success or with `all` each one, oldest first; or the one that
 /// `at` names.
@@ -52,7 +52,7 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
             }
             Ok(due) => {
                 preview.plan.due_times.extend(decisive(&due).map(|it| listed(view, due.at, &it)));
-                add_left_out(view, job, &due, (&named_results(job, &due), false), &mut preview);
+                add_left_out(view, job, &due, (&Repeated::named(job, &due), false), &mut preview);
             }
             Err(error) if error.code == ErrorCode::BadQuery => return Err(error),
             Err(_) => {}
@@ -83,9 +83,9 @@ pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
     let due = named_due_time(call, job)?;
     if call.has(&ALL_DUE) {
-        return start(call, job, &due, (&all_results(&due), true));
+        return start(call, job, &due, (&Repeated::all(&due), true));
     }
-    let repeated = named_results(job, &due);
+    let repeated = Repeated::named(job, &due);
     if repeated.is_empty() && !due.is_open() {
         let message = format!("the due time {} has succeeded; {USE_ALL}", shown(due.at));
         return Err(conflict(&message).of_job(&*job.name));
@@ -105,12 +105,19 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
             let message = format!("this stands for the due times from {first} to {}", shown(at));
             return Err(conflict(&format!("{message}; rerun them by time")).of_job(&*job.name));
         }
-        HistoryEntry::Skip(..) => due_times(call.view, job, &(at..=at), 1).remove(&at),
+        HistoryEntry::Skip(index, ..) => {
+            let is_meant = |due: &DueTime<'_>| due.skip.is_some_and(|(entry, ..)| *entry == index);
+            let named = after_parent(call.view.state, job).find(is_meant);
+            named.or_else(|| call.view.past().due_times(job, &(at..=at), 1).remove(&at))
+        }
     };
-    let due = due.unwrap_or_else(|| absent(at));
-    let (mut repeated, _) = unsuccessful(job, &due);
+    let due = due.unwrap_or_else(|| DueTime::new(at, None));
+    let mut repeated = Unsuccessful::of(job, &due).lacking;
     if job.facts.per_node || repeated.is_empty() {
-        repeated.push(original);
+        match original {
+            HistoryEntry::Run(run) => repeated.runs.push(run),
+            HistoryEntry::Skip(..) => repeated.is_skip = true,
+        }
     }
     start(call, job, &due, (&repeated, false))
 }
@@ -124,11 +131,14 @@ fn add_lacking(
 ) {
     let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
     let mut lacks = BTreeMap::new();
-    let mut all = Vec::from_iter(due_times(view, job, range, RERUNS_MAX + 1).into_values());
+    let mut all = Vec::from_iter(view.past().due_times(job, range, RERUNS_MAX + 1).into_values());
     all.retain(|due| due.trigger() != FireTrigger::Manual || due.is_open());
-    let key = |due: &DueTime<'_>| (due.at, job.parent_due_of(due));
+    let are_named = view.state.supports(Feature::OwedWork);
+    let key = |due: &DueTime<'_>| {
+        (due.at, job.parent_due_of(due), are_named.then(|| job.original_of(due)))
+    };
     let mut known: BTreeSet<_> = all.iter().map(key).collect();
-    for due in after_parent(job) {
+    for due in after_parent(view.state, job) {
         if range.contains(&due.at) && known.insert(key(&due)) {
             all.push(due);
         }
@@ -140,13 +150,15 @@ fn add_lacking(
             continue;
         }
         let plan = &mut preview.plan;
-        let (lacking, doubtful) = unsuccessful(job, due);
-        let lost = ExecutionState::Ended(FinalState::Lost);
-        plan.lost += u64::from(doubtful.iter().any(|shown| shown.state(view) == lost));
+        let Unsuccessful { lacking, doubtful } = Unsuccessful::of(job, due);
+        let is_lost =
+            |run: &Execution| run.run.outcome().is_some_and(|it| it.end == FinalState::Lost);
+        let is_lost_skip = doubtful.is_skip && due.outcome() == Some(FinalState::Lost);
+        plan.lost += u64::from(is_lost_skip || doubtful.runs.iter().any(is_lost));
         let is_by_user = |it: Ending| it.end == FinalState::Killed && !it.is_replaced();
         plan.killed += u64::from(lacking.is_empty() && due.results().any(|(_, it)| is_by_user(it)));
         let Some(shown) = decisive(due).filter(|_| !lacking.is_empty()) else { continue };
-        let rerun = rerun_of(view, job, due, (&lacking, false));
+        let rerun = Rerun::of(view.state, job, due, &lacking, false);
         if *lacks.entry(rerun).or_insert_with_key(|rerun| lacks_node(view, job, rerun)) {
             plan.without_node += 1;
             if plan.without_node > RERUNS_MAX as u64 {
@@ -170,11 +182,11 @@ fn add_backfill(
     preview: &mut RerunPreview,
 ) {
     let mut room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
-    let mut known = due_times(view, job, range, RERUNS_MAX + 1);
+    let mut known = view.past().due_times(job, range, RERUNS_MAX + 1);
     let mut backfill = Backfill { until: range.end().wall(), ..Backfill::default() };
     let mut taken = Vec::new();
-    for at in scheduled(view, job, range) {
-        let due = known.remove(&at).unwrap_or_else(|| absent(at));
+    for at in view.past().scheduled(job, range) {
+        let due = known.remove(&at).unwrap_or_else(|| DueTime::new(at, None));
         if at > job.decided_until {
             backfill.undecided = Some(at.wall());
             break;
@@ -206,20 +218,22 @@ fn add_past(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, preview: &mut Reru
     };
     let listed = PastDueTime { scheduled_for: due.at.wall(), outcome: outcome.into() };
     preview.backfill.get_or_insert_default().due_times.push(listed);
-    add_left_out(view, job, due, (&all_results(due), true), preview);
+    add_left_out(view, job, due, (&Repeated::all(due), true), preview);
 }
 
 fn add_left_out(
     view: &ApiView<'_>,
     job: &Job,
     due: &DueTime<'_>,
-    repeated: Repeated<'_, '_>,
+    (repeated, is_whole): Work<'_>,
     preview: &mut RerunPreview,
 ) {
-    for node in left_out_nodes(view, job, due.at, &rerun_of(view, job, due, repeated)) {
+    let Ok(spec) = stored_spec(job) else { return };
+    let rerun = Rerun::of(view.state, job, due, repeated, is_whole);
+    for node in rerun.left_out_nodes(view.state, job, &spec, due.at) {
         // Only its runs still have the name of a removed node.
-        let name = match repeated.0.iter().find(|shown| shown.node() == Some(node)) {
-            Some(shown) => node_of(view, shown),
+        let name = match repeated.runs.iter().find(|execution| execution.run.node == node) {
+            Some(execution) => node_name(view.state, execution.id()).into_owned(),
             None => view.state.member(node).map(|it| it.name.to_string()).unwrap_or_default(),
         };
         if !preview.left_out_nodes.iter().any(|known| known.raw() == name) {
@@ -228,59 +242,9 @@ fn add_left_out(
     }
 }
 
-/// The due times in `range`, and of each range of skipped ones the first `max`. A manual run has
-/// one only once it is rerun. Of several in one second, the one counts that is open or has not
-/// succeeded.
-fn due_times<'a>(
-    view: &ApiView<'_>,
-    job: &'a Job,
-    range: &RangeInclusive<Second>,
-    max: usize,
-) -> BTreeMap<Second, DueTime<'a>> {
-    let all =
-        job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || due.reruns() > 0);
-    let mut single: Vec<_> =
-        all.filter(|due| due.range().is_none() && range.contains(&due.at)).collect();
-    single.sort_by_cached_key(|due| {
-        let (lacking, doubtful) = unsuccessful(job, due);
-        let was_due = due.trigger() != FireTrigger::Manual;
-        (due.is_open(), !lacking.is_empty(), was_due, !doubtful.is_empty())
-    });
-    let mut found = BTreeMap::new();
-    for due in single {
-        found.insert(due.at, due);
-    }
-    // Not by the count of a range: that also shrinks by a backfill between its due times.
-    let mut skips: Vec<_> = job.skips().collect();
-    skips.sort_by_key(|(.., skip)| (skip.clock_era, skip.until));
-    for entry @ (.., skip) in skips.into_iter().rev() {
-        let times = not_rerun(view, job, skip, range).filter(|at| !found.contains_key(at));
-        for at in times.take(max).collect::<Vec<_>>() {
-            found.insert(at, DueTime { skip: Some(entry), ..absent(at) });
-        }
-    }
-    found
-}
-
-/// The due times that follow one of the parent job. After an outage, several are in one second.
-fn after_parent(job: &Job) -> impl Iterator<Item = DueTime<'_>> {
-    job.due_times()
-        .filter(|due| due.trigger() == FireTrigger::Parent && job.parent_due_of(due).is_some())
-}
-
-/// A due time of which the history has nothing.
-fn absent(at: Second) -> DueTime<'static> {
-    DueTime { at, count: 1, skip: None, runs: Vec::new() }
-}
-
-fn is_open(job: &Job, due: &DueTime<'_>) -> bool {
-    let repeats_it = |fire: &Fire| job.may_repeat(due, fire.due, job.inputs(fire.group));
-    due.is_open() || job.open_reruns().any(repeats_it)
-}
-
 /// The due time that the query names by its time, or by its day if that has only one. With `all`,
 /// those of the schedule count, too.
-fn named_due_time<'a>(call: &Call<'_>, job: &'a Job) -> Result<DueTime<'a>, ApiError> {
+fn named_due_time<'a>(call: &Call<'a>, job: &'a Job) -> Result<DueTime<'a>, ApiError> {
     let view = call.view;
     let at = call.moment(&DUE_AT, view.now.wall, Direction::Past)?;
     let at = at.ok_or_else(|| DUE_AT.invalid("is missing; give the due time to repeat"))?;
@@ -288,17 +252,17 @@ fn named_due_time<'a>(call: &Call<'_>, job: &'a Job) -> Result<DueTime<'a>, ApiE
     let refused = |code, message: String| Err(ApiError::new(code, message).of_job(&*job.name));
     let is_decided = |at: Second| at <= job.decided_until.min(view.now.wall.second());
     let is_all = call.has(&ALL_DUE);
-    let mut found = due_times(view, job, &range, 2);
+    let mut found = view.past().due_times(job, &range, 2);
     if is_all {
-        for at in scheduled(view, job, &range).take(2) {
-            found.entry(at).or_insert_with(|| absent(at));
+        for at in view.past().scheduled(job, &range).take(2) {
+            found.entry(at).or_insert_with(|| DueTime::new(at, None));
         }
     }
     let (code, problem) = match found.pop_first() {
         // A date has always stood for its midnight.
         Some((at, due)) if at == *range.start() || found.is_empty() => {
-            if due != absent(at) || is_decided(at) {
-                return Ok(next_of_second(job, at).unwrap_or(due));
+            if due != DueTime::new(at, None) || is_decided(at) {
+                return Ok(next_of_second(view.state, job, at).unwrap_or(due));
             }
             let why = "it is in the future, or the job is still disabled or paused";
             let message = format!("the due time {} is not decided yet: {why}", shown(at));
@@ -310,18 +274,12 @@ fn named_due_time<'a>(call: &Call<'_>, job: &'a Job) -> Result<DueTime<'a>, ApiE
     };
     let subject = if is_all { "the job" } else { "the history of the job" };
     let mut message = format!("{subject} has {problem} {}", shown(*range.start()));
-    if code == ErrorCode::NotFound && scheduled(view, job, &range).next().is_some_and(is_decided) {
+    if code == ErrorCode::NotFound
+        && view.past().scheduled(job, &range).next().is_some_and(is_decided)
+    {
         message += &format!("; {USE_ALL}");
     }
     refused(code, message)
-}
-
-/// Of the runs after a parent job at `at` that lack a success, the one with the oldest try.
-/// So a request for each of them repeats each once.
-fn next_of_second(job: &Job, at: Second) -> Option<DueTime<'_>> {
-    let ended = after_parent(job).filter(|due| due.at == at && !is_open(job, due));
-    let lacking = ended.filter(|due| !unsuccessful(job, due).0.is_empty());
-    lacking.min_by_key(|due| due.runs.last().map(|(run, _)| run.group))
 }
 
 /// The last second of a day or a month, or else the second of `at`.
@@ -330,46 +288,6 @@ fn last_second(at: Wall, form: Form) -> Second {
         Form::Day { end } | Form::Month { end } => end.plus(-1),
         Form::Exact | Form::TimeOfDay => at.second(),
     }
-}
-
-/// The results of `due` that are no success: those whose work is certainly still wanted, and those
-/// that a user must name. A lost run may have succeeded, and other ends were intended.
-fn unsuccessful<'a>(job: &Job, due: &DueTime<'a>) -> (Results<'a>, Results<'a>) {
-    let has_success = due.success().is_some();
-    let is_wanted_again = |it: &Ending| it.end != FinalState::Succeeded && !has_success;
-    let mut results = Vec::new();
-    for (execution, ending) in due.results().filter(|(_, it)| is_wanted_again(it)) {
-        results.push((job.needs_rerun(&ending), HistoryEntry::Run(*execution)));
-    }
-    if due.worst().is_none()
-        && let Some((index, wall, skip)) = due.skip
-    {
-        let is_wanted = match skip.reason.outcome() {
-            FinalState::Lost => job.facts.ends.is_idempotent(),
-            end => end == FinalState::Missed,
-        };
-        results.push((is_wanted, HistoryEntry::Skip(*index, *wall, skip)));
-    }
-    let mut lacking = Vec::new();
-    let mut doubtful = Vec::new();
-    for (is_wanted, shown) in results {
-        if is_wanted {
-            lacking.push(shown);
-        } else {
-            doubtful.push(shown);
-        }
-    }
-    (lacking, doubtful)
-}
-
-/// The results that are repeated if a user names `due`.
-fn named_results<'a>(job: &Job, due: &DueTime<'a>) -> Results<'a> {
-    let (lacking, doubtful) = unsuccessful(job, due);
-    if lacking.is_empty() { doubtful } else { lacking }
-}
-
-fn all_results<'a>(due: &DueTime<'a>) -> Results<'a> {
-    due.results().map(|(execution, _)| HistoryEntry::Run(*execution)).collect()
 }
 
 fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDueTime {
@@ -381,33 +299,8 @@ fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDue
     FailedDueTime { scheduled_for: at.wall(), state, execution_id: id_of(view, shown).into() }
 }
 
-fn rerun_of(
-    view: &ApiView<'_>,
-    job: &Job,
-    due: &DueTime<'_>,
-    (repeated, is_whole): Repeated<'_, '_>,
-) -> Rerun {
-    let successor = |node| view.state.successor(node);
-    let mut nodes: BTreeSet<_> =
-        repeated.iter().filter_map(HistoryEntry::node).map(successor).collect();
-    if job.runs_on_parent() {
-        if nodes.is_empty() && due.skip.is_some() {
-            let of_parent = origin(view.state, job, due.skip).into_iter().flat_map(|it| it.nodes);
-            nodes.extend(of_parent.map(successor));
-        }
-        return Rerun { nodes, is_whole: false, settled: None };
-    }
-    if is_whole || repeated.iter().any(|shown| shown.node().is_none()) {
-        return Rerun { nodes, is_whole: true, settled: Some(BTreeSet::new()) };
-    }
-    let others = due.results().map(|(it, _)| successor(it.run.node));
-    let others = others.filter(|node| !nodes.contains(node));
-    let settled = if job.may_lack_runs_of(due) { None } else { Some(others.collect()) };
-    Rerun { nodes, is_whole, settled }
-}
-
 /// Claims a rerun that takes the place of the `repeated` executions.
-fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, repeated: Repeated<'_, '_>) -> Handled {
+fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, (repeated, is_whole): Work<'_>) -> Handled {
     check_version(call, Some(job))?;
     let view = call.view;
     let force = call.has(&FORCE_RERUN);
@@ -418,15 +311,14 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, repeated: Repeated<'_, '
     if job.open_reruns().count() >= RERUNS_MAX {
         return Err(refused(format!("{RERUNS_MAX} reruns are open, which is the limit")));
     }
-    let may_be_alive = |shown: &&HistoryEntry<'_>| match shown {
-        HistoryEntry::Run(execution) => view.state.lost_run(execution.id()).is_some(),
-        HistoryEntry::Skip(..) => false,
-    };
-    if !force && let Some(lost) = repeated.0.iter().find(may_be_alive) {
-        let message = format!("the run {} is lost, and may still be running", id_of(view, lost));
+    let may_be_alive = |run: &&Execution| view.state.lost_run(run.id()).is_some();
+    if !force && let Some(lost) = repeated.runs.iter().find(may_be_alive) {
+        let lost = execution_id(view.state, lost.id());
+        let message = format!("the run {lost} is lost, and may still be running");
         return Err(refused(message).with_remedy(Remedy::Force));
     }
-    let claim = claim_rerun(view, job, force, due, &rerun_of(view, job, due, repeated))?;
+    let rerun = Rerun::of(view.state, job, due, repeated, is_whole);
+    let claim = claim_rerun(view, job, force, due, &rerun)?;
     Ok(call.claim(job, claim))
 }
 

@@ -76,7 +76,7 @@ pub(crate) fn rank(
 ) -> Option<Rank> {
     budget.read_job(view.scheduler, job);
     let recent = RecentRuns::of(job);
-    let health = JobHealth::of(view.scheduler, job, &recent, &earliest_start, 1);
+    let health = JobHealth::of(view.state, view.scheduler, job, &recent, &earliest_start, 1);
     let first = health.active(is_paused).times().into_iter().flatten().min()?;
     Some(Rank { number: first.0, text: job.name.clone() })
 }

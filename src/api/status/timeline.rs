@@ -22,7 +22,6 @@ use crate::response::incremental;
 use crate::response::incremental::{Outcome, next_within, once};
 use crate::response::paging::{JobQuery, Page, Window};
 use crate::router::params::{DUE_UNTIL, FREQUENT, JOB};
-use crate::runs::skipped::scheduled;
 use crate::types::{Timeline, TimelineStep, UpcomingJob};
 use crate::{ApiError, ApiView, Call, Handled};
 
@@ -149,7 +148,7 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
                 let count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
                 let mut later = Vec::new();
                 if fields.names("later") && (2..=LISTED_TIMES_MAX).contains(&count) {
-                    for at in scheduled(view, job, &(Second(next).plus(1)..=until)) {
+                    for at in view.past().scheduled(job, &(Second(next).plus(1)..=until)) {
                         budget.spend(view.scheduler.search_cost(job));
                         later.push(format_utc(at.wall()).into());
                     }

@@ -77,6 +77,7 @@ fn jobs_that_fail_are_late_or_hang_are_listed_newest_first() {
         more: false,
         reason: SkipReason::WindowPassed,
         parent: None,
+        node: None,
     }));
     world.talk(&[
         (

@@ -149,6 +149,7 @@ fn history() -> World {
         more: false,
         reason: SkipReason::WindowPassed,
         parent: None,
+        node: None,
     }));
     world.apply(claim(&world, None));
     world

@@ -35,6 +35,7 @@ fn miss(world: &mut World, name: &str, count: u32) {
         more: false,
         reason: SkipReason::WindowPassed,
         parent: None,
+        node: None,
     }));
 }
 

@@ -119,6 +119,7 @@ fn unusual_responses_are_as_the_description_says() {
         more: true,
         reason: SkipReason::WindowPassed,
         parent: None,
+        node: None,
     }));
     world.apply(Record::Config(Servers::of(ClusterId(5), vec![node(1), node(9)])));
     for text in [

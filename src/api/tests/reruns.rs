@@ -2,9 +2,9 @@
 
 use super::why::{at, define, hourly, pass, world};
 use super::*;
-use crate::runs::rerun::RERUNS_MAX;
 use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_core::run::session::{SessionBody, SessionMessage};
+use bellwether_core::schedule::RERUNS_MAX;
 use bellwether_core::store::Inputs;
 use bellwether_core::store::Operation;
 
@@ -45,7 +45,18 @@ pub(super) fn miss(world: &mut World, first: i64, last: i64) {
     let reason = SkipReason::WindowPassed;
     let more = false;
     pass(world, 60 * last + 1);
-    let skip = Skip { job, clock_era: 0, after, until, first, count, more, reason, parent: None };
+    let skip = Skip {
+        job,
+        clock_era: 0,
+        after,
+        until,
+        first,
+        count,
+        more,
+        reason,
+        parent: None,
+        node: None,
+    };
     world.apply(Record::Skip(skip));
 }
 
@@ -400,12 +411,10 @@ fn the_plan_names_the_nodes_that_a_rerun_leaves_out() {
 fn a_due_time_is_owed_to_a_node_that_was_drained_after_it() {
     let failed: fn(&mut World) = |world| fire(world, 1, &[Failed, Failed]);
     let missed: fn(&mut World) = |world| miss(world, 1, 1);
-    let succeeded: fn(&mut World) = |world| fire(world, 1, &[Succeeded, Succeeded]);
     let two = r#","run_on":2"#;
     for (what, keys, is_drained_before, target, outcome) in [
         (missed, "", false, "rerun?at=13:00", "missed"),
         (missed, "", false, "rerun?all&at=13:00", "missed"),
-        (succeeded, "", false, "rerun?all&at=13:00", "missed"),
         (missed, two, false, "rerun?at=13:00", "missed"),
         (missed, two, true, "rerun?at=13:00", "succeeded"),
         (missed, "", true, "rerun?at=13:00", "succeeded"),
@@ -488,7 +497,9 @@ fn a_child_says_that_its_parent_has_succeeded_in_a_pause() {
         pass(&mut world, 80);
         world.talk(&[
             ("POST /v1/unpause", "200"),
-            ("GET /v1/jobs/child/why", "200 | ~ but in a pause, when no dependent job starts"),
+            ("GET /v1/jobs/child/why", "200 | ~ succeeded while the cluster was paused"),
+            ("GET /v1/jobs/child/why?at=13:15", "200 | ~ paused from 2026-06-01 13:05"),
+            ("GET /v1/jobs/child", r#"200 | ~ "missed_count":1"#),
         ]);
     }
 }

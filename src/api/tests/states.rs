@@ -199,6 +199,17 @@ fn a_run_is_running_or_long_only_while_its_node_says_that_it_has_a_process() {
 }
 
 #[test]
+fn the_first_run_of_a_job_is_long_once_a_later_one_has_overtaken_it() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    let first = claim(&mut world, 1);
+    world.dispatch.report(&world.state, first, RunReport::Running(at(60)), world.now);
+    let second = claim(&mut world, 2);
+    finish(&mut world, second, Succeeded, None);
+    check(&mut world, "long running");
+}
+
+#[test]
 fn a_run_on_a_node_that_does_not_respond_is_unknown_and_keeps_its_start_when_it_is_lost() {
     let mut world = world();
     add_workers(&mut world, &[2]);
@@ -465,6 +476,7 @@ fn a_count_of_missed_due_times_says_that_it_has_reached_its_limit() {
         more: true,
         reason: SkipReason::WindowPassed,
         parent: None,
+        node: None,
     }));
     assert_eq!(world.body("GET /v1/jobs/a?fields=states", 200)["states"][0]["more"], true);
 }

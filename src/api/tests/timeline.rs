@@ -315,6 +315,7 @@ fn the_summary_has_what_needs_somebody_and_what_comes_next() {
         more: false,
         reason: SkipReason::NoNode,
         parent: None,
+        node: None,
     }));
     world.body("POST /v1/jobs/hand/disable", 200);
     let names = |rows: &Value| {

@@ -91,6 +91,7 @@ fn skip(world: &mut World, minutes: (i64, i64), reason: SkipReason) {
         more: false,
         reason,
         parent: None,
+        node: None,
     };
     pass(world, minutes.1 + 4);
     world.apply(Record::Skip(skip));

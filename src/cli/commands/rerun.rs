@@ -113,8 +113,7 @@ fn warn_of(cx: &Context<'_>, name: &str) {
     }
     if job.concurrency != "allow" && job.totals.next.is_some() {
         log::warn!(
-            "with concurrency = {}, a due time may be skipped while reruns are open; --since \
-             does not find a skipped one, but --at does",
+            "with concurrency = {}, a due time that comes while reruns are open may not run",
             job.concurrency
         );
     }

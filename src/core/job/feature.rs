@@ -80,6 +80,9 @@ pub enum Feature {
     Inputs,
     /// The schedule `@after`.
     After,
+    /// A due time is skipped only by a waiver. Owed work waits for its turn, a node that returns
+    /// catches up, a rerun names its original, and a corrected clock repeats nothing.
+    OwedWork,
 }
 
 impl Feature {
@@ -115,6 +118,7 @@ impl Feature {
             | Self::SkipCodes
             | Self::Inputs
             | Self::After => 9,
+            Self::OwedWork => 10,
         }
     }
 

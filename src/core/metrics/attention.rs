@@ -62,19 +62,27 @@ impl Attention {
         match change {
             // Other runs of the same fire have not ended.
             StateChange::Ended(job, run) if state.fire(*job, run.group).is_some() => {}
-            // The runs of a node may be lost.
-            StateChange::Members => {
+            // The runs of a node may be lost, and those that wait for their offset cancelled.
+            StateChange::Members | StateChange::Paused => {
                 let jobs: BTreeSet<JobId> = state.ended().iter().map(|run| run.job).collect();
                 for job in jobs {
-                    self.read(state, scheduler, job);
+                    self.read_chain(state, scheduler, job);
                 }
             }
             StateChange::Restored(_) => *self = Self::default(),
             _ => {
                 if let Some(job) = change.job() {
-                    self.read(state, scheduler, job);
+                    self.read_chain(state, scheduler, job);
                 }
             }
+        }
+    }
+
+    /// A job is late when the one above it is.
+    fn read_chain(&mut self, state: &State, scheduler: &Scheduler, id: JobId) {
+        self.read(state, scheduler, id);
+        for child in state.descendants(id) {
+            self.read(state, scheduler, child);
         }
     }
 
@@ -91,7 +99,7 @@ impl Attention {
             self.disabled.insert(id);
         }
         // Not only the active problems: a job that failed keeps its series when it is disabled.
-        let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), &earliest_start, 1);
+        let health = JobHealth::of(state, scheduler, job, &RecentRuns::of(job), &earliest_start, 1);
         if health.times() != [None; 3] {
             self.health.insert(id, health);
         }

@@ -79,8 +79,11 @@ impl JobSeries {
         let recent = RecentRuns::of(job);
         let counts = job.counts();
         let at = |second: Second| second.0 as f64;
-        let late_from =
-            if state.paused().is_some() { None } else { scheduler.late_from(job, &recent, 1) };
+        let late_from = if state.paused().is_some() {
+            None
+        } else {
+            scheduler.late_from(state, job, &recent, 1)
+        };
         let values = [
             late_from.map(at),
             recent.long_run(job, &|run| dispatch.running_since(run)).map(|(from, _)| at(from)),

@@ -51,7 +51,8 @@ impl ScopedJobs {
             if self.first.len() < self.max {
                 self.first.push(job.id);
             }
-            let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), &earliest_start, 1);
+            let health =
+                JobHealth::of(state, scheduler, job, &RecentRuns::of(job), &earliest_start, 1);
             let times = health.active(state.paused().is_some()).at(now.wall.second()).times();
             if times != [None; 3] && self.unhealthy.len() < self.max {
                 self.unhealthy.push(job.id);

@@ -149,6 +149,8 @@ pub struct Dispatch {
     /// For each node that has lost its session: when that was. For other nodes without a session,
     /// `began` counts.
     away: BTreeMap<NodeId, Mono>,
+    /// When each node has last responded after a silence, or begun its session.
+    returned: BTreeMap<NodeId, Mono>,
     began: Mono,
     /// The times at which to check runs again that can't be ordered yet, or whose node has no
     /// session.
@@ -237,7 +239,7 @@ impl Dispatch {
     pub fn session_began(&mut self, state: &State, node: NodeId, now: Now) {
         self.sessions.insert(node);
         self.away.remove(&node);
-        self.responded(node);
+        self.responded(node, now);
         for run in self.runs_of(node) {
             if let Some(tracked) = self.runs.get_mut(&(node, run)) {
                 tracked.is_ordered = false;
@@ -350,7 +352,7 @@ impl Dispatch {
         self.waits_for_disk = false;
         self.held_up = appended;
         self.moves.want_search();
-        self.queued.extend_to(now.mono + LOST_GRACE);
+        self.queued.extend_to(state, now.mono + LOST_GRACE);
         for (&(_, run), tracked) in &mut self.runs {
             let Some(job) = state.open_run(run) else { continue };
             match tracked.contact {
@@ -433,6 +435,8 @@ impl Dispatch {
             // The run is ordered at its time, or when the disk has space again.
             self.note(run, RunContact::Unsent);
             self.checks.arm(not_before.max(now.mono), run);
+        } else if self.was_away_at(run.node, deadline) && state.supports(Feature::OwedWork) {
+            self.miss(state, run, Reason::Unreachable, now);
         } else {
             self.miss(state, run, Reason::DeadlinePassed, now);
         }

@@ -9,7 +9,7 @@ use bellwether_base::exec::order::{
     INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
 use bellwether_base::exec::{CURL, REQUEST};
-use bellwether_base::ident::{Instance, JobId, NodeId, RunId};
+use bellwether_base::ident::{Index, Instance, JobId, NodeId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
 
@@ -22,7 +22,7 @@ use crate::job::fields::request::secret_options;
 use crate::job::spec::RETRY_WAIT_MAX;
 use crate::job::{Concurrency, Executor, Feature, Lock, Shell, Spec, Spread};
 use crate::schedule::{Scheduler, choose_other};
-use crate::store::{Fire, Job, Queue, Run, RunState, State};
+use crate::store::{Fire, Job, Queue, Run, RunState, Skip, State};
 
 /// Most bytes of output that the runs of one fire write to the journal together.
 const TAILS_PER_FIRE_BYTES: usize = 256 * 1024;
@@ -63,7 +63,7 @@ pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
         RunState::Queued(Queue::Lock) => {
             Some(wait_left(run, now) + left(since, Lock::timeout_of(&fire.spec)?, now))
         }
-        RunState::Queued(Queue::Job) if !fire.is_rerun() => {
+        RunState::Queued(Queue::Job) if !fire.kind.is_serial() => {
             let spec =
                 claimed_spec(fire).filter(|spec| spec.concurrency == Concurrency::Replace)?;
             Some(left(since, spec.kill_grace + spec.start_deadline, now))
@@ -217,6 +217,11 @@ pub fn node_name(state: &State, run: RunId) -> Cow<'_, str> {
     state.name_at(run.node, run.group).map_or_else(|| run.node.to_string().into(), Cow::from)
 }
 
+/// The name of the node that has missed the due times of `skip`, whose entry has this `index`.
+pub fn skip_node_name<'a>(state: &'a State, index: Index, skip: &Skip) -> Option<Cow<'a, str>> {
+    Some(node_name(state, RunId { group: index, node: skip.node?, attempt: 1 }))
+}
+
 /// The job's variables, followed by those of bellwether, which a job can't override.
 fn environment(
     spec: &Spec,
@@ -228,9 +233,9 @@ fn environment(
     let name = &*job.name;
     let mut scheduled_for = fire.due.map_or(fire.claimed, |due| due.wall());
     if fire.is_rerun()
-        && let Some(due) = job.due_time_of(run)
+        && let Some(original) = job.original_time(run)
     {
-        scheduled_for = due.scheduled_for();
+        scheduled_for = original;
     }
     let node = state.member(run.node).map_or("", |member| &member.name);
     let trigger = if run.attempt > 1 { RETRY } else { fire.trigger.name() };
@@ -286,8 +291,6 @@ fn millis(duration: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_base::ident::Index;
-
     use super::*;
 
     fn run(group: u64, attempt: u32) -> RunId {

@@ -12,10 +12,10 @@ use bellwether_base::time::{Second, Wall};
 
 use super::{Scheduler, rules, timeline, whole_seconds};
 
-use crate::job::{SpecReader, Spread};
+use crate::job::{Feature, SpecReader, Spread};
 use crate::store::{
-    DueTime, Ending, Execution, FinalState, Fire, FireTrigger, Job, Overlap, Reason, Role,
-    RunState, SkipReason, Status,
+    DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger, Job, Overlap, Reason,
+    Role, RunState, SkipReason, State, Status,
 };
 
 /// How many of the last successful runs say how long a run takes.
@@ -29,6 +29,8 @@ const LISTED_SEARCHED_MAX: usize = 100;
 const SPARE_MIN: Duration = Duration::from_secs(60);
 /// With this many replaced fires in a row, a job has too little time for its runs.
 const REPLACED_MIN: u32 = 2;
+/// Most jobs of a chain that are searched for a deadline.
+const ANCESTORS_MAX: usize = 16;
 /// Most runs of one job that are searched. Older ones count as dropped from the history.
 const SEARCHED_MAX: usize = 1_000;
 
@@ -58,6 +60,8 @@ pub struct RecentRuns {
     /// The first due time since the last success that was decided: it has failed, was missed, or
     /// its runs are open.
     unsettled: Option<Second>,
+    /// When that due time was claimed, if it is being caught up.
+    caught_up: Option<Second>,
     /// Whether a due time has had nothing to do. The older ones are then not awaited any more.
     was_idle: bool,
     /// The last success, or the creation of the job, if the history no longer has all runs since
@@ -116,6 +120,9 @@ impl RecentRuns {
             recent.add_dropped(job, ran.map(|due| due.at.wall()).min());
         }
         recent.unsettled = recent.first_unsettled(&unsettled, is_rerun);
+        let is_first =
+            |fire: &&Fire| fire.kind == FireKind::CaughtUp && fire.due == recent.unsettled;
+        recent.caught_up = job.open_fires().find(is_first).map(|fire| fire.claimed.second());
         recent
     }
 
@@ -157,7 +164,11 @@ impl RecentRuns {
         if let Some(warn_after) = SpecReader::new(&job.spec).warn_after().get() {
             return Some(((first + warn_after).second(), run));
         }
-        let is_known = self.successes >= SUCCESSES_MIN;
+        // One success is enough to measure a run that a later one has overtaken.
+        let is_overtaken = self.last.is_some_and(|(last, ending)| {
+            last.group > run.group && ending.end == FinalState::Succeeded
+        });
+        let is_known = self.successes >= SUCCESSES_MIN || is_overtaken;
         is_known.then(|| ((first + (3 * self.longest).max(SPARE_MIN)).second(), run))
     }
 }
@@ -199,24 +210,54 @@ fn active_since(job: &Job) -> Wall {
     later.map_or(job.created, |later| later.max(job.created))
 }
 
+/// The job above `job` whose deadline it has, because it has none of its own: the nearest one with
+/// `expect`, or else the first of its chain.
+pub fn deadline_giver<'a>(state: &'a State, job: &'a Job) -> Option<&'a Job> {
+    let now = state.newest_wall().second();
+    let mut giver = job;
+    for _ in 0..ANCESTORS_MAX {
+        if giver.timing.parent.is_empty() || !SpecReader::new(&giver.spec).expect().is_default() {
+            return (giver.id != job.id && state.supports(Feature::OwedWork)).then_some(giver);
+        }
+        if !giver.is_enabled_at(now) {
+            return None;
+        }
+        giver = state.job_named(&giver.timing.parent)?;
+    }
+    None
+}
+
 impl Scheduler {
     /// Like [`Scheduler::late_from`], but only for a job that is already expected to succeed: a due
     /// time has passed without a success, or the job itself says how often it must succeed.
     pub(super) fn overdue_from(
         &self,
+        state: &State,
         job: &Job,
         recent: &RecentRuns,
         after: u32,
     ) -> Option<Second> {
+        if let Some(giver) = deadline_giver(state, job) {
+            return self.overdue_from(state, giver, &RecentRuns::of(giver), after);
+        }
         let is_expected =
             recent.unsettled.is_some() || SpecReader::new(&job.spec).expect().get().is_some();
-        if is_expected { self.late_from(job, recent, after) } else { None }
+        if is_expected { self.late_from(state, job, recent, after) } else { None }
     }
 
     /// The time from which a success of `job` is overdue. `None` for disabled jobs, and for those
-    /// that have neither `expect` nor due times of their own. While the cluster is paused, the
+    /// that have no `expect`, due times or [`deadline_giver`]. While the cluster is paused, the
     /// caller must not call a job late.
-    pub fn late_from(&self, job: &Job, recent: &RecentRuns, after: u32) -> Option<Second> {
+    pub fn late_from(
+        &self,
+        state: &State,
+        job: &Job,
+        recent: &RecentRuns,
+        after: u32,
+    ) -> Option<Second> {
+        if let Some(giver) = deadline_giver(state, job) {
+            return self.late_from(state, giver, &RecentRuns::of(giver), after);
+        }
         if job.facts.disabled {
             return None;
         }
@@ -254,6 +295,6 @@ impl Scheduler {
         let start_deadline = SpecReader::new(&job.spec).start_deadline().try_get()?;
         let spread = Spread::of(&job.spec).map_or(Duration::ZERO, |spread| spread.0);
         let spare = spread + start_deadline + (2 * recent.longest).max(SPARE_MIN);
-        Some(due.plus(whole_seconds(spare)))
+        Some(due.max(recent.caught_up.unwrap_or(due)).plus(whole_seconds(spare)))
     }
 }

@@ -5,9 +5,9 @@ use bellwether_base::time::{Now, Second};
 
 use super::fire::{FireCause, NodeWait, Reach};
 use super::rules::CatchupLimits;
-use super::targets::{is_node_of, without_node_since};
+use super::targets::{first_nodes, is_node_of, without_node_since};
 use super::{Decision, Scheduler, Timeline, owed, rules, whole_seconds};
-use crate::job::{Spec, Spread};
+use crate::job::{Feature, Spec, Spread};
 use crate::store::{Job, Record, Skip, SkipReason, State};
 
 impl Scheduler {
@@ -23,6 +23,9 @@ impl Scheduler {
         let second = now.wall.second();
         let undecided = owed::owed(timeline, job, state.owed_until(second));
         let Some(newest) = undecided.newest() else { return Decision::default() };
+        if let Some(record) = self.clock_return(state, job, timeline, second) {
+            return Decision { records: vec![record], more: true };
+        }
         // The definition is parsed only if there is a due time. For a job that is about to be
         // changed, there is usually none.
         let Some(spec) = self.read_spec(job) else { return Decision::default() };
@@ -47,25 +50,25 @@ impl Scheduler {
             && rules::skip_needs_record(&claimed)
         {
             let too_old = self.why_too_old(state, skipped.last);
-            records.push(Record::Skip(Skip {
-                job: job.id,
-                clock_era: state.clock_era(),
-                after,
-                until: skipped.last,
-                first: skipped.first,
-                count: skipped.count,
-                more: skipped.more,
-                reason: if reach.may_claim { too_old } else { SkipReason::Withdrawn },
-                parent: None,
-            }));
+            let reason = if reach.may_claim { too_old } else { SkipReason::Withdrawn };
+            records.push(skip_of(state, (job, &spec), skipped, reason));
             after = skipped.last;
         }
         let mut wait = None;
         if has_waited && more {
             wait = Some(NodeWait { since: second, until: second });
         }
+        let oldest = skipped.map(|skipped| skipped.first).or(claimed.first().copied());
+        let is_overdue = !has_waited
+            && oldest.is_some_and(|oldest| self.has_stood_still(oldest, second))
+            && state.supports(Feature::OwedWork);
         for due in claimed {
-            match self.fire((state, now), (job, &spec), FireCause::Due(due, after), reach) {
+            let cause = if is_overdue && due < second {
+                FireCause::Overdue(due, after)
+            } else {
+                FireCause::Due(due, after)
+            };
+            match self.fire((state, now), (job, &spec), cause, reach) {
                 Ok(record) => records.push(record),
                 Err(until) => {
                     wait = Some(until);
@@ -98,6 +101,27 @@ impl Scheduler {
         }
         limits
     }
+}
+
+/// The record that skips `range`, the first undecided due times of `job`.
+fn skip_of(
+    state: &State,
+    (job, spec): (&Job, &Spec),
+    range: owed::Range,
+    reason: SkipReason,
+) -> Record {
+    Record::Skip(Skip {
+        job: job.id,
+        clock_era: state.clock_era(),
+        after: job.decided_until,
+        until: range.last,
+        first: range.first,
+        count: range.count,
+        more: range.more,
+        reason,
+        parent: None,
+        node: state.missing_node(job, &first_nodes(state, spec), reason),
+    })
 }
 
 /// Whether a node can still start `due` within the start deadline, which counts from its offset.

@@ -3,10 +3,14 @@
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Now, Second};
 
-use super::targets::{NodeReach, TargetChoice, choose, nodes_after_parent};
+use super::targets::{
+    NodeReach, TargetChoice, choose, first_nodes, is_node_of, nodes_after_parent,
+};
 use super::{Scheduler, whole_seconds};
 use crate::job::{Feature, RunOn, Spec};
-use crate::store::{Claim, FireTrigger, Inputs, Job, Record, Skip, SkipReason, State};
+use crate::store::{
+    Claim, FireKind, FireTrigger, Inputs, Job, Origin, Record, Repeat, Skip, SkipReason, State,
+};
 
 /// How long, in seconds, a fire waits until the requested number of nodes is reachable. After this
 /// time it runs on fewer nodes. A fire for all nodes does not wait.
@@ -17,6 +21,8 @@ pub const NODES_WITHIN: i64 = 10;
 pub(super) enum FireCause {
     /// A due time of the job, and the time up to which earlier due times are decided.
     Due(Second, Second),
+    /// The same for one that has passed while this leader stood still.
+    Overdue(Second, Second),
     /// The successful end of the parent job, which is recorded at this journal index.
     End(Index),
 }
@@ -53,22 +59,31 @@ impl Scheduler {
         reach: Reach<'_>,
     ) -> Result<Record, NodeWait> {
         if !reach.may_claim {
-            return Ok(skip(state, job.id, cause, SkipReason::Withdrawn, now));
+            return Ok(skip(state, (job, spec), cause, SkipReason::Withdrawn, now));
         }
         let (salt, since) = match cause {
-            FireCause::Due(due, _) => (due.0, due.max(self.live_since)),
+            FireCause::Due(due, _) | FireCause::Overdue(due, _) => {
+                (due.0, due.max(self.live_since))
+            }
             FireCause::End(end) => {
                 let wait = self.waits.get(&(job.id, end));
                 (end.0 as i64, wait.map_or(now.wall.second().plus(1), |wait| wait.since))
             }
         };
         let origin = match cause {
-            FireCause::Due(..) => None,
+            FireCause::Due(..) | FireCause::Overdue(..) => None,
             FireCause::End(end) => state.origin(job.id, end),
         };
         let mut choice = if spec.run_on == RunOn::Parent {
             let nodes = origin.map_or(&[][..], |origin| &origin.nodes);
-            TargetChoice { targets: nodes_after_parent(state, spec, nodes), missing: 0 }
+            let mut targets = nodes_after_parent(state, spec, nodes);
+            let are_drained = targets.iter().all(|&node| state.is_drained(node));
+            if are_drained && !state.supports(Feature::OwedWork) {
+                targets.clear();
+            }
+            TargetChoice { targets, missing: 0 }
+        } else if origin.is_some_and(|origin| origin.is_missed) {
+            choose(state, spec, job.id, salt, &|_| true)
         } else {
             choose(state, spec, job.id, salt, reach.is_reachable)
         };
@@ -93,10 +108,15 @@ impl Scheduler {
             // A server that can't read inputs may have joined since the parent has ended.
             let parent_due = origin.filter(|_| state.supports(Feature::Inputs)).map(|it| it.due);
             let inputs = Inputs::new(spec.params.defaults(), parent_due);
-            return Ok(self.claim(state, job, cause, choice.targets, inputs));
+            let mut claim = self.claim(state, job, cause, choice.targets, inputs);
+            if let Some(origin) = origin {
+                repeat_passed_over(state, job, origin, &mut claim);
+            }
+            return Ok(Record::Claim(claim));
         }
-        let reason = if choice.missing > 0 { SkipReason::Unreachable } else { SkipReason::NoNode };
-        Ok(skip(state, job.id, cause, reason, now))
+        let reason =
+            if choice.missing > 0 { SkipReason::Unreachable } else { why_no_target(state, spec) };
+        Ok(skip(state, (job, spec), cause, reason, now))
     }
 
     fn claim(
@@ -106,26 +126,19 @@ impl Scheduler {
         cause: FireCause,
         targets: Vec<NodeId>,
         inputs: Inputs,
-    ) -> Record {
+    ) -> Claim {
         let (due, parent, trigger) = match cause {
             FireCause::Due(due, _) if due >= self.live_since => {
                 (Some(due), None, FireTrigger::Schedule)
             }
-            FireCause::Due(due, _) => (Some(due), None, FireTrigger::Catchup),
+            FireCause::Due(due, _) | FireCause::Overdue(due, _) => {
+                (Some(due), None, FireTrigger::Catchup)
+            }
             FireCause::End(end) => (None, Some(end), FireTrigger::Parent),
         };
         let version = job.version;
         let clock_era = state.clock_era();
-        Record::Claim(Claim {
-            job: job.id,
-            version,
-            due,
-            clock_era,
-            trigger,
-            targets,
-            parent,
-            inputs,
-        })
+        Claim { job: job.id, version, due, clock_era, trigger, targets, parent, inputs }
     }
 
     /// The fires of the job that wait for nodes.
@@ -141,15 +154,59 @@ impl Scheduler {
     }
 }
 
-fn skip(state: &State, job: JobId, cause: FireCause, reason: SkipReason, now: Now) -> Record {
+/// Makes `claim` the rerun of the due time that `job` has missed for the same due time of its
+/// parent, if there is one. Otherwise that would stay owed, and be done a second time.
+fn repeat_passed_over(state: &State, job: &Job, origin: &Origin, claim: &mut Claim) {
+    if origin.kind == FireKind::Rerun
+        && !origin.is_missed
+        && state.supports(Feature::OwedWork)
+        && let Some(due) = state.passed_over(job, origin.due)
+        && !due.is_open()
+        && !due.is_done()
+    {
+        let repeat = Repeat { original: job.original_of(&due), is_node_catchup: false };
+        claim.trigger = FireTrigger::Rerun;
+        claim.due = Some(due.at);
+        claim.inputs = claim.inputs.clone().repeating(repeat);
+    }
+}
+
+fn why_no_target(state: &State, spec: &Spec) -> SkipReason {
+    let is_drained = spec.run_on != RunOn::Parent
+        && state.members().any(|member| is_node_of(member, spec) && state.is_drained(member.id));
+    if is_drained && state.supports(Feature::OwedWork) {
+        SkipReason::Drained
+    } else {
+        SkipReason::NoNode
+    }
+}
+
+fn skip(
+    state: &State,
+    (job, spec): (&Job, &Spec),
+    cause: FireCause,
+    reason: SkipReason,
+    now: Now,
+) -> Record {
     let at = now.wall.second();
     let (after, until, parent) = match cause {
-        FireCause::Due(due, after) => (after, due, None),
+        FireCause::Due(due, after) | FireCause::Overdue(due, after) => (after, due, None),
         FireCause::End(end) => (at, at, Some(end)),
     };
-    let clock_era = state.clock_era();
-    let first = until;
-    let count = 1;
-    let more = false;
-    Record::Skip(Skip { job, clock_era, after, until, first, count, more, reason, parent })
+    let nodes = match parent.and_then(|end| state.origin(job.id, end)) {
+        Some(origin) if spec.run_on == RunOn::Parent => origin.nodes.clone(),
+        Some(_) | None => first_nodes(state, spec),
+    };
+    Record::Skip(Skip {
+        job: job.id,
+        clock_era: state.clock_era(),
+        after,
+        until,
+        first: until,
+        count: 1,
+        more: false,
+        reason,
+        parent,
+        node: state.missing_node(job, &nodes, reason),
+    })
 }

@@ -4,7 +4,7 @@
 use bellwether_base::time::{Second, Wall};
 
 use super::{RecentRuns, RunStarts, Scheduler};
-use crate::store::Job;
+use crate::store::{Job, State};
 
 /// The problems that a job has, or will have unless a record changes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -23,6 +23,7 @@ impl JobHealth {
     /// The health of `job`, whose history is `recent`. It takes `after` failures or due times in a
     /// row to make the job failing or late.
     pub fn of(
+        state: &State,
         scheduler: &Scheduler,
         job: &Job,
         recent: &RecentRuns,
@@ -32,7 +33,7 @@ impl JobHealth {
         let failing_since = recent.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
         Self {
             failing_since: if recent.failures >= after { failing_since } else { None },
-            late_from: scheduler.overdue_from(job, recent, after),
+            late_from: scheduler.overdue_from(state, job, recent, after),
             long_from: recent.long_run(job, starts).map(|(from, _)| from),
             is_disabled: job.facts.disabled,
         }

@@ -7,13 +7,17 @@
 
 mod backlog;
 mod budget;
+mod catchup;
 mod chained;
 mod deadlines;
 mod decide;
 mod fire;
 mod forecast;
 mod health;
+mod lacking;
 mod owed;
+mod past;
+mod rerun;
 mod rules;
 mod set_back;
 mod targets;
@@ -33,14 +37,20 @@ use crate::store::{Job, JobCursor, JobTiming, Record, Skip, SkipReason, State, U
 
 use backlog::{Backlog, runs_in};
 pub use budget::Budget;
-pub use deadlines::{RecentRuns, RunStarts, earliest_start, replaced_in_a_row, usual_duration};
+pub use catchup::{CatchupView, NodeCatchups};
+pub use deadlines::{
+    RecentRuns, RunStarts, deadline_giver, earliest_start, replaced_in_a_row, usual_duration,
+};
 pub use fire::NODES_WITHIN;
 use fire::{NodeWait, Reach};
 pub use health::JobHealth;
-pub use set_back::SetBackJobs;
+pub use lacking::{Repeated, Unsuccessful, after_parent, is_open, next_of_second};
+pub use past::PastTimes;
+pub use rerun::{RERUNS_MAX, Rerun, rerun_inputs};
+pub use set_back::{SetBackJobs, clock_behind};
 pub use targets::{
-    NODE_TAG, NodeReach, TargetChoice, choose as choose_targets, choose_other, fits, is_common_tag,
-    is_node_of, nodes_after_parent, tags_of, wanted_nodes, why_no_node,
+    NODE_TAG, NodeReach, TargetChoice, choose as choose_targets, choose_other, departed_nodes,
+    fits, is_common_tag, is_node_of, nodes_after_parent, tags_of, wanted_nodes, why_no_node,
 };
 
 /// Most jobs that one call of [`Scheduler::poll`] checks. The next call checks the others, so that
@@ -318,6 +328,9 @@ impl Scheduler {
         match (spec.catchup, spec.catchup_window) {
             (Catchup::Skip, _) => None,
             (_, Some(window)) => Some(whole_seconds(window)),
+            (Catchup::Latest | Catchup::All, None) if !job.timing.parent.is_empty() => {
+                Some(WINDOW_MAX)
+            }
             (Catchup::Latest | Catchup::All, None) => {
                 let plan = self.jobs.get(&job.id)?.plan_of(job)?;
                 if let Some(end) = plan.schedule.grace_end() {
@@ -356,6 +369,7 @@ impl Scheduler {
                 more,
                 reason,
                 parent: None,
+                node: None,
             }));
         }
         records

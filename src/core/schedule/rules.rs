@@ -28,6 +28,11 @@ pub(super) struct CatchupLimits {
 }
 
 impl Scheduler {
+    /// Whether this leader has left `due` undecided for long, although no other work was waiting.
+    pub(super) fn has_stood_still(&self, due: Second, now: Second) -> bool {
+        self.backlog.is_none() && self.live_since <= due && now - due > DELAY_MAX
+    }
+
     /// Determines which of the undecided due times are claimed.
     pub(super) fn wanted(
         &self,
@@ -79,6 +84,16 @@ pub(super) fn forgotten_ends(applied: Index) -> Index {
 /// Due times before those that are `claimed` always need a skip record.
 pub(super) fn skip_needs_record(claimed: &[Second]) -> bool {
     claimed.is_empty() || !is_injected(InjectedFault::SkipWithoutRecord)
+}
+
+/// Whether due times that were decided before a step back of the clock are not overdue after it.
+pub(super) fn clock_return_is_noticed() -> bool {
+    !is_injected(InjectedFault::CorrectedClockRepeats)
+}
+
+/// Whether a node that can work again catches up what it has missed.
+pub(super) fn nodes_catch_up() -> bool {
+    !is_injected(InjectedFault::ReturnCatchesNothingUp)
 }
 
 /// Whether only a run that is known to have a process can take longer than usual.

@@ -4,12 +4,15 @@
 //! `@every`: after the clock was set back a little, such a job goes on at once. Fixed times that
 //! were decided are not repeated, so the other jobs wait until the clock has passed them. A job
 //! that was created or changed by the wrong clock has decided nothing, so it does not wait.
+//!
+//! If the clock then goes forward again at once, what was decided before is not overdue.
 
 use bellwether_base::ident::JobId;
-use bellwether_base::time::{Now, Second};
+use bellwether_base::time::{Now, Second, Wall};
 
-use super::{Scheduler, Timeline, timeline};
-use crate::store::{Job, State};
+use super::{Scheduler, Timeline, rules, timeline};
+use crate::job::Feature;
+use crate::store::{ClockReturn, Job, Record, State};
 
 /// By how many seconds a job may be decided ahead of the clock without a reason. The clocks of two
 /// leaders may differ by almost as much.
@@ -67,10 +70,48 @@ impl Scheduler {
         (is_new || !found.continuing.is_empty() || is_pause_ahead && can_continue).then_some(found)
     }
 
+    /// The record that lets `job`, which has an undecided due time, continue from where it was
+    /// before the clock was set back. `None` if the clock passes that time in the ordinary way.
+    pub(super) fn clock_return(
+        &self,
+        state: &State,
+        job: &Job,
+        timeline: &Timeline<'_>,
+        now: Second,
+    ) -> Option<Record> {
+        let first = timeline.next_after(job.decided_until)?;
+        let now = state.owed_until(now);
+        let release = Wall::RELEASE.second();
+        let until = if timeline.schedule.is_once() && job.has_run_before_step(first) {
+            first
+        } else if first >= self.live_since {
+            return None;
+        } else if let Some(until) = job.decided_before_step(now) {
+            until
+        } else if job.decided_until < release && release <= now && !timeline.schedule.is_once() {
+            // The job has only known a wrong clock, so it did not exist in between.
+            self.live_since.min(now).plus(-1)
+        } else {
+            return None;
+        };
+        let is_wanted = until > job.decided_until && rules::clock_return_is_noticed();
+        if !is_wanted || !state.supports(Feature::OwedWork) {
+            return None;
+        }
+        let clock_era = state.clock_era();
+        Some(Record::ClockReturned(ClockReturn { job: job.id, clock_era, until }))
+    }
+
     /// Whether a job still waits because the clock was set back.
     pub fn waits_for_clock(&self, now: Now) -> bool {
         self.waits_until.is_some_and(|until| until > now.wall.second())
     }
+}
+
+/// The latest time in the records of `state`, if the clock shows an earlier one without a reason.
+pub fn clock_behind(state: &State, now: Wall) -> Option<Wall> {
+    let latest = state.latest_known_wall();
+    (latest.second() - now.second() > AHEAD_MAX).then_some(latest)
 }
 
 impl Timeline<'_> {

@@ -10,7 +10,7 @@ use crate::job::fields::value::Texts;
 pub use crate::job::node_files::NODE_TAG;
 use crate::job::spec::split_tag;
 use crate::job::{RunOn, Spec};
-use crate::store::{Fire, Impairment, Job, Member, MemberState, Overlap, State, TARGETS_MAX};
+use crate::store::{Impairment, Job, Member, MemberState, Overlap, Queue, State, TARGETS_MAX};
 
 /// The tags that a Dkron node has without any setting, and whether only servers have them.
 const DKRON_TAGS: [(&str, &str, bool); 5] = [
@@ -90,8 +90,11 @@ pub fn choose_other(
 ) -> Option<NodeId> {
     // After an edit of the job, a later fire may run on nodes that this fire did not use.
     let alone = state.job(job).filter(|job| job.facts.overlap != Overlap::Allow);
-    let started = alone.into_iter().flat_map(Job::open_fires).flat_map(Fire::started_runs);
-    let busy: BTreeSet<NodeId> = started.map(|run| run.node).collect();
+    let mut busy = BTreeSet::new();
+    for fire in alone.into_iter().flat_map(Job::open_fires) {
+        // A run that waits for its lock has its place already.
+        busy.extend(fire.started_runs().chain(fire.runs_in(Queue::Lock)).map(|run| run.node));
+    }
     let is_free = |node| is_free(node) && !busy.contains(&node);
     let may_run =
         state.members().filter(|member| may_run(state, member, spec) && is_free(member.id));
@@ -129,6 +132,20 @@ pub(super) fn without_node_since(state: &State, spec: &Spec) -> Option<Second> {
     since
 }
 
+/// Two of the nodes of a job, if it has as many. Without any, those that have left count.
+pub(super) fn first_nodes(state: &State, spec: &Spec) -> Vec<NodeId> {
+    let first = |counts: fn(&Member, &Spec) -> bool| -> Vec<NodeId> {
+        state.members().filter(|member| counts(member, spec)).map(|it| it.id).take(2).collect()
+    };
+    let registered = first(is_node_of);
+    if registered.is_empty() { first(is_meant) } else { registered }
+}
+
+/// The nodes that the job `spec` would have if they had not left the cluster.
+pub fn departed_nodes<'a>(state: &'a State, spec: &Spec) -> impl Iterator<Item = &'a Member> {
+    state.members().filter(|member| member.state == MemberState::Left && is_meant(member, spec))
+}
+
 fn may_run(state: &State, member: &Member, spec: &Spec) -> bool {
     is_node_of(member, spec) && !state.is_drained(member.id)
 }
@@ -145,12 +162,11 @@ fn is_meant(member: &Member, spec: &Spec) -> bool {
 }
 
 /// The nodes of a job with `run_on = parent`, whose parent has succeeded on `nodes`. The run of a
-/// drained one is missed, so it is among them unless no other one is.
+/// drained one is missed, so it is among them.
 pub fn nodes_after_parent(state: &State, spec: &Spec, nodes: &[NodeId]) -> Vec<NodeId> {
     let is_target = |node: &NodeId| state.member(*node).is_some_and(|it| is_node_of(it, spec));
     let nodes: BTreeSet<NodeId> = nodes.iter().map(|&node| state.successor(node)).collect();
-    let targets: Vec<NodeId> = nodes.into_iter().filter(is_target).take(TARGETS_MAX).collect();
-    if targets.iter().all(|&node| state.is_drained(node)) { Vec::new() } else { targets }
+    nodes.into_iter().filter(is_target).take(TARGETS_MAX).collect()
 }
 
 /// Whether `member` is a registered node that runs jobs and has all `tags`. For the nodes of a job,

@@ -32,6 +32,11 @@ impl State {
         }
     }
 
+    /// Whether `node` is recorded as failed or unable.
+    pub fn is_stuck(&self, node: NodeId) -> bool {
+        self.condition(node).is_some_and(|condition| condition.cause.stops_runs())
+    }
+
     /// Why `node`, which has failed or is unable, does no work.
     pub fn impairment_of_stuck(&self, node: NodeId) -> Impairment {
         let cause = self.condition(node).map(|condition| condition.cause);

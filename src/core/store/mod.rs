@@ -10,6 +10,7 @@
 //! saves and loads the state. The other files each hold one smaller part of the state.
 
 mod audit;
+mod clock;
 mod conditions;
 mod idempotency;
 mod interruptions;
@@ -32,6 +33,7 @@ pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
 };
+pub use jobs::SkipEntry;
 pub use jobs::controls::RERUN_TIMES_MAX;
 pub use jobs::cursor::JobCursor;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
@@ -52,16 +54,18 @@ pub use notifications::{
 pub use record::change::{ChainError, EndedRun, Restored, SkippedTimes, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, output_in};
 pub use record::condition::{Condition, Impairment};
-pub use record::inputs::Inputs;
+pub use record::hindrance::Hindrance;
+pub use record::inputs::{Inputs, Original, Repeat};
 pub use record::report::RunReport;
 pub use record::{
-    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,
-    MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, Rollback,
-    SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
+    Claim, ClockReturn, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord,
+    LockMiss, Member, MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry,
+    Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
 pub use replay::Replay;
-pub use runs::due_times::{DueTime, Role, SkipEntry};
-pub use runs::fires::{Execution, Fire, Killed, Queue, Run, RunState};
+pub use runs::admission::OWED_WAITING_MAX;
+pub use runs::due_times::{DueTime, Role};
+pub use runs::fires::{Execution, Fire, FireKind, Killed, Queue, Run, RunState};
 pub use runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX, LockUse};
 pub use runs::lost::LOST_MAX;
 pub use snapshot::Piece;
@@ -100,7 +104,12 @@ pub struct State {
     applied: Index,
     epoch: Epoch,
     newest_wall: Wall,
+    /// The latest time before a correction of the clock that may itself be wrong.
+    former_wall: Wall,
     clock_era: u32,
+    /// The first record after which all servers of this cluster had `Feature::OwedWork`; 0 before
+    /// it.
+    owed_since: Index,
     servers: Servers,
     members: BTreeMap<NodeId, Member>,
     former: FormerNames,
@@ -205,6 +214,9 @@ impl State {
         assert_eq!(index, self.applying(), "invariant: applied records have consecutive indexes");
         self.grant_locks(wall);
         self.applied = index;
+        if self.owed_since == Index(0) && self.supports(Feature::OwedWork) {
+            self.owed_since = index;
+        }
         self.keep_audit(change, index, wall);
         self.locks.assert_counts(self.open.len());
         assert!(self.lost.len() <= LOST_MAX, "invariant: few lost runs are remembered");
@@ -219,6 +231,9 @@ impl State {
                 return None;
             }
             Record::Config(servers) => {
+                if servers.cluster != self.servers.cluster {
+                    self.owed_since = Index(0);
+                }
                 self.servers = servers;
                 StateChange::Members
             }
@@ -238,6 +253,7 @@ impl State {
                 self.set_back(&set_back);
                 StateChange::ClockCorrected
             }
+            Record::ClockReturned(returned) => self.return_clock(returned),
             Record::Checkpoint { .. } => {
                 self.checkpoint = Some(index);
                 StateChange::Checkpoint
@@ -358,6 +374,13 @@ impl State {
         self.clock_era
     }
 
+    /// Whether the leader may catch up what the record at `index` has claimed or skipped. An
+    /// upgrade must not start what was missed under the former rules, and the records that a
+    /// recovery has lost may have started it already.
+    pub fn may_catch_up(&self, index: Index) -> bool {
+        self.supports(Feature::OwedWork) && index > self.owed_since
+    }
+
     /// The servers of the cluster.
     pub fn servers(&self) -> &Servers {
         &self.servers
@@ -460,36 +483,6 @@ impl State {
     /// record. `None` when the key is unknown or its response is at least an hour old at `now`.
     pub fn stored_response(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
         self.responses.get(text, now)
-    }
-
-    fn correct_clock(&mut self, to: Second) {
-        self.clock_era = self.clock_era.wrapping_add(1);
-        // The correction proves that all later wall times were wrong. `newest_wall` must be lowered
-        // too, or the next start would take the corrected clock for a wrong one.
-        self.newest_wall = to.wall();
-        self.void_walks();
-        if let Some(paused) = &mut self.paused {
-            paused.since = paused.since.min(to);
-        }
-        for job in self.jobs.values_mut() {
-            job.decided_until = job.decided_until.min(to);
-        }
-    }
-
-    /// Lets the jobs of `set_back` continue at once. The new clock era tells their next due times
-    /// from those that the wrong clock has shown.
-    fn set_back(&mut self, SetBack { to, jobs }: &SetBack) {
-        self.clock_era = self.clock_era.wrapping_add(1);
-        if let Some(paused) = &mut self.paused {
-            paused.since = paused.since.min(*to);
-        }
-        for id in jobs {
-            self.save_before(*id);
-            if let Some(job) = self.jobs.get_mut(id) {
-                job.decided_until = job.decided_until.min(*to);
-                job.anchor = job.anchor.min(*to);
-            }
-        }
     }
 
     /// Checks the invariants that hold after every record. Used by tests and simulations.

@@ -52,15 +52,7 @@ impl State {
         match operation {
             Operation::Kill(run) => self.kill(run, index, wall),
             Operation::KillLeftovers(..) => StateChange::Noted,
-            Operation::Remove(node) => {
-                if let Some(member) = self.members.remove(&node) {
-                    self.keep_name(node, member.name, index);
-                }
-                self.undrain(node);
-                self.conditions.remove(&node);
-                self.lose_runs(node, Reason::NodeRemoved, index, wall);
-                StateChange::Members
-            }
+            Operation::Remove(node) => self.remove_node(node, index, wall),
             Operation::Drain(node, true) if self.members.contains_key(&node) => {
                 if self.drained.insert(node) && self.supports(Feature::Outcomes) {
                     self.drain_times.insert(node, wall.second());
@@ -81,6 +73,25 @@ impl State {
             Operation::Unsilence(job) => self.unsilence(job, wall),
             Operation::ClearVersions(jobs) => self.clear_versions(&jobs),
         }
+    }
+
+    fn remove_node(&mut self, node: NodeId, index: Index, wall: Wall) -> StateChange {
+        let settles = self.members.contains_key(&node) && self.supports(Feature::OwedWork);
+        if settles {
+            // While the node is a member, the ends of its runs start no children.
+            self.lose_runs(node, Reason::NodeRemoved, index, wall);
+        }
+        if let Some(member) = self.members.remove(&node) {
+            self.keep_name(node, member.name, index);
+        }
+        self.undrain(node);
+        self.conditions.remove(&node);
+        if settles {
+            self.follow_removal(node, index, wall);
+        } else {
+            self.lose_runs(node, Reason::NodeRemoved, index, wall);
+        }
+        StateChange::Members
     }
 
     fn undrain(&mut self, node: NodeId) {

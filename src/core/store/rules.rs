@@ -26,7 +26,9 @@ impl State {
         let is_partial = (1..claim.targets.len()).contains(&drained)
             && (claim.trigger == FireTrigger::Rerun || job.runs_on_parent())
             && self.supports(Feature::Outcomes);
-        let is_drained = drained > 0 && !is_partial;
+        let is_bound_child =
+            || claim.parent.is_some() && self.supports(Feature::OwedWork) && job.runs_on_parent();
+        let is_drained = drained > 0 && !is_partial && !is_bound_child();
         is_current && is_due && is_owed && !is_paused && !is_drained
     }
 
@@ -44,7 +46,7 @@ impl State {
     /// its turn has come before that record, it may have started.
     pub(super) fn end_applies(&self, Finished { run, ending, .. }: &Finished) -> bool {
         match ending.reason {
-            Some(Reason::Overlap) => self.queue_of(*run) == Some(Queue::Job),
+            Some(Reason::Overlap | Reason::Hindered(_)) => self.queue_of(*run) == Some(Queue::Job),
             Some(Reason::Lock(_)) => self.queue_of(*run) == Some(Queue::Lock),
             _ => true,
         }
@@ -92,6 +94,21 @@ pub(super) fn retries_are_remembered() -> bool {
 /// Whether a skipped due time no longer counts as skipped after its rerun.
 pub(super) fn rerun_settles_skip() -> bool {
     !is_injected(InjectedFault::RerunLeavesMiss)
+}
+
+/// Whether a run that `concurrency` refuses without a waiver is missed.
+pub(super) fn hindered_run_is_missed() -> bool {
+    !is_injected(InjectedFault::OverlapHidesMiss)
+}
+
+/// Whether caught-up due times, and the children of these and of reruns, wait for their turn.
+pub(super) fn owed_work_waits() -> bool {
+    !is_injected(InjectedFault::OwedWorkIsSkipped)
+}
+
+/// Whether a rerun belongs to the original that its claim names.
+pub(super) fn original_is_read() -> bool {
+    !is_injected(InjectedFault::RerunIsGuessed)
 }
 
 /// Whether a snapshot contains the open fires with their runs.

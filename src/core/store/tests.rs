@@ -12,6 +12,7 @@ mod offsets;
 mod operations;
 mod outcomes;
 mod overlap;
+mod owed;
 mod past;
 mod purity;
 mod random_histories;

@@ -36,6 +36,7 @@ impl Record {
             Self::Keyed(keyed) => keyed.record.affected(),
             Self::Claim(claim) => Affected::DueTimes(claim.job),
             Self::Skip(skip) => Affected::DueTimes(skip.job),
+            Self::ClockReturned(returned) => Affected::DueTimes(returned.job),
             Self::JobPut(put) => Affected::JobNamed(&put.name),
             Self::Rollback(rollback) => Affected::JobNamed(&rollback.put.name),
             Self::JobDelete { job, .. } => Affected::Job(*job),
@@ -77,7 +78,9 @@ impl Record {
     /// How many runs this record claims because they are due, and not because a user has asked.
     pub fn due_runs(&self) -> usize {
         match self {
-            Self::Claim(claim) if !claim.trigger.is_requested() => claim.targets.len(),
+            Self::Claim(claim) if !claim.trigger.is_requested() || claim.is_node_catchup() => {
+                claim.targets.len()
+            }
             _ => 0,
         }
     }

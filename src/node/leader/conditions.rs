@@ -145,7 +145,7 @@ impl Leader {
         // A voter that has left still counts for the majority, and a run may hold a lock.
         let is_expected = member.state == MemberState::Registered
             || view.state().servers().voters.contains(&node)
-            || self.dispatch.has_open_runs(view.state(), node);
+            || self.dispatch.may_have_process(view.state(), node);
         let now = view.now.wall;
         let (cause, since) = if !is_expected {
             return None;
@@ -206,12 +206,14 @@ impl Leader {
     }
 }
 
-/// Whether a record can be written, and another node or a recipient would learn from it.
+/// Whether a record can be written, and another node or a recipient would learn from it. The state
+/// needs it to tell a run that is stuck from one that is at work.
 fn may_record(view: View<'_>) -> bool {
     let state = view.state();
     let has_reader = state.members().len() > 1
         || !view.local.settings.notifications.rules.is_empty()
-        || state.conditions().next().is_some();
+        || state.conditions().next().is_some()
+        || state.open_runs().len() > 0 && state.supports(Feature::OwedWork);
     has_reader
         && state.supports(Feature::Conditions)
         && view.clock.is_trusted()

@@ -6,7 +6,7 @@
 use bellwether_api as api;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::Spec;
-use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_core::schedule::{NodeReach, why_no_node};
 use bellwether_core::store::{EndedRun, FinalState, SkipReason, SkippedTimes, State};
 
@@ -56,19 +56,22 @@ fn skip_line(
 ) -> Option<LogRecord> {
     let job = state.job(skip.job)?;
     let mut reason = api::why_skipped(skip.reason).into_owned();
-    if matches!(skip.reason, SkipReason::NoNode | SkipReason::Unreachable) {
+    if matches!(skip.reason, SkipReason::NoNode | SkipReason::Drained | SkipReason::Unreachable) {
         let spec = Spec::from_bytes(&job.spec).unwrap_or_default();
         reason = format!("{reason}: {}", why_no_node(state, &spec, is_reachable));
     }
     // The line describes the entry of the history that it names.
     let (.., whole) = job.skips().next_back()?;
-    let fields = vec![
+    let mut fields = vec![
         ("job", job.name.to_string()),
         ("run", format!("{entry}-skip")),
         ("count", format!("{}{}", whole.count, if whole.more { "+" } else { "" })),
         ("due", format_utc(whole.until.wall())),
         ("reason", reason.trim_end_matches(": ").to_owned()),
     ];
+    if let Some(node) = skip_node_name(state, *entry, skip) {
+        fields.push(("node", node.into_owned()));
+    }
     let (level, message) = match skip.reason {
         SkipReason::Overlap => (Level::Info, "run skipped"),
         _ => (Level::Warn, "run missed"),
@@ -250,6 +253,7 @@ mod tests {
                 more: true,
                 reason,
                 parent: None,
+                node: None,
             })
         };
         let due = |from: i64| format_utc(after.plus(from + 3).wall());

@@ -23,11 +23,12 @@ use bellwether_api::{ApiView, LeaderView};
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::metrics::LeaderMetrics;
-use bellwether_core::run::dispatch::{Dispatch, DispatchTask};
+use bellwether_core::run::dispatch::{Dispatch, DispatchTask, SESSIONS_WITHIN};
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::run::leased;
 use bellwether_core::run::session::{SessionBody, SessionMessage, Sessions};
 use bellwether_core::run::table::WorkerTask;
+use bellwether_core::schedule::{CatchupView, NodeCatchups, PastTimes};
 use bellwether_core::store::{InterruptionCause, StateChange};
 
 use crate::effect::{DiskSpace, Level, PeerMessage};
@@ -62,6 +63,7 @@ pub(crate) struct Leader {
     /// The sessions with the nodes that run jobs.
     sessions: Sessions,
     conditions: ConditionWatch,
+    catchups: NodeCatchups,
     /// Since when a full disk keeps this leader from starting runs.
     full_since: Option<Wall>,
     /// The nodes to which this leader has not announced itself yet, and the time of the next
@@ -103,6 +105,7 @@ impl Leader {
             dispatch: Dispatch::new(epoch, cx.replica.state(), cx.scheduler, now),
             sessions: Sessions::new(epoch, now.mono),
             conditions: ConditionWatch::new(cx.view()),
+            catchups: NodeCatchups::new(cx.replica.state(), SESSIONS_WITHIN, now),
             full_since: None,
             unaware: others.map(|member| member.id).collect(),
             announce_at: now.mono,
@@ -174,6 +177,7 @@ impl Leader {
         self.maintain_sessions(cx);
         self.respond_late(cx);
         self.claim_due_times(cx);
+        self.catch_up(cx);
         self.end_expired(cx);
     }
 
@@ -195,6 +199,7 @@ impl Leader {
             self.sessions.poll_timeout(),
             self.conditions_timeout(view),
             self.dispatch.poll_timeout(),
+            self.catchup_timeout(view),
             // Only a leader may correct the clock.
             view.clock.poll_timeout(),
             self.changes.poll_timeout(),
@@ -245,6 +250,32 @@ impl Leader {
         self.hand_over_for_zones(cx);
     }
 
+    /// Reruns what the nodes that can work again have missed.
+    fn catch_up(&mut self, cx: &mut Context<'_>) {
+        if self.catchup_timeout(cx.view()).is_none_or(|at| at > cx.now.mono) {
+            return;
+        }
+        let room = self.room(cx.view()).unwrap_or(0);
+        let view = CatchupView {
+            past: PastTimes { state: cx.replica.state(), zones: &*cx.local.zones },
+            unapplied: cx.replica.unapplied(),
+            scheduler: cx.scheduler,
+            can_start: &|node| self.dispatch.can_start(node),
+            has_started: &|run| self.dispatch.has_started(run),
+            node_changes: self.dispatch.node_changes(),
+            now: cx.now,
+        };
+        for record in self.catchups.poll(&view, room) {
+            cx.append(record, BY_SCHEDULER);
+        }
+    }
+
+    fn catchup_timeout(&self, view: View<'_>) -> Option<Mono> {
+        let at = self.catchups.poll_timeout(self.dispatch.node_changes(), view.now.mono)?;
+        let has_room = self.room(view).is_some_and(|room| room > 0);
+        (has_room && view.may_claim() && !view.scheduler.is_behind()).then_some(at)
+    }
+
     /// How many runs may be claimed now, because their nodes can soon start them. `None` if all due
     /// times must be decided, because a restore waits for that.
     fn room(&self, view: View<'_>) -> Option<usize> {
@@ -261,6 +292,7 @@ impl Leader {
         self.watch_applied(cx, &change);
         self.metrics.applied(cx.replica.state(), cx.scheduler, &change);
         self.log_failures(cx);
+        self.catchups.applied(cx.replica.state(), &change);
         if let StateChange::Completed(_, run, name) = &change {
             let fields =
                 vec![("job", name.to_string()), ("run", execution_id(cx.replica.state(), *run))];

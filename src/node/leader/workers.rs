@@ -99,7 +99,7 @@ impl Leader {
         let was_responsive = self.sessions.is_responsive(from, now.mono);
         let message = self.sessions.receive(from, message, now.mono);
         if !was_responsive && self.sessions.is_responsive(from, now.mono) {
-            self.dispatch.responded(from);
+            self.dispatch.responded(from, now);
             cx.scheduler.node_came(now);
         }
         match message {

@@ -42,7 +42,7 @@ impl Node {
             ClockReading::Correct(to) => {
                 self.effects.log(
                     Level::Warn,
-                    "clock corrected",
+                    "the clock is far behind the journal, or before 2026; jobs follow it",
                     vec![("to", format_utc(to.wall()))],
                 );
                 self.replica.append(Record::ClockCorrected { to }, BY_NODE, self.now.wall);

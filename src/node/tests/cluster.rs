@@ -21,6 +21,7 @@ mod plan;
 mod readiness;
 mod recoveries;
 mod restores;
+mod returns;
 mod scenarios;
 mod tell;
 mod views;

@@ -27,7 +27,7 @@ use bellwether_core::store::{
 use self::starts::Starts;
 use super::launcher::Launchers;
 use super::slots::Slots;
-use super::turns::Turns;
+use super::turns::{Turn, Turns};
 
 pub(super) struct Oracle {
     pub(super) state: State,
@@ -49,12 +49,22 @@ pub(super) struct Oracle {
     /// The targets of each fire, with its job, while it may still succeed.
     fires: BTreeMap<Index, (JobId, Vec<NodeId>)>,
     /// The targets of all claims for each due time.
-    due_targets: BTreeMap<(JobId, Second), BTreeSet<NodeId>>,
+    due_targets: BTreeMap<(JobId, Second, Option<Wall>), BTreeSet<NodeId>>,
     /// The fires for each due time, and those before each rerun that leaves out a target.
-    due_fires: BTreeMap<(JobId, Second), Vec<Index>>,
+    due_fires: BTreeMap<(JobId, Second, Option<Wall>), Vec<Index>>,
     fires_before: BTreeMap<Index, Vec<Index>>,
+    /// The earlier fires in the second of each rerun.
+    repeated: BTreeMap<Index, Vec<Index>>,
     /// Fires that must follow because another job has succeeded, and since when.
     chained: BTreeMap<(JobId, Index), Wall>,
+    /// How these fires will wait, unless they are missed, and how each claimed fire does.
+    pending_turns: BTreeMap<(JobId, Index), Option<Turn>>,
+    turn_of: BTreeMap<Index, Turn>,
+    has_removed_node: bool,
+    /// The children that were missed because their parent was partly waived, with its due time.
+    passed_over: BTreeSet<(JobId, Wall)>,
+    /// The latest time until which any job was decided when the clock was set back.
+    decided_before_step: Second,
     schedules: BTreeMap<String, Schedule>,
     /// Runs that a user wants to end.
     killed: BTreeSet<RunId>,
@@ -80,7 +90,13 @@ impl Oracle {
             due_targets: BTreeMap::new(),
             due_fires: BTreeMap::new(),
             fires_before: BTreeMap::new(),
+            repeated: BTreeMap::new(),
             chained: BTreeMap::new(),
+            pending_turns: BTreeMap::new(),
+            turn_of: BTreeMap::new(),
+            has_removed_node: false,
+            passed_over: BTreeSet::new(),
+            decided_before_step: Second(0),
             schedules: BTreeMap::new(),
             killed: BTreeSet::new(),
             turns: Turns::default(),
@@ -109,6 +125,7 @@ impl Oracle {
         let before = match &record {
             Record::Claim(claim) => self.state.job(claim.job).cloned(),
             Record::Skip(skip) => self.state.job(skip.job).cloned(),
+            Record::ClockReturned(returned) => self.state.job(returned.job).cloned(),
             Record::JobPut(put) => self.state.job_named(&put.name).cloned(),
             _ => None,
         };
@@ -137,6 +154,7 @@ impl Oracle {
             Record::Finished(finished) => self.is_ephemeral(finished.run),
             _ => false,
         };
+        self.note_step_back(&record);
         let change = self.state.apply(entry);
         if let StateChange::Completed(job, ..) = change {
             marks_before.retain(|(id, _)| *id != job);
@@ -189,9 +207,7 @@ impl Oracle {
                 self.note_due_time(claim, (index, wall));
                 self.claim(claim, &job, wall);
                 self.check_origin(claim, (index, wall));
-                if !self.await_offsets(claim, (index, wall)) {
-                    self.admit(claim, (index, wall));
-                }
+                self.begin_fire(claim, (index, wall));
             }
             (Record::Release(run), _) => self.release(*run, wall),
             (Record::Retry(retry), _) => self.retry(*retry, wall),
@@ -220,6 +236,7 @@ impl Oracle {
                     }
                 }
             }
+            (Record::ClockReturned(returned), Some(job)) => self.returned(*returned, &job, wall),
             (Record::ClockCorrected { .. }, _) => self.counts.corrections += 1,
             (Record::ClockSetBack(set_back), _) => self.set_back(set_back),
             (Record::HistoryCleared(job), _) => self.cleared(*job),
@@ -240,14 +257,25 @@ impl Oracle {
             let job = self.state.job(*id);
             job.is_some_and(|job| !job.facts.disabled && !job.timing.parent.is_empty())
         });
-        let owed = self.chained.keys().copied();
-        let told = self.state.chained();
-        assert!(owed.eq(told), "each success of a job gives each that runs after it a fire");
+        self.accept_partial_successes(wall);
+        let owed = Vec::from_iter(self.chained.keys().copied());
+        let told = Vec::from_iter(self.state.chained());
+        let what = "each success of a job gives each that runs after it a fire";
+        assert_eq!(owed, told, "{what}: {index}, {record:?}");
         let owed = self.owed.keys();
         let told = self.state.owed_retries().map(|(run, _)| run);
         assert!(owed.copied().eq(told), "a failed run is retried if its job allows that");
         self.effects.entry(actor).or_default().push(index);
         change
+    }
+
+    /// Applies a record without any check.
+    pub(super) fn take_unchecked(&mut self, entry: Entry) {
+        let index = entry.index;
+        let actor = entry.actor.clone();
+        if !matches!(self.state.apply(entry), StateChange::Void(_)) {
+            self.effects.entry(actor).or_default().push(index);
+        }
     }
 
     /// The open runs that end, or must end, because of `record`.
@@ -287,6 +315,7 @@ impl Oracle {
             }
             Operation::Remove(node) => {
                 assert_eq!(self.state.member(*node), None);
+                self.has_removed_node = true;
                 for &(run, job) in meant {
                     let is_queued = self.was_queued(run);
                     let end = if is_queued { FinalState::Missed } else { FinalState::Lost };

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_core::job::{Concurrency, Spec};
-use bellwether_core::store::{Claim, FireTrigger};
+use bellwether_core::store::Claim;
 
 /// The unfinished targets of a job's fires, in order of claim.
 type Targets = Vec<Target>;
@@ -16,7 +16,31 @@ struct Target {
     /// The newest attempt.
     run: RunId,
     is_queued: bool,
-    is_rerun: bool,
+    turn: Turn,
+}
+
+/// How a fire waits for others.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Turn {
+    Ordinary,
+    /// A due time that is caught up, or the child of one.
+    CaughtUp,
+    /// A rerun, or the child of one.
+    Rerun,
+    /// A rerun for a node that has returned.
+    OfNode,
+}
+
+impl Target {
+    fn is_rerun(&self) -> bool {
+        matches!(self.turn, Turn::Rerun | Turn::OfNode)
+    }
+
+    /// Whether this is a rerun that must wait for the rerun `other`.
+    fn follows(&self, other: &Self, spec: &Spec) -> bool {
+        let meets = self.turn == Turn::Rerun || overlap(spec, self.run, other.run);
+        self.is_rerun() && other.is_rerun() && other.run.group < self.run.group && meets
+    }
 }
 
 /// What a new fire does to runs of its job.
@@ -41,12 +65,12 @@ pub(super) struct Turns {
 impl Turns {
     /// Adds the fire `group`. `owes` says whether a failed run needs a retry, and `waits` whether a
     /// run waits for its lock. No run can wait for the `namesakes`, the open runs of deleted jobs
-    /// with the same name.
+    /// with the same name. With `is_folded`, a fire that they refuse as a whole replaces nothing.
     pub(super) fn claim(
         &mut self,
         (claim, group, wall): (&Claim, Index, Wall),
-        spec: &Spec,
-        namesakes: &[RunId],
+        (spec, turn): (&Spec, Turn),
+        (namesakes, is_folded): (&[RunId], bool),
         owes: &dyn Fn(RunId) -> bool,
         waits: &dyn Fn(RunId) -> bool,
     ) -> Admission {
@@ -54,12 +78,12 @@ impl Turns {
         let nodes = &claim.targets;
         let mut new = Vec::new();
         let mut admission = Admission::default();
-        let is_rerun = claim.trigger == FireTrigger::Rerun;
+        let is_rerun = matches!(turn, Turn::Rerun | Turn::OfNode);
         let is_held = |&node: &NodeId| {
             let run = RunId { group, node, attempt: 1 };
             namesakes.iter().any(|&other| overlap(spec, run, other))
         };
-        if nodes.iter().all(is_held) && !is_rerun && claim.trigger != FireTrigger::Manual {
+        if nodes.iter().all(is_held) && is_folded {
             return Admission { skipped: nodes.len(), ..admission };
         }
         let is_placed = has_place(targets, spec, group);
@@ -67,7 +91,7 @@ impl Turns {
             let meets =
                 |&node: &NodeId| overlap(spec, RunId { group, node, attempt: 1 }, other.run);
             let replaces = spec.concurrency == Concurrency::Replace && !is_rerun;
-            if !replaces || other.is_rerun || !nodes.iter().any(meets) {
+            if !replaces || other.is_rerun() || !nodes.iter().any(meets) {
                 continue;
             }
             let list = match () {
@@ -85,26 +109,25 @@ impl Turns {
         self.started.extend(start_next(targets, spec, wall));
         let is_placed = has_place(targets, spec, group);
         let is_rival = |other: &Target| other.run.group != group && !is_placed;
-        let first_rerun = targets.iter().find(|other| other.is_rerun).map(|other| other.run.group);
         for &node in nodes.iter().filter(|node| !is_held(node)) {
             let run = RunId { group, node, attempt: 1 };
             let others = targets.iter().filter(|it| is_rival(it) && overlap(spec, run, it.run));
-            let others =
-                others.filter(|other| !other.is_rerun || Some(other.run.group) == first_rerun);
-            let queued = others.clone().filter(|other| other.is_queued && !other.is_rerun);
+            let others = others.filter(|other| !other.is_rerun() || !other.is_queued);
+            let queued = others.clone().filter(|it| it.is_queued && it.turn == Turn::Ordinary);
             let mut queued: Vec<Index> = queued.map(|other| other.run.group).collect();
             queued.dedup();
+            let own = Target { run, is_queued: false, turn };
             let is_free = others.count() == 0;
             let is_queued = match spec.concurrency {
-                _ if is_rerun && first_rerun.is_some() => true,
+                _ if targets.iter().any(|other| own.follows(other, spec)) => true,
                 Concurrency::Allow => false,
                 _ if is_free => false,
-                _ if is_rerun => true,
+                _ if turn != Turn::Ordinary => true,
                 Concurrency::Queue if queued.len() as u64 >= spec.queue_max => continue,
                 Concurrency::Queue | Concurrency::Replace => true,
                 Concurrency::Forbid => continue,
             };
-            new.push(Target { run, is_queued, is_rerun });
+            new.push(Target { is_queued, ..own });
         }
         admission.skipped = nodes.len() - new.len();
         targets.extend(new);
@@ -133,7 +156,9 @@ impl Turns {
         });
         let is_skipped = |target: &mut Target| match spec.map(|spec| spec.concurrency) {
             None => target.is_queued || waits(target.run),
-            Some(policy) => policy == Concurrency::Forbid && target.is_queued && !target.is_rerun,
+            Some(policy) => {
+                policy == Concurrency::Forbid && target.is_queued && target.turn == Turn::Ordinary
+            }
         };
         let skipped = targets.extract_if(.., is_skipped).map(|one| one.run).collect();
         if let Some(spec) = spec {
@@ -174,7 +199,7 @@ impl Turns {
     /// How many runs of a job `concurrency` would skip if it forbade overlaps.
     pub(super) fn skippable(&self, job: JobId) -> usize {
         let targets = self.jobs.get(&job).into_iter().flatten();
-        targets.filter(|target| target.is_queued && !target.is_rerun).count()
+        targets.filter(|target| target.is_queued && target.turn == Turn::Ordinary).count()
     }
 
     /// When a run that was queued could start.
@@ -199,8 +224,7 @@ fn start_next(targets: &mut [Target], spec: &Spec, wall: Wall) -> Vec<(RunId, Wa
     let mut started = Vec::new();
     loop {
         let holds = |own: &Target, other: &Target| {
-            let is_earlier = own.is_rerun && other.is_rerun && other.run.group < own.run.group;
-            is_earlier
+            own.follows(other, spec)
                 || own.run.group != other.run.group
                     && !other.is_queued
                     && overlap(spec, own.run, other.run)

@@ -13,6 +13,9 @@ pub(super) const FAILS_PERCENT: &str = "FAILS_PERCENT";
 pub(super) const LASTS_MIN_MS: &str = "LASTS_MIN_MS";
 pub(super) const LASTS_MAX_MS: &str = "LASTS_MAX_MS";
 pub(super) const EDITION: &str = "EDITION";
+/// An optional variable: how many of 100 processes that do not fail exit with [`IDLE_CODE`].
+pub(super) const IDLE_PERCENT: &str = "IDLE_PERCENT";
+pub(super) const IDLE_CODE: i32 = 75;
 
 #[derive(Clone, Debug)]
 pub(super) struct Witness {
@@ -34,6 +37,8 @@ pub(super) struct Witness {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ProcessEnd {
     Succeeded,
+    /// It has found nothing to do.
+    Idle,
     Failed,
     TimedOut,
     Killed,
@@ -51,6 +56,8 @@ impl Witness {
             ProcessEnd::TimedOut
         } else if fails {
             ProcessEnd::Failed
+        } else if number(IDLE_PERCENT).is_some_and(|percent| rng.chance(percent, 100)) {
+            ProcessEnd::Idle
         } else {
             ProcessEnd::Succeeded
         };
@@ -84,6 +91,7 @@ impl ProcessEnd {
     pub(super) fn status(self) -> ExitStatus {
         match self {
             Self::Succeeded => ExitStatus::Code(0),
+            Self::Idle => ExitStatus::Code(IDLE_CODE),
             Self::Failed => ExitStatus::Code(1),
             Self::TimedOut | Self::Killed => ExitStatus::Signal(15),
         }
@@ -91,7 +99,7 @@ impl ProcessEnd {
 
     pub(super) fn cause(self) -> EndCause {
         match self {
-            Self::Succeeded | Self::Failed => EndCause::Own,
+            Self::Succeeded | Self::Idle | Self::Failed => EndCause::Own,
             Self::TimedOut => EndCause::TimedOut,
             Self::Killed => EndCause::Killed,
         }

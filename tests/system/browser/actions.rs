@@ -75,6 +75,9 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
     tab.sees("bellwether run dump --force");
     tab.sees("Exit code");
     assert_eq!(runs(agent, "dump"), 3);
+    let misses = || agent.get("/v1/jobs/upload").json()["missed_count"].clone();
+    wait_until(DEADLINE, "the pause passes the child over", || (misses() == 1).then_some(()));
+    assert_eq!(runs(agent, "upload"), 3);
     tab.click("#trouble", "Unpause");
     tab.confirm("Unpause");
     tab.wait(&format!("!{TROUBLE}"));
@@ -86,7 +89,7 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
     tab.click(".heading", "Run");
     tab.sees("It may have been done.");
     tab.confirm("Run");
-    assert_eq!(runs(agent, "upload"), 3);
+    assert_eq!(runs(agent, "upload"), 4);
 }
 
 const LOSES_A_RESPONSE: &str = "const send = window.fetch;

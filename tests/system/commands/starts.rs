@@ -235,9 +235,9 @@ fn each_node_starts_at_the_offset_that_is_shown_and_a_disabling_stops_the_rest()
         (runs.as_array()?.len() == 3).then_some(())
     });
     check(agent, &["why", "rollout"], 0, &["spread starts it at"], &[]);
-    check(agent, &["job", "disable", "rollout"], 0, &[], &[]);
+    check(agent, &["job", "disable", "rollout"], 0, &[], &["cancels 3 runs", "rollout on n1"]);
     for run in ended(agent, "rollout", 3) {
-        assert_eq!(text(&run, "state"), "skipped");
+        assert_eq!(text(&run, "state"), "missed");
         assert!(text(&run, "reason").starts_with("the job was disabled"), "{run}");
     }
 }

@@ -5,23 +5,25 @@ use std::time::Duration;
 
 use bellwether_base::english::counted;
 use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::civil::format_utc;
 use bellwether_core::cron::duration;
-use bellwether_core::job::{Catchup, Spec, Status};
-use bellwether_core::run::blocked::advice;
+use bellwether_core::job::{Catchup, Feature, Spec, Status};
+use bellwether_core::run::blocked::{advice, advice_if_lost};
 use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{
-    DueTime, Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, Reason, Role,
-    RunState, Skip, SkipReason,
+    DueTime, Ending, Execution, FinalState, FireTrigger, Hindrance, InterruptionCause, Job, Reason,
+    Role, RunState, Skip, SkipReason, State,
 };
 
 use super::reply::with_cause;
 use super::{Explained, WhyQuestion};
 use crate::jobs::state;
+use crate::jobs::stored::stored_spec;
 use crate::runs::contact::unknown_since;
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
 use crate::runs::reason::{self, Cause};
 use crate::runs::render::HistoryEntry;
-use crate::runs::skipped::{last_due_time, schedule};
 use crate::types::ExecutionState;
 
 /// How the last due time of a parent job ended before the question, as a clause.
@@ -30,9 +32,11 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
         |run: &Execution| run.run.outcome().filter(|it| it.finished.second() < question.until);
     let due = parent.due_times().find(|due| newest_runs(due).any(|run| end(run).is_some()))?;
     let ended = newest_runs(&due).filter_map(|run| Some((end(run)?, run)));
-    let (ending, last) = ended.max_by_key(|(it, run)| (!it.is_idle(), it.finished, run.id()))?;
+    let (ending, last) = ended.max_by_key(|(it, run)| {
+        (it.end == FinalState::Succeeded, !it.is_idle(), it.finished, run.id())
+    })?;
     let state = end_text(&ending);
-    let at = question.show(ending.finished.second());
+    let at = question.show(if ending.was_tried() { ending.finished.second() } else { due.at });
     let node = |run: &Execution| node_name(question.view.state, run.id());
     // A success on one node is none of the parent, which must succeed on all of its nodes.
     let unsuccessful = newest_runs(&due).find(|run| end(run).is_none_or(|it| !it.is_done()));
@@ -48,6 +52,50 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
     })
 }
 
+impl WhyQuestion<'_> {
+    /// Names the due time of the parent job that has not started this job yet, and what would.
+    pub(super) fn add_awaited_parent(&self, explained: &mut Explained, is_latest: bool) {
+        let state = self.view.state;
+        let Some(parent) = self.view.job_named(&self.job.timing.parent) else { return };
+        let is_asked = is_latest || explained.slug == "parent";
+        if !is_asked || self.job.facts.disabled || !state.supports(Feature::OwedWork) {
+            return;
+        }
+        let is_meant = |due: &DueTime<'_>| {
+            (is_latest || due.at < self.until) && due.finished() >= Some(self.job.created)
+        };
+        let Some(due) = state.awaited_due_time(parent).filter(is_meant) else { return };
+        let Some((run, ending)) = due.worst() else { return };
+        let parent_due = parent.parent_due_of(&due).unwrap_or(due.scheduled_for());
+        if state.passed_over(self.job, parent_due).is_some_and(|own| own.reruns() > 0) {
+            return;
+        }
+        let node = node_name(state, run.id());
+        let name = &parent.name;
+        explained.text = format!(
+            "It has not run for the due time {} of {name}, which {} on {node}. {}",
+            self.show(due.at),
+            end_text(&ending),
+            explained.text
+        );
+        explained.advice = format!("To start it: {}", rerun_command(state, parent, &due));
+        if parent.facts.per_node && self.view.has_failed(run.run.node) {
+            explained.advice += &format!(". {}", advice_if_lost(state, run.run.node, None));
+        }
+    }
+}
+
+fn rerun_command(state: &State, job: &Job, due: &DueTime<'_>) -> String {
+    match due.worst() {
+        Some((run, _)) if due.trigger() == FireTrigger::Manual => {
+            format!("bellwether rerun {}", execution_id(state, run.id()))
+        }
+        Some(_) | None => {
+            format!("bellwether rerun {} --at {}", job.name, format_utc(due.at.wall()))
+        }
+    }
+}
+
 fn cause_text(due: &DueTime<'_>) -> &'static str {
     if due.trigger() == FireTrigger::Manual { "requested" } else { "due" }
 }
@@ -59,7 +107,7 @@ impl<'a> WhyQuestion<'a> {
         let first = all.peek().cloned();
         let is_settled = |due: &DueTime<'_>| !due.is_open() && due.is_done();
         let due = all.find(|due| !is_settled(due)).or(first)?;
-        Some(DueTime { at: last_due_time(self.view, self.job, &due), ..due })
+        Some(DueTime { at: self.view.past().last_due_time(self.job, &due), ..due })
     }
 
     /// Explains a due time that the question did not name, so the text must.
@@ -85,7 +133,7 @@ impl<'a> WhyQuestion<'a> {
         let failure = self.job.last_result().filter(|last| last.verdict() != Some(Status::Success));
         let miss = || self.job.due_times().find(|due| !outcomes::unaccounted(due).is_empty());
         let due = failure.or_else(miss)?;
-        let due = DueTime { at: last_due_time(self.view, self.job, &due), ..due };
+        let due = DueTime { at: self.view.past().last_due_time(self.job, &due), ..due };
         let explained = self.of_due_time(&due);
         let end = if explained.pending.is_some() { "." } else { "" };
         let at = self.show(due.at);
@@ -134,8 +182,36 @@ impl<'a> WhyQuestion<'a> {
         };
         let ids = due.runs.iter().map(|(run, _)| execution_id(self.view.state, run.id()));
         explained.executions = ids.collect();
+        if explained.advice.is_empty() {
+            explained.advice = self.advice_after_miss(due);
+        }
         explained.outcome = outcomes::object(self.view, self.job, due);
         explained
+    }
+
+    /// How the work of `due` still gets done, if it was missed.
+    fn advice_after_miss(&self, due: &DueTime<'_>) -> String {
+        let is_missed = !due.is_open() && due.outcome() == Some(FinalState::Missed);
+        let is_current = decisive(due).is_some_and(|it| self.view.state.may_catch_up(it.group()));
+        if !is_missed || !is_current {
+            return String::new();
+        }
+        let state = self.view.state;
+        let mut lacking = due.results().filter(|(_, ending)| !ending.is_done()).peekable();
+        let is_bound = self.job.facts.per_node && lacking.peek().is_some();
+        let node = lacking.find_map(|(it, _)| state.member(state.successor(it.run.node)));
+        let Ok(spec) = stored_spec(self.job) else { return String::new() };
+        if !state.members().any(|member| is_node_of(member, &spec)) {
+            return format!("No node has its tags: bellwether job edit {}", self.job.name);
+        }
+        let command = rerun_command(state, self.job, due);
+        match node {
+            None if is_bound && due.results().any(|(_, ending)| ending.is_done()) => String::new(),
+            Some(member) if is_bound && state.is_drained(member.id) => {
+                format!("To repeat it: bellwether node undrain {}; {command}", member.name)
+            }
+            Some(_) | None => format!("To repeat it: {command}"),
+        }
     }
 
     /// Explains `run`. `all` are the newest runs on all nodes of its due time.
@@ -156,6 +232,7 @@ impl<'a> WhyQuestion<'a> {
         }
         let slug = match ending.reason {
             Some(Reason::Overlap | Reason::AlreadyActive) => "overlap",
+            Some(Reason::Hindered(cause)) => slug_of(cause),
             Some(Reason::Suspended) if self.is_paused_at(ending.finished) => "paused",
             Some(Reason::Suspended) => "disabled",
             Some(Reason::Unreachable | Reason::NodeRemoved | Reason::Forgotten) => "unreachable",
@@ -290,11 +367,19 @@ impl<'a> WhyQuestion<'a> {
 
     /// Explains the due time `due` of a skip that was recorded at `wall`.
     pub(super) fn of_skip(&self, due: Second, wall: Wall, skip: &Skip) -> Explained {
-        let clause = reason::of_skip(skip.reason);
+        let mut clause = reason::of_skip(skip.reason).into_owned();
+        if let Some(node) = skip.node.and_then(|node| self.view.state.last_name(node)) {
+            clause += &format!(" ({node})");
+        }
         let (slug, text) = match skip.reason {
             SkipReason::WindowPassed => self.interrupted(due, wall),
             SkipReason::Overlap => ("overlap", format!("It was not started: {clause}.")),
-            SkipReason::NoNode => ("no_node", format!("It was not started: {clause}.")),
+            SkipReason::Hindered(cause) => {
+                (slug_of(cause), format!("It was not started: {clause}."))
+            }
+            SkipReason::NoNode | SkipReason::Drained => {
+                ("no_node", format!("It was not started: {clause}."))
+            }
             SkipReason::Unreachable => ("unreachable", format!("It was not started: {clause}.")),
             SkipReason::Lock(_) => {
                 ("lock", format!("It was not started: {clause}{}.", self.former_holder(wall)))
@@ -308,10 +393,9 @@ impl<'a> WhyQuestion<'a> {
         let advice = match skip.reason {
             SkipReason::WindowPassed => self.catchup_advice(due, wall),
             SkipReason::Overlap => "With concurrency = queue, it would have waited.".into(),
-            SkipReason::NoNode => match state::drained_node(self.view, self.job) {
-                Some(node) => format!("{node} is drained: bellwether node undrain {node}"),
-                None => String::new(),
-            },
+            SkipReason::NoNode | SkipReason::Drained => {
+                state::advice_without_node(self.view, self.job)
+            }
             _ => String::new(),
         };
         Explained { decided: Some(wall), advice, ..Explained::new(slug, text) }
@@ -356,7 +440,7 @@ impl<'a> WhyQuestion<'a> {
     fn catchup_advice(&self, due: Second, decided: Wall) -> String {
         let Ok(spec) = Spec::from_bytes(&self.job.spec) else { return String::new() };
         let late = Duration::from_secs((decided.second() - due).unsigned_abs());
-        let schedule = schedule(self.view, &self.job.timing);
+        let schedule = self.view.past().schedule(&self.job.timing);
         let next = schedule.and_then(|(it, zone)| it.next_after(due, &self.traits(&zone)));
         let is_newest = next.is_none_or(|next| next > decided.second());
         match spec.catchup {
@@ -372,6 +456,20 @@ impl<'a> WhyQuestion<'a> {
                 format!("It was {} late, which exceeds its catchup_window.", duration::format(late))
             }
         }
+    }
+}
+
+fn slug_of(cause: Hindrance) -> &'static str {
+    match cause {
+        Hindrance::PartialParent => "parent",
+        Hindrance::Pause => "paused",
+        Hindrance::Rerun
+        | Hindrance::CaughtUp
+        | Hindrance::StuckRun
+        | Hindrance::DeletedJob
+        | Hindrance::Unreplaced
+        | Hindrance::Edit
+        | Hindrance::Limit => "overlap",
     }
 }
 

@@ -7,7 +7,6 @@ use bellwether_core::store::{Job, JobTiming};
 
 use crate::router::params::AT;
 use crate::runs::render::HistoryEntry;
-use crate::runs::skipped::schedule;
 use crate::runs::{find_named, group_in};
 use crate::{ApiError, ApiView, Call};
 
@@ -69,7 +68,7 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
 
 /// The zone in which the times of a job are shown.
 pub(super) fn zone_of(view: &ApiView<'_>, timing: &JobTiming) -> Zone {
-    let own = schedule(view, timing).map(|(_, zone)| zone);
+    let own = view.past().schedule(timing).map(|(_, zone)| zone);
     own.or_else(|| view.zones.zone(view.default_zone)).unwrap_or_else(Zone::utc)
 }
 

@@ -76,6 +76,11 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::OrderOutlivesLease
         | InjectedFault::ImpairmentIsHidden
         | InjectedFault::RerunLeavesMiss
+        | InjectedFault::OverlapHidesMiss
+        | InjectedFault::ReturnCatchesNothingUp
+        | InjectedFault::OwedWorkIsSkipped
+        | InjectedFault::CorrectedClockRepeats
+        | InjectedFault::RerunIsGuessed
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }

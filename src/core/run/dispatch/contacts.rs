@@ -8,10 +8,10 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
-use bellwether_base::time::{Now, Wall};
+use bellwether_base::time::{Mono, Now, Wall};
 
 use super::{Dispatch, RunContact, Tracked};
-use crate::store::{Condition, Execution, Impairment, State};
+use crate::store::{Condition, Execution, Fire, Impairment, State};
 
 /// While this many runs wait for each node on average, no further due time is claimed. A node
 /// cannot start more while the next claims are written to disk.
@@ -115,11 +115,17 @@ impl Dispatch {
     }
 
     /// Notes a message of `node` after a silence.
-    pub fn responded(&mut self, node: NodeId) {
+    pub fn responded(&mut self, node: NodeId, now: Now) {
+        self.returned.insert(node, now.mono);
         self.moves.want_search();
         if self.condition(node).is_some_and(|it| it.cause == Impairment::NoResponse) {
             self.conditions.remove(&node);
         }
+    }
+
+    /// Whether `node` has returned after `at`, which is in the term of this leader.
+    pub(super) fn was_away_at(&self, node: NodeId, at: Mono) -> bool {
+        at > self.began && self.returned.get(&node).is_some_and(|returned| at <= *returned)
     }
 
     /// Continues the conditions that former leaders have recorded. One of an older version has only
@@ -136,10 +142,16 @@ impl Dispatch {
     pub(super) fn forget_removed_nodes(&mut self, state: &State) {
         self.conditions.retain(|&node, _| state.member(node).is_some());
         self.removed.retain(|&node| state.member(node).is_some());
+        self.returned.retain(|&node, _| state.member(node).is_some());
+    }
+
+    /// A number that changes when a node comes, goes, or changes its condition.
+    pub fn node_changes(&self) -> u64 {
+        self.moves.searches_wanted()
     }
 
     /// Whether `node` would start a run now.
-    pub(super) fn can_start(&self, node: NodeId) -> bool {
+    pub fn can_start(&self, node: NodeId) -> bool {
         self.sessions.contains(&node)
             && self.condition(node).is_none_or(|condition| !condition.cause.stops_runs())
     }
@@ -155,9 +167,10 @@ impl Dispatch {
         Duration::from_millis(u64::try_from(now.wall.ms_since(since)).unwrap_or(0))
     }
 
-    /// Whether `node` has an open run that is not queued.
-    pub fn has_open_runs(&self, state: &State, node: NodeId) -> bool {
-        self.runs_of(node).into_iter().any(|run| state.open_run(run).is_some())
+    /// Whether `node` has an open run that may have a process.
+    pub fn may_have_process(&self, state: &State, node: NodeId) -> bool {
+        let mut open = self.runs_of(node).into_iter().filter(|run| state.open_run(*run).is_some());
+        open.any(|run| !matches!(self.contact(run), RunContact::Unsent | RunContact::Concluding))
     }
 
     /// Whether the node of `run` may have an order for it, and has reported no process.
@@ -212,5 +225,5 @@ impl Dispatch {
 
 /// Whether a user has started `run`.
 pub(super) fn is_manual(state: &State, job: JobId, run: RunId) -> bool {
-    state.fire(job, run.group).is_some_and(|fire| fire.trigger.is_requested())
+    state.fire(job, run.group).is_some_and(Fire::is_requested)
 }

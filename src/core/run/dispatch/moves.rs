@@ -25,12 +25,19 @@ pub(super) struct PendingMoves {
     decided: BTreeMap<RunId, NodeId>,
     /// Whether a node has come or gone since the last search.
     is_search_wanted: bool,
+    /// How often one has.
+    searches_wanted: u64,
     next_search: Mono,
 }
 
 impl PendingMoves {
     pub(super) fn want_search(&mut self) {
         self.is_search_wanted = true;
+        self.searches_wanted += 1;
+    }
+
+    pub(super) fn searches_wanted(&self) -> u64 {
+        self.searches_wanted
     }
 
     pub(super) fn contains(&self, run: RunId) -> bool {

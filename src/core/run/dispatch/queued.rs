@@ -23,12 +23,14 @@ impl QueueDeadlines {
         self.in_order.first().map(|&(at, _)| at)
     }
 
-    /// Lets all runs wait at least until `until`.
-    pub(super) fn extend_to(&mut self, until: Mono) {
+    /// Gives up no run before `until`. One that waits for its offset is still released in time.
+    pub(super) fn extend_to(&mut self, state: &State, until: Mono) {
         let early: Vec<_> =
             self.in_order.iter().take_while(|(at, _)| *at < until).copied().collect();
         for (_, run) in early {
-            self.set(run, Some(until));
+            if state.queue_of(run) != Some(Queue::Offset) {
+                self.set(run, Some(until));
+            }
         }
     }
 
@@ -79,7 +81,7 @@ impl Dispatch {
                     self.append(Record::Release(run));
                     continue;
                 }
-                Some(Queue::Job) => (FinalState::Skipped, Reason::Overlap),
+                Some(Queue::Job) => state.refusal(Some(state.why_unreplaced(run))),
                 Some(Queue::Lock) => (FinalState::Missed, Reason::Lock(LockMiss::Timeout)),
                 None => continue,
             };

@@ -102,10 +102,10 @@ impl Dispatch {
         // The definition is read once for all targets, because reading it takes most of the time of
         // a fire.
         let spec = launch::claimed_spec(fire);
-        let manual = fire.trigger.is_requested();
-        // The offsets may have passed while there was no leader.
-        let is_inherited =
-            fire.group <= self.inherited && spec.as_ref().is_some_and(|it| it.spread.is_some());
+        let manual = fire.is_requested();
+        // The offsets may have passed while there was no leader, or while its disk was full.
+        let is_inherited = fire.group <= self.inherited.max(self.held_up)
+            && spec.as_ref().is_some_and(|it| it.spread.is_some());
         for run in runs {
             // One record can both create a run and take it from a queue.
             if self.runs.contains_key(&(run.node, run)) {

@@ -51,6 +51,7 @@ fn after(spec: &Spec, keep: u16, past: &[Past]) -> (Office, JobId) {
                 more: false,
                 reason: SkipReason::WindowPassed,
                 parent: None,
+                node: None,
             }),
             _ => Record::Claim(Claim {
                 job: id,
@@ -116,7 +117,7 @@ fn a_job_is_late_when_the_first_due_time_since_its_last_success_has_led_to_none(
         let relative = |second: Second| second.0 - BEGIN;
         let found = (
             recent.failures,
-            leader.scheduler.late_from(job, &recent, 1).map(relative),
+            leader.scheduler.late_from(&leader.state, job, &recent, 1).map(relative),
             recent.long_run(job, &earliest_start).map(|(from, _)| relative(from)),
         );
         assert_eq!(found, (failures, Some(late), long), "{:?}", job.executions().count());
@@ -129,7 +130,7 @@ fn a_job_that_has_never_had_anything_to_do_is_late_after_its_expect() {
     let past = [Skipped(HOUR, Reason::SkipCode), Skipped(2 * HOUR, Reason::SkipCode)];
     let (leader, id) = after(&expect, 100, &past);
     let job = leader.state.job(id).unwrap();
-    let late = leader.scheduler.late_from(job, &RecentRuns::of(job), 1);
+    let late = leader.scheduler.late_from(&leader.state, job, &RecentRuns::of(job), 1);
     assert_eq!(late, Some(job.created.second().plus(5_400)));
 }
 
@@ -138,7 +139,7 @@ fn a_job_with_spread_is_late_only_after_its_last_offset() {
     let spread = Spec { spread: Some(Duration::from_secs(1_800)), ..spec("0 * * * *") };
     let (leader, id) = after(&spread, 100, &[Open(HOUR)]);
     let job = leader.state.job(id).unwrap();
-    let late = leader.scheduler.late_from(job, &RecentRuns::of(job), 1);
+    let late = leader.scheduler.late_from(&leader.state, job, &RecentRuns::of(job), 1);
     assert_eq!(late, Some(Second(BEGIN + HOUR + 1_800 + 120)));
 }
 
@@ -179,7 +180,7 @@ fn a_short_history_does_not_make_a_failing_job_look_better() {
         let (leader, id) = after(&spec("* * * * *"), keep, past);
         let job = leader.state.job(id).unwrap();
         let recent = RecentRuns::of(job);
-        let found = leader.scheduler.late_from(job, &recent, 1);
+        let found = leader.scheduler.late_from(&leader.state, job, &recent, 1);
         assert_eq!(found, Some(Second(BEGIN + late)), "{keep}");
         assert_eq!(recent.failures, u32::from(keep.max(1)), "{keep}");
     }
@@ -197,7 +198,7 @@ fn only_jobs_with_due_times_can_be_late_and_notices_may_wait_for_further_ones() 
     ] {
         let (leader, id) = after(&spec, 100, &[ByHand(HOUR + 9), ByHand(HOUR + 10)]);
         let job = leader.state.job(id).unwrap();
-        let found = leader.scheduler.late_from(job, &RecentRuns::of(job), due_times);
+        let found = leader.scheduler.late_from(&leader.state, job, &RecentRuns::of(job), due_times);
         assert_eq!(found, late.map(|late| Second(BEGIN + late)), "{spec:?}");
     }
 }
@@ -217,7 +218,7 @@ fn expect_applies_before_the_first_success() {
     ] {
         let (leader, id) = after(&spec, 100, past);
         let job = leader.state.job(id).unwrap();
-        let found = leader.scheduler.overdue_from(job, &RecentRuns::of(job), 1);
+        let found = leader.scheduler.overdue_from(&leader.state, job, &RecentRuns::of(job), 1);
         assert_eq!(found, late.map(|late| Second(BEGIN + late)), "{spec:?}");
     }
 }

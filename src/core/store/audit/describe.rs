@@ -98,6 +98,7 @@ impl State {
                 Some((self.put_action(&put.name, put.facts.disabled), put.name.clone()))
             }
             Record::Rollback(rollback) => Some((AuditAction::Rollback, rollback.put.name.clone())),
+            Record::Claim(claim) if claim.is_node_catchup() => None,
             Record::Claim(claim) if claim.trigger == FireTrigger::Rerun => {
                 Some((AuditAction::Rerun, self.job(claim.job)?.name.to_string()))
             }

@@ -4,13 +4,14 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::codec::fields;
-use bellwether_base::ident::JobId;
+use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::{Second, Wall};
 
-use super::Job;
 use super::silences::{Silence, Silences};
+use super::{Job, SKIPS_MAX, SkipEntry};
 use crate::job::format::canonical::disabled_until;
 use crate::store::record::Skip;
+use crate::store::record::added::Added;
 use crate::store::{State, StateChange};
 
 /// How many rerun due times a job remembers. Beyond it, all earlier ones count as rerun.
@@ -23,13 +24,16 @@ pub(in crate::store) struct Controls {
     /// The skipped due times for which a rerun was claimed. The history may drop these runs before
     /// it drops the skip.
     rerun: BTreeSet<Second>,
+    /// The same for the entries of skips after a parent job, of which one second may have several.
+    rerun_entries: BTreeSet<Index>,
 }
 
-fields!(Controls { silences, rerun } check Controls::check);
+fields!(Controls { rerun_entries: Added, silences, rerun } check Controls::check);
 
 impl Controls {
     fn check(&self) -> Result<(), &'static str> {
-        if self.rerun.len() <= RERUN_TIMES_MAX { Ok(()) } else { Err("list of rerun due times") }
+        let is_valid = self.rerun.len() <= RERUN_TIMES_MAX && self.rerun_entries.len() <= SKIPS_MAX;
+        if is_valid { Ok(()) } else { Err("list of rerun due times") }
     }
 }
 
@@ -89,10 +93,16 @@ impl Job {
         })
     }
 
-    /// For how many due times of `skip` no rerun is known to be claimed. Those after a parent job
+    /// Whether a rerun was claimed for the due time `due` of the skips in `entry`.
+    pub fn was_rerun_in(&self, (index, ..): &SkipEntry, due: Second) -> bool {
+        self.was_rerun(due) || self.controls().is_some_and(|it| it.rerun_entries.contains(index))
+    }
+
+    /// For how many due times of `entry` no rerun is known to be claimed. Those after a parent job
     /// have no times of their own, so one rerun stands for all.
-    pub(in crate::store) fn not_rerun(&self, skip: &Skip) -> u32 {
-        if skip.parent.is_some() && self.was_rerun(skip.until) {
+    pub(in crate::store) fn not_rerun(&self, entry: &SkipEntry) -> u32 {
+        let (.., skip) = entry;
+        if skip.parent.is_some() && self.was_rerun_in(entry, skip.until) {
             return 0;
         }
         let rerun = self.controls().into_iter().flat_map(|it| it.rerun.range(skip.first..));
@@ -104,6 +114,18 @@ impl Job {
         let is_own = |due: &&Second| others.iter().all(|it| !(it.first..=it.until).contains(due));
         let rerun = rerun.filter(is_own).count() as u32;
         skip.count.saturating_sub(rerun).max(skip.more.into())
+    }
+
+    /// Remembers that the due time `due` of the entry of skips at `index` is rerun.
+    pub(in crate::store) fn note_rerun_in(&mut self, index: Index, due: Second) {
+        let Some((.., skip)) = self.skips().find(|(at, ..)| *at == index) else { return };
+        if skip.parent.is_none() {
+            return self.note_rerun(due);
+        }
+        let oldest = self.skips().next().map(|(at, ..)| *at);
+        let entries = &mut self.past_mut().controls.get_or_insert_default().rerun_entries;
+        entries.retain(|at| Some(*at) >= oldest);
+        entries.insert(index);
     }
 
     /// Remembers that `due` is rerun, if it was skipped.

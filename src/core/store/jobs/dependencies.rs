@@ -8,15 +8,17 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use bellwether_base::ident::{Index, JobId};
+use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::Wall;
 
 use super::Job;
-use super::origins::Origin;
+use super::origins::{Origin, Sequel};
 use crate::job::Feature;
 use crate::store::State;
 use crate::store::record::change::{ChainError, StateChange};
+use crate::store::record::hindrance::Hindrance;
 use crate::store::record::{JobPut, Skip, SkipReason};
+use crate::store::runs::fires::FireKind;
 
 /// Maximum number of pending fires of one job. They add up while there is no leader to decide them.
 pub const CHAINED_MAX: usize = 100;
@@ -28,7 +30,7 @@ pub(in crate::store) struct Chains {
     /// The children, by the name of the parent.
     children: BTreeMap<String, BTreeSet<JobId>>,
     /// The pending fires of each job. A fire is identified by the record that ended the parent's
-    /// fire.
+    /// fire, or by the claim of that fire if one record has ended several.
     owed: BTreeMap<JobId, VecDeque<Index>>,
     /// What these fires follow, if all servers had `Feature::Inputs` then.
     origins: BTreeMap<(JobId, Index), Origin>,
@@ -145,6 +147,22 @@ impl State {
         ids.into_iter().flatten().filter_map(|id| self.job(*id))
     }
 
+    /// The jobs that run after the job `id`, directly or not.
+    pub fn descendants(&self, id: JobId) -> Vec<JobId> {
+        let mut found = Vec::new();
+        let mut parents: Vec<&Job> = Vec::new();
+        if !self.chains.children.is_empty() {
+            parents.extend(self.job(id));
+        }
+        while let Some(parent) = parents.pop() {
+            for child in self.children(&parent.name) {
+                found.push(child.id);
+                parents.push(child);
+            }
+        }
+        found
+    }
+
     /// The number of children of the job named `parent`.
     pub fn child_count(&self, parent: &str) -> usize {
         self.chains.children.get(parent).map_or(0, BTreeSet::len)
@@ -193,39 +211,86 @@ impl State {
     /// Whether a success of its parent at `wall` starts `child`. It does not if the child is
     /// disabled, not started yet or expired, or if the cluster is paused.
     pub fn follows_parent(&self, child: &Job, wall: Wall) -> bool {
-        let now = wall.second();
-        let starts = child.timing.starts.is_none_or(|starts| starts <= now);
-        let expired = child.timing.expires.is_some_and(|expires| expires < now);
-        self.paused.is_none() && !child.facts.disabled && starts && !expired
+        self.paused.is_none() && child.is_enabled_at(wall.second())
     }
 
-    /// Adds a pending fire to each child that follows `parent`, after all targets of a parent's
-    /// fire have succeeded. `end` is the record that ended the last of them.
+    /// Adds a pending fire to each child of `parent` that `sequel` concerns. `end` identifies it.
     pub(in crate::store) fn follow(
         &mut self,
         parent: &str,
-        origin: &Origin,
+        sequel: &Sequel,
         end: Index,
-        wall: Wall,
+        (index, wall): (Index, Wall),
     ) {
         let Some(children) = self.chains.children.get(parent).cloned() else { return };
         for id in children {
-            let Some(job) = self.jobs.get(&id) else { continue };
-            if !self.follows_parent(job, wall) {
-                continue;
-            }
-            if self.chains.owed.get(&id).is_none_or(|owed| owed.len() < CHAINED_MAX) {
-                self.chains.owed.entry(id).or_default().push_back(end);
-                self.events.followers.push(id);
-                if self.supports(Feature::Inputs) {
-                    let nodes =
-                        if job.runs_on_parent() { origin.nodes.clone() } else { Vec::new() };
-                    self.chains.origins.insert((id, end), Origin { due: origin.due, nodes });
+            let job = self.job(id).filter(|job| job.is_enabled_at(wall.second()));
+            let Some(origin) = job.and_then(|job| sequel.origin_for(self, job)) else { continue };
+            let reason = if self.paused.is_none() || origin.is_missed {
+                if self.add_pending(id, end, &origin) {
+                    continue;
                 }
+                SkipReason::Backlog
+            } else if self.supports(Feature::OwedWork) {
+                SkipReason::Hindered(Hindrance::Pause)
             } else {
-                self.miss(id, 1, SkipReason::Backlog, end, wall);
+                continue;
+            };
+            let mut skip = self.child_skip(id, reason, end, wall);
+            if let Some(job) = self.job(id).filter(|job| job.runs_on_parent()) {
+                skip.node = self.missing_node(job, &origin.nodes, reason);
+            }
+            self.add_skip(skip, 1, false, (index, wall));
+        }
+    }
+
+    /// Lets the children follow the due times that have waited only for `node`, which is removed.
+    /// The newest one starts them. For the older ones they are missed, and a rerun can start them.
+    pub(in crate::store) fn follow_removal(&mut self, node: NodeId, index: Index, wall: Wall) {
+        for (parent, children) in self.chains.children.clone() {
+            let Some(parent) = self.job_named(&parent).filter(|it| it.facts.per_node) else {
+                continue;
+            };
+            let settled = self.settled_by_removal(parent, node);
+            for id in children {
+                let Some(job) = self.job(id).filter(|it| it.is_enabled_at(wall.second())) else {
+                    continue;
+                };
+                let created = Some(job.created);
+                let mut may_start = self.paused.is_none();
+                let mut dropped = 0;
+                for (end, _, sequel) in settled.iter().filter(|(_, ended, _)| *ended >= created) {
+                    let is_missed =
+                        sequel.origin.is_missed || !may_start || !self.may_catch_up(*end);
+                    may_start &= is_missed;
+                    let origin =
+                        Origin { kind: FireKind::Rerun, is_missed, ..sequel.origin.clone() };
+                    dropped += u32::from(!self.add_pending(id, *end, &origin));
+                }
+                if dropped > 0 {
+                    self.miss(id, dropped, SkipReason::Backlog, index, wall);
+                }
             }
         }
+    }
+
+    /// Gives the job the pending fire `end`. Returns false if it has too many.
+    fn add_pending(&mut self, id: JobId, end: Index, origin: &Origin) -> bool {
+        let has_inputs = self.supports(Feature::Inputs);
+        let is_bound = self.job(id).is_some_and(Job::runs_on_parent);
+        let owed = self.chains.owed.entry(id).or_default();
+        if owed.len() >= CHAINED_MAX {
+            return false;
+        }
+        if let Err(position) = owed.binary_search(&end) {
+            owed.insert(position, end);
+        }
+        self.events.followers.push(id);
+        if has_inputs {
+            let nodes = if is_bound { origin.nodes.clone() } else { Vec::new() };
+            self.chains.origins.insert((id, end), Origin { nodes, ..*origin });
+        }
+        true
     }
 
     /// Cancels the pending fires of a job that was just stored, if it is disabled or has no parent.
@@ -257,15 +322,25 @@ impl State {
 
     /// Counts `count` fires of a child as missed, and adds a skip to its history.
     fn miss(&mut self, id: JobId, count: u32, reason: SkipReason, index: Index, wall: Wall) {
-        let now = wall.second();
-        let clock_era = self.clock_era;
-        let after = now;
-        let until = now;
-        let first = now;
-        let parent = Some(index);
-        let skip =
-            Skip { job: id, clock_era, after, until, first, count, more: false, reason, parent };
+        let skip = Skip { count, ..self.child_skip(id, reason, index, wall) };
         self.add_skip(skip, count.into(), false, (index, wall));
+    }
+
+    /// The skip of the fire of a child for `end`.
+    fn child_skip(&self, job: JobId, reason: SkipReason, end: Index, wall: Wall) -> Skip {
+        let now = wall.second();
+        Skip {
+            job,
+            clock_era: self.clock_era,
+            after: now,
+            until: now,
+            first: now,
+            count: 1,
+            more: false,
+            reason,
+            parent: Some(end),
+            node: None,
+        }
     }
 
     /// Adds every job of a loaded snapshot to the children of its parent. Returns false if a parent

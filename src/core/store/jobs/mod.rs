@@ -3,12 +3,14 @@
 //! `facts` is what the state knows of a definition, `dependencies` links parents and children,
 //! `origins` says what a child follows, `revisions` remembers former schedules and `versions`
 //! former definitions, `controls` has `silences` and reruns, `restore` replaces many jobs at once,
-//! `sets` finds those of a set, and `cursor` scans them in steps.
+//! `sets` finds those of a set, `marks` remembers their progress before a step of the clock, and
+//! `cursor` scans them in steps.
 
 pub(super) mod controls;
 pub(super) mod cursor;
 pub(super) mod dependencies;
 pub(super) mod facts;
+pub(super) mod marks;
 pub(super) mod origins;
 pub(super) mod restore;
 pub(super) mod revisions;
@@ -21,7 +23,7 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::ops::Bound;
 use std::rc::Rc;
 
-use super::record::inputs::Inputs;
+use super::record::inputs::{Inputs, Repeat};
 use super::record::{Ending, FinalState, FireTrigger, JobPut, Reason, Skip};
 use super::runs::fires::{Execution, Fire};
 use super::runs::history::History;
@@ -35,7 +37,11 @@ use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
 use controls::Controls;
 use facts::{Facts, JobTiming};
+use marks::FormerMarks;
 use versions::VersionSpan;
+
+/// An entry of the skips of a job: the index and the time of its record, and the range.
+pub type SkipEntry = (Index, Wall, Skip);
 
 /// Maximum number of revisions of one job. Beyond it, the oldest is forgotten.
 pub const REVISIONS_MAX: usize = 20;
@@ -66,6 +72,8 @@ pub struct Job {
     pub created: Wall,
     /// When the current definition was written.
     pub updated: Wall,
+    /// `None` unless the clock was set back.
+    pub(super) former_marks: Option<Box<FormerMarks>>,
     /// The history of the job's fires; `None` before the first one.
     pub(super) past: Option<Box<JobPast>>,
 }
@@ -119,6 +127,11 @@ impl Job {
         self.past.as_ref().map_or(Counts::default(), |past| past.counts)
     }
 
+    /// The newest due time that has had a result, even if the history has dropped it.
+    pub fn last_judged_due(&self) -> Option<Second> {
+        self.past.as_ref().map(|past| past.judged_due)
+    }
+
     /// The number of runs and skips in the history. Only open fires are visited.
     pub fn history_len(&self) -> usize {
         let ended =
@@ -151,6 +164,11 @@ impl Job {
     /// The inputs of the fire that was claimed at `group`; `None` if it has none, or is not kept.
     pub fn inputs(&self, group: Index) -> Option<&Inputs> {
         self.past.as_ref()?.history.inputs(group)
+    }
+
+    /// What the fire that was claimed at `group` repeats, if it is a rerun that says so.
+    pub fn repeat_of(&self, group: Index) -> Option<Repeat> {
+        self.inputs(group)?.repeats()
     }
 
     /// The run `id`, if it was given up but may still be alive.
@@ -193,6 +211,13 @@ impl Job {
     /// Whether any run may be alive or needs a retry.
     pub(super) fn may_have_runs(&self) -> bool {
         self.has_open_fire() || self.lost_runs().next().is_some()
+    }
+
+    /// Whether the job is enabled, has reached its `starts_at`, and has not expired.
+    pub fn is_enabled_at(&self, now: Second) -> bool {
+        let has_started = self.timing.starts.is_none_or(|starts| starts <= now);
+        let has_expired = self.timing.expires.is_some_and(|expires| expires < now);
+        !self.facts.disabled && has_started && !has_expired
     }
 
     /// Whether the job's start time is in the future and `decided_until` only excludes the time
@@ -275,7 +300,9 @@ impl JobPast {
             self.push_skip(index, wall, skip);
             return true;
         };
-        let is_alike = last.reason == skip.reason && last.parent.is_some() == skip.parent.is_some();
+        let is_alike = last.reason == skip.reason
+            && last.parent.is_some() == skip.parent.is_some()
+            && last.node == skip.node;
         let is_own = *first == index;
         let in_a_row = is_own || is_alike && Some(*first) > newest_fire;
         let shares = in_a_row && (!is_strict || is_alike && self.is_next(last, &skip));
@@ -422,7 +449,7 @@ impl State {
         }
         let Definition { spec, timing, facts, mark, anchor } = definition;
         let name: Rc<str> = name.into();
-        let job = Job {
+        let mut job = Job {
             id,
             name: Rc::clone(&name),
             spec,
@@ -433,8 +460,10 @@ impl State {
             anchor: anchor.unwrap_or(wall.second()),
             created: wall,
             updated: wall,
+            former_marks: None,
             past: None,
         };
+        self.note_early_creation(&mut job);
         self.chains.link(id, &job.timing.parent);
         self.locks.define(id, None, Some(&job.spec));
         self.sets.define(id, None, Some(&job.spec));
@@ -465,7 +494,9 @@ impl State {
         job.version = index.0;
         job.updated = wall;
         job.decided_until = mark.unwrap_or(job.decided_until);
-        job.anchor = anchor.unwrap_or(job.anchor);
+        if let Some(anchor) = anchor {
+            job.move_anchor(anchor);
+        }
         if let Some(past) = &mut job.past {
             past.history.trim(usize::from(job.facts.keep), has_outcomes);
         }

@@ -18,18 +18,19 @@ use bellwether_base::codec::{
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::Wall;
 
+use super::added::Added;
 use super::inputs::IfAny;
 use super::{
-    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,
-    MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, Rollback,
-    SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
+    Claim, ClockReturn, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord,
+    LockMiss, Member, MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry,
+    Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
 use crate::job::format::canonical;
 use crate::job::{Counts, Feature, Status};
 use crate::store::interruptions::PauseNote;
 use crate::store::jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 use crate::store::jobs::{Job, JobPast};
-use crate::store::runs::fires::{Fire, Killed, Queue, Run, RunState};
+use crate::store::runs::fires::{Fire, FireKind, Killed, Queue, Run, RunState};
 use crate::store::runs::lost::Lost;
 
 /// The newest schema version of the payloads. The version of a record is stored next to its kind:
@@ -43,8 +44,8 @@ use crate::store::runs::lost::Lost;
 /// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
 /// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
-/// [`Feature::Conditions`].
-pub const SCHEMA: u16 = 9;
+/// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`].
+pub const SCHEMA: u16 = 10;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 
@@ -75,6 +76,7 @@ variants!(Record "kind" {
     Move = 21 "move" { run, node },
     Condition = 22 "condition" { node, condition },
     Release = 23 "release" (run),
+    ClockReturned = 24 "clock_returned" (returned as ..),
 });
 
 impl State {
@@ -109,6 +111,13 @@ impl Record {
             Self::JobPut(put) => put.schema(),
             Self::RestorePart(part) => part.put.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
+            Self::Claim(claim) if claim.inputs.repeats().is_some() => Feature::OwedWork.schema(),
+            Self::ClockReturned(_)
+            | Self::Skip(Skip { node: Some(_), .. } | Skip { reason: SkipReason::Drained, .. })
+            | Self::Finished(Finished {
+                ending: Ending { reason: Some(Reason::Hindered(_)), .. },
+                ..
+            }) => Feature::OwedWork.schema(),
             Self::Claim(claim) if !claim.inputs.is_empty() => Feature::Inputs.schema(),
             Self::Release(_) => Feature::Spread.schema(),
             Self::Finished(finished) if finished.ending.reason == Some(Reason::SkipCode) => {
@@ -279,6 +288,7 @@ fields!(JobPut { name, spec as "job", timing as _, facts as _, mark, anchor });
 fields!(Rollback { to, put as .. });
 fields!(JobTiming { schedule, timezone, starts, expires, parent });
 fields!(SetBack { to, jobs as ((jobs.len() as u64).show()) } check SetBack::check);
+fields!(ClockReturn { job as "job_id", clock_era, until });
 fields!(Retry { run, node, not_before });
 fields!(Finished { run, ending as .., tail });
 
@@ -355,12 +365,13 @@ variants!(Reason "reason" {
     ConditionFalse = 19 "condition_false",
     AlreadyActive = 20 "already_active",
     Suspended = 21 "suspended",
+    Hindered = 22 "hindered" (cause as "hindered"),
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
 
 fields!(Skip {
-    job as "job_id", clock_era, after, until, first, count, more, parent, reason
+    job as "job_id", clock_era, after, until, first, count, more, parent, node: Added, reason
 });
 
 variants!(SkipReason "reason of a skip" {
@@ -374,6 +385,8 @@ variants!(SkipReason "reason of a skip" {
     DeadlinePassed = 7 "deadline_passed",
     Lock = 8 "lock" (miss as "lock"),
     Unable = 9 "unable" (cause as "unable"),
+    Hindered = 10 "hindered" (cause as "hindered"),
+    Drained = 11 "drained",
 });
 
 fields!(RestorePart { restore, put as .., counts as _, created, updated });
@@ -397,8 +410,8 @@ variants!(Operation "operation" {
 
 // The header of a snapshot: the state without its jobs, responses and staged jobs.
 fields!(State {
-    applied, epoch, newest_wall, clock_era, servers, checkpoint, members: Registry,
-    chains: OwedEnds, drained, paused, ..Self::default()
+    applied, epoch, newest_wall, clock_era, servers, owed_since: Added, checkpoint,
+    members: Registry, chains: OwedEnds, drained, former_wall: Added, paused, ..Self::default()
 } check State::check_drained);
 
 impl State {
@@ -461,6 +474,7 @@ fields!(Job {
     anchor,
     created,
     updated,
+    former_marks: Added,
     past
 });
 fields!(JobPast { counts, judged, lost, ..Self::default() });
@@ -474,6 +488,7 @@ fields!(StoredResponse { key, wall, job, name, claimed });
 fields!(Fire {
     group,
     due,
+    kind: Added,
     trigger,
     claimed,
     retries,
@@ -482,6 +497,8 @@ fields!(Fire {
     spec: OwnDefinition,
     runs
 });
+
+variants!(FireKind "kind of a fire" { Ordinary = 0, CaughtUp = 1, Rerun = 2, NodeCatchup = 3 });
 
 /// A placeholder for the definition of a fire that equals the definition of its job. It is not
 /// valid JSON, so no real definition can be equal to it.
@@ -534,6 +551,8 @@ impl Claim {
     fn check(&self) -> Result<(), &'static str> {
         if self.trigger == FireTrigger::Rerun && self.due.is_none() {
             Err("due time of a rerun")
+        } else if self.trigger != FireTrigger::Rerun && self.inputs.repeats().is_some() {
+            Err("original of a fire that is no rerun")
         } else if self.targets.len() <= TARGETS_MAX && self.targets.is_sorted_by(|a, b| a < b) {
             Ok(())
         } else {

@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
-use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, Printed};
+use bellwether_base::codec::{
+    Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields, variants,
+};
+use bellwether_base::ident::Index;
 use bellwether_base::time::Wall;
 
+use super::added::Added;
 use crate::job::fields::params::{NAME_MAX_BYTES, PARAMS_MAX, VALUES_MAX_BYTES};
 use crate::job::fields::value::Texts;
 
@@ -15,12 +19,51 @@ pub struct Inputs {
     params: Option<Arc<Texts>>,
     /// The due time of the parent job that the fire follows.
     pub parent_due: Option<Wall>,
+    /// What the fire repeats. The reruns of schemas before 10 do not say.
+    repeats: Option<Box<Repeat>>,
 }
+
+/// What a rerun repeats, and why.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Repeat {
+    /// Where the history had the due time.
+    pub original: Original,
+    /// Whether the leader catches up what a node has missed. Otherwise a user has asked.
+    pub is_node_catchup: bool,
+}
+
+/// The entry of the history that has decided a due time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Original {
+    /// There is none, as in a backfill.
+    Absent,
+    /// The fire that was claimed at this index.
+    Fire(Index),
+    /// The entry of the skips with this index.
+    Skip(Index),
+}
+
+fields!(Repeat { original, is_node_catchup as "node_catchup" });
+variants!(Original "original of a rerun" {
+    Absent = 0 "absent",
+    Fire = 1 "fire" (claim),
+    Skip = 2 "skip" (skip),
+});
 
 impl Inputs {
     /// The inputs with these values of parameters, which the job has checked.
     pub fn new(params: Texts, parent_due: Option<Wall>) -> Self {
-        Self { params: (!params.is_empty()).then(|| params.into()), parent_due }
+        Self { params: (!params.is_empty()).then(|| params.into()), parent_due, repeats: None }
+    }
+
+    /// These inputs for a rerun.
+    pub fn repeating(self, repeat: Repeat) -> Self {
+        Self { repeats: Some(Box::new(repeat)), ..self }
+    }
+
+    /// What the fire repeats, if it is a rerun that says so.
+    pub fn repeats(&self) -> Option<Repeat> {
+        self.repeats.as_deref().copied()
     }
 
     /// Whether there is no input, as for most fires.
@@ -47,17 +90,20 @@ impl Codec for Inputs {
         out.list(self.params().iter(), |out, (name, value)| {
             out.put(name).put(value);
         });
+        Added::encode(&self.repeats, out);
         out.put(&self.parent_due);
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
-        let (params, parent_due): (Vec<(String, String)>, _) = input.get()?;
+        let params: Vec<(String, String)> = input.get()?;
+        let repeats = Added::decode(input)?;
+        let parent_due = input.get()?;
         let bytes: usize = params.iter().map(|(_, value)| value.len()).sum();
         let is_valid = params.len() <= PARAMS_MAX
             && bytes <= VALUES_MAX_BYTES
             && params.iter().all(|(name, _)| name.len() <= NAME_MAX_BYTES)
             && params.is_sorted_by(|one, next| one.0 < next.0);
-        let inputs = Self::new(params.into_iter().collect(), parent_due);
+        let inputs = Self { repeats, ..Self::new(params.into_iter().collect(), parent_due) };
         if is_valid && !inputs.is_empty() {
             Ok(inputs)
         } else {
@@ -71,6 +117,7 @@ impl Codec for Inputs {
             fields.push((format!("params.{name}"), value.show()));
         }
         fields.extend(self.parent_due.map(|due| ("parent_due".to_owned(), due.show())));
+        fields.extend(self.repeats().map(|repeat| ("repeats".to_owned(), repeat.show())));
         Printed::Fields(fields)
     }
 }

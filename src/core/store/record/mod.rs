@@ -4,9 +4,11 @@
 //!
 //! `codec` has their byte format, and `change` says what an applied record has done.
 
+pub(super) mod added;
 pub(super) mod change;
 pub(super) mod codec;
 pub(super) mod condition;
+pub(super) mod hindrance;
 pub(super) mod inputs;
 pub(super) mod report;
 
@@ -22,6 +24,7 @@ use super::jobs::facts::{Facts, JobTiming};
 use super::notifications::NotificationChanges;
 use crate::job::Counts;
 use condition::{Condition, Impairment};
+use hindrance::Hindrance;
 use inputs::Inputs;
 
 /// Maximum number of nodes that one claim targets.
@@ -121,6 +124,8 @@ pub enum Record {
         /// What is wrong with it now.
         condition: Option<Condition>,
     },
+    /// The clock has returned to a time that it had left by a step back.
+    ClockReturned(ClockReturn),
 }
 
 impl Record {
@@ -172,6 +177,17 @@ pub struct SetBack {
     pub to: Second,
     /// The jobs, in order of id without duplicates; at most [`SET_BACK_MAX`].
     pub jobs: Vec<JobId>,
+}
+
+/// The due times of a job that were decided before the clock was set back, and are overdue now.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ClockReturn {
+    /// The job.
+    pub job: JobId,
+    /// The clock era in which this was found: see [`super::State::clock_era`].
+    pub clock_era: u32,
+    /// The new `decided_until` of the job. The due times up to it get no further record.
+    pub until: Second,
 }
 
 /// A decision of an operator.
@@ -317,12 +333,12 @@ pub enum FireTrigger {
     Manual,
     /// The parent job succeeded.
     Parent,
-    /// A user repeats an earlier due time.
+    /// An earlier due time is repeated: by a user, or by the leader for a node that has returned.
     Rerun,
 }
 
 impl FireTrigger {
-    /// Whether a user has requested the fire.
+    /// Whether a user may have requested the fire: it decides no due time and follows no parent.
     pub fn is_requested(self) -> bool {
         matches!(self, Self::Manual | Self::Rerun)
     }
@@ -358,6 +374,11 @@ impl Claim {
     /// The due time that becomes the job's `decided_until`. That of a rerun was decided before.
     pub fn decides(&self) -> Option<Second> {
         if self.trigger == FireTrigger::Rerun { None } else { self.due }
+    }
+
+    /// Whether this is a rerun with which the leader catches up what a node has missed.
+    pub fn is_node_catchup(&self) -> bool {
+        self.inputs.repeats().is_some_and(|repeat| repeat.is_node_catchup)
     }
 }
 
@@ -462,7 +483,7 @@ pub enum Reason {
     OutOfMemory,
     /// The run did not get its lock. In the journal, this has no effect on a run that has got it.
     Lock(LockMiss),
-    /// A rerun was wanted on a node that is drained. Only the state has this reason.
+    /// The run was wanted on a node that is drained. Only the state has this reason.
     Drained,
     /// The start deadline passed while the node was unable to start runs.
     Unable(Impairment),
@@ -475,6 +496,9 @@ pub enum Reason {
     /// The job was disabled, or the cluster paused, while the run waited for its offset. Only the
     /// state has this reason.
     Suspended,
+    /// The run could not start, and nobody has waived it. In the journal, this is like
+    /// [`Reason::Overlap`].
+    Hindered(Hindrance),
 }
 
 /// Why a run did not get its lock.
@@ -516,6 +540,8 @@ pub struct Skip {
     /// parent's fire, or the record that cancelled the fires. The times above are then the time of
     /// the skip, and `decided_until` does not change.
     pub parent: Option<Index>,
+    /// The node that has missed these due times, if the job is bound to one.
+    pub node: Option<NodeId>,
 }
 
 /// The reason for skipped due times.
@@ -542,6 +568,10 @@ pub enum SkipReason {
     Lock(LockMiss),
     /// A node was unable to start its run in time. Only the state has such skips.
     Unable(Impairment),
+    /// The runs could not start, and nobody has waived them. Only the state has such skips.
+    Hindered(Hindrance),
+    /// All nodes that may run the job were drained.
+    Drained,
 }
 
 impl SkipReason {
@@ -557,6 +587,8 @@ impl SkipReason {
             | Self::Withdrawn
             | Self::Unreachable
             | Self::DeadlinePassed
+            | Self::Hindered(_)
+            | Self::Drained
             | Self::Lock(_) => FinalState::Missed,
         }
     }

@@ -2,9 +2,11 @@
 //!
 //! A run first needs its *place* in its job, as `concurrency` says. Two runs of a job overlap if
 //! they are on the same node or, unless the job runs on all nodes, if they are open at the same
-//! time. A rerun is never skipped or replaced, and also waits for all earlier reruns. A run that
-//! has its place then needs a slot of its lock, and keeps the place while it waits for that. A
-//! retry has the place of the failed attempt, and needs a slot again.
+//! time. Owed work waits for its place, as its [`FireKind`] says. Another run that gets no place is
+//! skipped if an ordinary run is at work there, and otherwise missed.
+//!
+//! A run that has its place then needs a slot of its lock, and keeps the place while it waits for
+//! that. A retry has the place of the failed attempt, and needs a slot again.
 //!
 //! A run with an offset comes here only when that has passed: see `offsets`.
 //!
@@ -16,21 +18,53 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
-use super::fires::{Fire, Killed, Queue, Run, RunState};
+use super::fires::{Fire, FireKind, Killed, Queue, Run, RunState};
 use crate::job::node_files::Source;
 use crate::job::{Feature, Lock, SpecReader};
 use crate::store::jobs::Job;
 use crate::store::jobs::facts::{Facts, Overlap};
-use crate::store::record::{Ending, FinalState, Finished, FireTrigger, LockMiss, Reason};
+use crate::store::record::hindrance::Hindrance;
+use crate::store::record::{Ending, FinalState, Finished, LockMiss, Reason};
 use crate::store::{State, rules};
 
 /// Where runs exclude each other: on a node, or with `None` everywhere.
 pub(super) type Place = Option<NodeId>;
 
-/// The places that are taken, each with the number of fires that count towards `queue_max`.
+/// Most fires of one job that are owed work and wait for their turn. Further ones are missed.
+pub const OWED_WAITING_MAX: usize = 1_000;
+
+/// The places that are taken.
 struct TakenPlaces {
     facts: Facts,
-    places: BTreeMap<Place, usize>,
+    places: BTreeMap<Place, Occupants>,
+}
+
+/// The runs that have a place, and those that wait for it.
+#[derive(Default)]
+struct Occupants {
+    /// The number of fires that count towards `queue_max`.
+    queued: usize,
+    has_ordinary_holder: bool,
+    has_rerun_holder: bool,
+    has_stuck_holder: bool,
+    has_caught_up_waiter: bool,
+}
+
+impl Occupants {
+    /// Why a further run is refused; `None` if `concurrency` waives it.
+    fn hindrance(&self) -> Option<Hindrance> {
+        if self.has_stuck_holder {
+            Some(Hindrance::StuckRun)
+        } else if self.has_ordinary_holder {
+            None
+        } else if self.has_rerun_holder {
+            Some(Hindrance::Rerun)
+        } else if self.has_caught_up_waiter {
+            Some(Hindrance::CaughtUp)
+        } else {
+            None
+        }
+    }
 }
 
 impl Facts {
@@ -41,41 +75,78 @@ impl Facts {
 
 impl TakenPlaces {
     /// Those that the fires of `job` have taken, except the fire `own`.
-    fn of(job: &Job, own: Option<Index>) -> Self {
-        let mut places = BTreeMap::new();
+    fn of(state: &State, job: &Job, own: Option<Index>) -> Self {
+        let mut places = BTreeMap::<Place, Occupants>::new();
         if job.facts.overlap == Overlap::Allow {
             // Such a job may have thousands of open fires.
             return Self { facts: job.facts, places };
         }
         for fire in job.open_fires().filter(|fire| Some(fire.group) != own) {
             let mut queued = BTreeSet::new();
-            // A queued rerun may wait for an earlier one on another node, while its place is free.
-            let counts = |run: &&Run| run.has_place() || !fire.is_rerun() && !run.awaits_offset();
-            for run in fire.unfinished().filter(counts) {
-                let place = job.facts.place(run.node);
-                places.entry(place).or_default();
-                if !run.has_place() {
-                    queued.insert(place);
+            for run in fire.unfinished() {
+                // A queued rerun may wait for an earlier one on another node, while its place is
+                // free.
+                if run.awaits_offset() || !run.has_place() && fire.kind.is_serial() {
+                    continue;
                 }
-            }
-            for place in queued {
-                *places.entry(place).or_default() += 1;
+                let place = job.facts.place(run.node);
+                let occupants = places.entry(place).or_default();
+                if run.has_place() {
+                    occupants.has_ordinary_holder |= fire.kind == FireKind::Ordinary;
+                    occupants.has_rerun_holder |= fire.kind.is_serial();
+                    occupants.has_stuck_holder |= state.is_stuck(run.node);
+                } else if fire.kind == FireKind::CaughtUp {
+                    occupants.has_caught_up_waiter = true;
+                } else if queued.insert(place) {
+                    occupants.queued += 1;
+                }
             }
         }
         Self { facts: job.facts, places }
     }
 
     /// The state of a new run on `node`, before its lock is requested.
-    fn admit(&self, node: NodeId, trigger: FireTrigger, wall: Wall) -> RunState {
-        let wait = RunState::Queued(Queue::Job);
-        match (self.facts.overlap, self.places.get(&self.facts.place(node))) {
-            (Overlap::Allow, _) | (_, None) => RunState::Open,
-            _ if trigger == FireTrigger::Rerun => wait,
-            (Overlap::Queue(max), Some(&queued)) if queued < usize::from(max) => wait,
-            (Overlap::Replace, Some(_)) => wait,
-            (Overlap::Forbid | Overlap::Queue(_), Some(_)) => {
-                RunState::Ended(Ending::decided(FinalState::Skipped, Reason::Overlap, wall))
-            }
+    ///
+    /// # Errors
+    /// If the run is refused: what hinders it, unless `concurrency` waives it.
+    fn admit(&self, node: NodeId, kind: FireKind) -> Result<RunState, Option<Hindrance>> {
+        let Some(occupants) = self.places.get(&self.facts.place(node)) else {
+            return Ok(RunState::Open);
+        };
+        let may_wait = match self.facts.overlap {
+            Overlap::Allow => return Ok(RunState::Open),
+            Overlap::Forbid => false,
+            Overlap::Queue(max) => occupants.queued < usize::from(max),
+            Overlap::Replace => true,
+        };
+        if may_wait || kind != FireKind::Ordinary {
+            Ok(RunState::Queued(Queue::Job))
+        } else {
+            Err(occupants.hindrance())
+        }
+    }
+}
+
+/// The unfinished reruns that a later one waits for.
+#[derive(Default)]
+struct EarlierReruns {
+    has_any: bool,
+    places: BTreeSet<Place>,
+}
+
+impl EarlierReruns {
+    fn add(&mut self, facts: Facts, fire: &Fire) {
+        if fire.kind.is_serial() {
+            self.has_any = true;
+            self.places.extend(fire.unfinished().map(|run| facts.place(run.node)));
+        }
+    }
+
+    fn delay(&self, kind: FireKind, place: Place) -> bool {
+        match kind {
+            FireKind::Ordinary | FireKind::CaughtUp => false,
+            FireKind::Rerun => self.has_any,
+            FireKind::NodeCatchup => self.places.contains(&place),
         }
     }
 }
@@ -97,7 +168,7 @@ impl Job {
             |run: &RunId| Some(run.group) != own && places.contains(&self.facts.place(run.node));
         // In this order, no run that is to end gets the place of another one.
         let queued = self.skippable_runs(Queue::Job).chain(self.skippable_runs(Queue::Lock));
-        let active = self.open_fires().filter(|fire| !fire.is_rerun()).flat_map(Fire::active_runs);
+        let active = self.skippable_fires().flat_map(Fire::active_runs);
         (queued.filter(is_replaced).collect(), active.filter(is_replaced).collect())
     }
 
@@ -114,21 +185,20 @@ impl Job {
         let searched = if per_node { freed } else { None };
         let mut taken = BTreeSet::new();
         let mut queued = Vec::new();
-        let mut follows_rerun = false;
+        let mut reruns = EarlierReruns::default();
         for fire in self.open_fires() {
-            let may_start =
-                if fire.is_rerun() { !follows_rerun } else { overlap != Overlap::Forbid };
-            follows_rerun |= fire.is_rerun();
+            let may_start = fire.kind != FireKind::Ordinary || overlap != Overlap::Forbid;
             for run in fire.runs_on(searched) {
                 let at = self.facts.place(run.node);
                 if !run.has_place() {
-                    if may_start && !run.awaits_offset() {
+                    if may_start && !run.awaits_offset() && !reruns.delay(fire.kind, at) {
                         queued.push((at, fire.run_id(run)));
                     }
                 } else if run.is_open() || fire.owes_retry(run) {
                     taken.insert((at, fire.group));
                 }
             }
+            reruns.add(self.facts, fire);
         }
         let mut next = Vec::new();
         for (at, run) in queued {
@@ -142,9 +212,24 @@ impl Job {
         next
     }
 
-    /// The runs in `queue` that `concurrency` may skip, in order of claim.
+    /// The open fires that `concurrency` may end, in order of claim.
+    fn skippable_fires(&self) -> impl Iterator<Item = &Fire> {
+        self.open_fires().filter(|fire| match fire.kind {
+            FireKind::Ordinary => true,
+            FireKind::CaughtUp => self.facts.overlap == Overlap::Replace,
+            FireKind::Rerun | FireKind::NodeCatchup => false,
+        })
+    }
+
+    /// Their runs in `queue`.
     fn skippable_runs(&self, queue: Queue) -> impl Iterator<Item = RunId> + '_ {
-        self.open_fires().filter(|fire| !fire.is_rerun()).flat_map(move |fire| fire.runs_in(queue))
+        self.skippable_fires().flat_map(move |fire| fire.runs_in(queue))
+    }
+
+    /// Whether as much owed work waits for its turn as may.
+    fn is_owed_queue_full(&self) -> bool {
+        let owed = self.open_fires().filter(|fire| fire.kind != FireKind::Ordinary);
+        owed.filter(|fire| fire.runs_in(Queue::Job).next().is_some()).count() >= OWED_WAITING_MAX
     }
 
     /// Whether each run that waits for its place waits for another one.
@@ -171,56 +256,93 @@ impl State {
     pub fn admission(
         &self,
         job: &Job,
-        (trigger, targets): (FireTrigger, &[NodeId]),
+        (kind, targets): (FireKind, &[NodeId]),
         wall: Wall,
     ) -> Vec<RunState> {
-        self.admission_among(&TakenPlaces::of(job, None), job, (trigger, targets), wall)
+        self.admission_among(&TakenPlaces::of(self, job, None), job, (kind, targets), wall)
     }
 
-    /// The same for `run` of the job `id`, whose offset has passed. The runs of one fire may
+    /// The end of a run that gets no place because of `hindrance`, or else by a waiver.
+    pub fn refusal(&self, hindrance: Option<Hindrance>) -> (FinalState, Reason) {
+        match hindrance {
+            Some(cause) if self.supports(Feature::OwedWork) && rules::hindered_run_is_missed() => {
+                (FinalState::Missed, Reason::Hindered(cause))
+            }
+            Some(_) | None => (FinalState::Skipped, Reason::Overlap),
+        }
+    }
+
+    /// Why `run` has waited in vain for the end of the runs that it replaces.
+    pub fn why_unreplaced(&self, run: RunId) -> Hindrance {
+        let job = self.open_run(run).and_then(|id| self.job(id));
+        let is_stuck = job.is_some_and(|job| {
+            let taken = TakenPlaces::of(self, job, Some(run.group));
+            taken.places.get(&job.facts.place(run.node)).is_some_and(|it| it.has_stuck_holder)
+        });
+        if is_stuck { Hindrance::StuckRun } else { Hindrance::Unreplaced }
+    }
+
+    /// The state of `run` of the job `id`, whose offset has passed. The runs of one fire may
     /// overlap, so it has the place that another one of them has taken for all nodes.
     pub(super) fn late_admission(&self, id: JobId, run: RunId, wall: Wall) -> RunState {
         let found = self.job(id).and_then(|job| Some((job, job.fire(run.group)?)));
         let Some((job, fire)) = found else { unreachable!("a deleted job has no queue") };
-        let mut taken = TakenPlaces::of(job, Some(fire.group));
+        let mut taken = TakenPlaces::of(self, job, Some(fire.group));
         // After a change of the job, several fires may have that place.
         let holders = job.open_fires().filter(|it| it.unfinished().any(Run::has_place));
         if !job.facts.per_node && holders.map(|it| it.group).eq([fire.group]) {
             taken.places.clear();
         }
-        self.admission_among(&taken, job, (fire.trigger, &[run.node]), wall)[0]
+        self.admission_among(&taken, job, (fire.kind, &[run.node]), wall)[0]
     }
 
     fn admission_among(
         &self,
         taken: &TakenPlaces,
         job: &Job,
-        (trigger, targets): (FireTrigger, &[NodeId]),
+        (kind, targets): (FireKind, &[NodeId]),
         wall: Wall,
     ) -> Vec<RunState> {
-        let is_full = self.is_lock_full(job);
-        let follows_rerun = trigger == FireTrigger::Rerun && job.open_reruns().next().is_some();
+        let missed = |reason| RunState::Ended(Ending::decided(FinalState::Missed, reason, wall));
+        let is_lock_full = self.is_lock_full(job);
+        let mut reruns = EarlierReruns::default();
+        if kind.is_serial() {
+            for fire in job.open_fires() {
+                reruns.add(job.facts, fire);
+            }
+        }
+        let may_wait = kind == FireKind::Ordinary
+            || !self.supports(Feature::OwedWork)
+            || job.facts.overlap == Overlap::Allow && !kind.is_serial()
+            || !job.is_owed_queue_full();
         let held: BTreeSet<Place> =
             self.namesake_runs(job).map(|run| job.facts.place(run.node)).collect();
-        let admit = |&node: &NodeId| match taken.admit(node, trigger, wall) {
-            _ if self.is_drained(node) => {
-                RunState::Ended(Ending::decided(FinalState::Missed, Reason::Drained, wall))
+        let mut states = Vec::with_capacity(targets.len());
+        for &node in targets {
+            let place = job.facts.place(node);
+            let mut admitted = taken.admit(node, kind);
+            if reruns.delay(kind, place) {
+                admitted = Ok(RunState::Queued(Queue::Job));
             }
-            _ if held.contains(&job.facts.place(node)) => {
-                RunState::Ended(Ending::decided(FinalState::Skipped, Reason::Overlap, wall))
+            if held.contains(&place) {
+                admitted = Err(Some(Hindrance::DeletedJob));
             }
-            RunState::Open if follows_rerun => RunState::Queued(Queue::Job),
-            RunState::Open if is_full => {
-                let reason = Reason::Lock(LockMiss::QueueFull);
-                RunState::Ended(Ending::decided(FinalState::Missed, reason, wall))
-            }
-            state => state,
-        };
-        targets.iter().map(admit).collect()
+            states.push(match admitted {
+                _ if self.is_drained(node) => missed(Reason::Drained),
+                Ok(RunState::Open) if is_lock_full => missed(Reason::Lock(LockMiss::QueueFull)),
+                Ok(RunState::Queued(_)) if !may_wait => missed(Reason::Hindered(Hindrance::Limit)),
+                Ok(state) => state,
+                Err(hindrance) => {
+                    let (end, reason) = self.refusal(hindrance);
+                    RunState::Ended(Ending::decided(end, reason, wall))
+                }
+            });
+        }
+        states
     }
 
     /// The open runs of deleted jobs with the name and the user of `job`, if its runs must not
-    /// overlap. No run can queue behind them, so one that would overlap is skipped.
+    /// overlap. No run can queue behind them, so one that would overlap is refused.
     pub fn namesake_runs(&self, job: &Job) -> impl Iterator<Item = RunId> {
         let counts = job.facts.overlap != Overlap::Allow && self.supports(Feature::Outcomes);
         let deleted = if counts { Some(self.deleted.values()) } else { None };
@@ -265,16 +387,16 @@ impl State {
         RunState::Queued(Queue::Lock)
     }
 
-    /// Admits the queued runs of the job whose place is free because a run of a fire with this
-    /// `trigger` has ended on the node `freed`.
+    /// Admits the queued runs of the job whose place is free because a run of a fire of this
+    /// `kind` has ended on the node `freed`.
     pub(super) fn start_queued(
         &mut self,
         id: JobId,
-        (trigger, freed): (FireTrigger, NodeId),
+        (kind, freed): (FireKind, NodeId),
         wall: Wall,
     ) {
         let Some(job) = self.job(id) else { return };
-        if trigger == FireTrigger::Rerun {
+        if kind.is_serial() {
             self.start(id, job.next_runs(None), wall);
         } else if job.facts.overlap != Overlap::Allow {
             self.start(id, job.next_runs(Some(freed)), wall);
@@ -307,7 +429,7 @@ impl State {
         }
     }
 
-    /// Adapts the queue of a job to its new definition, which may start or skip queued runs.
+    /// Adapts the queue of a job to its new definition, which may start or end queued runs.
     pub(in crate::store) fn adapt_queue(&mut self, id: JobId, index: Index, wall: Wall) {
         if self.job(id).is_some_and(|job| job.facts.disabled) {
             self.cancel_offsets(id, index, wall);
@@ -315,8 +437,8 @@ impl State {
         if let Some(job) = self.job(id)
             && job.facts.overlap == Overlap::Forbid
         {
-            let skipped = job.skippable_runs(Queue::Job).collect();
-            self.end_queued(skipped, (FinalState::Skipped, Reason::Overlap), index, wall);
+            let refused = job.skippable_runs(Queue::Job).collect();
+            self.end_queued(refused, self.refusal(Some(Hindrance::Edit)), index, wall);
         }
         if let Some(job) = self.job(id) {
             self.start(id, job.next_runs(None), wall);

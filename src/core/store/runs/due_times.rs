@@ -3,21 +3,16 @@
 //! This is the only place that decides an outcome. The API, the metrics and the notifications read
 //! a [`DueTime`]. A manual run and a run after a parent job count as due when they were claimed.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::iter::Peekable;
+use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::fires::{Execution, success_of, verdict_of};
-use super::summary::Summary;
 use crate::job::Status;
-use crate::store::jobs::Job;
+use crate::store::jobs::{Job, SkipEntry};
+use crate::store::record::inputs::Original;
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
-use crate::store::rules;
-
-/// An entry of the skips of a job: the index and the time of its record, and the range.
-pub type SkipEntry = (Index, Wall, Skip);
 
 /// One due time, or a range of skipped ones.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -141,37 +136,66 @@ impl<'a> DueTime<'a> {
         fires.filter(|fire| fire[0].0.trigger == FireTrigger::Rerun).count()
     }
 
-    fn new(at: Second, skip: Option<&'a SkipEntry>) -> Self {
+    /// A due time without runs.
+    pub fn new(at: Second, skip: Option<&'a SkipEntry>) -> Self {
         Self { at, count: 1, skip, runs: Vec::new() }
     }
 
-    /// A run of `rerun` that has not started replaces no result, except the success on a node that
-    /// has missed what the other nodes have done again. One with nothing to do ends no failure.
-    fn add_rerun(&mut self, mut rerun: FireRuns) {
+    /// A run of `rerun` that has not started replaces no result. One with nothing to do ends no
+    /// failure, so it counts only where the due time was missed. If the rerun has all former nodes,
+    /// each further one has a result of its own.
+    pub(super) fn add_rerun(&mut self, rerun: FireRuns) {
         let has_failed = self.results().any(|(_, ending)| ending.is_error());
-        let has_started = |execution: &Execution| {
-            let ending = execution.run.outcome();
-            ending.is_some_and(|ending| ending.was_tried() && !(has_failed && ending.is_idle()))
+        let unstarted = if has_failed { self.unstarted_nodes() } else { Default::default() };
+        let nodes: BTreeSet<NodeId> = rerun.iter().map(|(it, _)| it.run.node).collect();
+        let mut former = BTreeSet::new();
+        if self.results().all(|(it, _)| nodes.contains(&it.run.node)) {
+            former.extend(self.results().map(|(it, _)| it.run.node));
+        }
+        let counts = |execution: &Execution| {
+            let Some(ending) = execution.run.outcome() else { return false };
+            if !former.is_empty() && !former.contains(&execution.run.node) {
+                return true;
+            }
+            let may_be_idle = !has_failed || unstarted.contains(&execution.run.node);
+            ending.was_tried() && (may_be_idle || !ending.is_idle())
         };
-        let has_work = rerun.iter().any(|(it, role)| *role == Role::Result && has_started(it));
+        self.add_results(rerun, &counts, &nodes);
+    }
+
+    /// Adds the runs of `rerun`. Those for which `counts` is true replace earlier results, but
+    /// no other node takes the place of one in `bound`.
+    pub(super) fn add_results(
+        &mut self,
+        mut rerun: FireRuns,
+        counts: &dyn Fn(&Execution) -> bool,
+        bound: &BTreeSet<NodeId>,
+    ) {
+        let has_work = rerun.iter().any(|(it, role)| *role == Role::Result && counts(it));
         if self.worst().is_some() || self.skip.is_some() && !has_work {
-            let succeeded = self.results().filter(|(_, it)| it.end == FinalState::Succeeded);
-            let succeeded: BTreeSet<_> = succeeded.map(|(it, _)| it.run.node).collect();
             for (execution, role) in &mut rerun {
-                let is_outdated = has_work
-                    && execution.run.outcome().is_some_and(|it| it.end == FinalState::Missed)
-                    && succeeded.contains(&execution.run.node);
-                if *role == Role::Result && !has_started(execution) && !is_outdated {
+                if *role == Role::Result && !counts(execution) {
                     *role = Role::Superseded;
                 }
             }
         }
-        self.supersede(&rerun);
+        self.supersede(&rerun, bound);
         self.runs.append(&mut rerun);
     }
 
+    /// The due time of `job` as it was without its fire `group`.
+    pub(in crate::store) fn without_fire(&self, job: &Job, group: Index) -> Self {
+        let mut before = Self::new(self.at, self.skip);
+        for fire in self.runs.chunk_by(|(one, _), (next, _)| one.group == next.group) {
+            if fire[0].0.group != group {
+                before.add_rerun(with_roles(job, fire.to_vec()));
+            }
+        }
+        before
+    }
+
     /// Each result of `rerun` replaces the one on its node, or else one that is no success.
-    fn supersede(&mut self, rerun: &FireRuns) {
+    fn supersede(&mut self, rerun: &FireRuns, bound: &BTreeSet<NodeId>) {
         let results = rerun.iter().filter(|(_, role)| *role == Role::Result);
         let mut nodes: Vec<_> = results.map(|(execution, _)| execution.run.node).collect();
         for (execution, role) in &mut self.runs {
@@ -185,7 +209,7 @@ impl<'a> DueTime<'a> {
         let mut left: Vec<_> =
             self.runs.iter_mut().filter(|(_, role)| *role == Role::Result).collect();
         let rank = |execution: &Execution| execution.run.outcome().map_or(0, |it| severity(&it));
-        left.retain(|(execution, _)| rank(execution) > 0);
+        left.retain(|(execution, _)| rank(execution) > 0 && !bound.contains(&execution.run.node));
         left.sort_by_key(|(execution, _)| std::cmp::Reverse(rank(execution)));
         for (_, role) in left.into_iter().take(nodes.len()) {
             *role = Role::Superseded;
@@ -206,7 +230,26 @@ fn severity(ending: &Ending) -> u8 {
 }
 
 /// The runs of one fire, in order of node and attempt; at least one.
-type FireRuns = Vec<(Execution, Role)>;
+pub(super) type FireRuns = Vec<(Execution, Role)>;
+
+/// Gives each run of one fire of `job` its role in that fire.
+pub(super) fn with_roles(job: &Job, mut runs: FireRuns) -> FireRuns {
+    let is_open = runs.first().is_some_and(|(run, _)| job.fire(run.group).is_some());
+    let last_role = if is_open { Role::Pending } else { Role::Result };
+    for (execution, role) in &mut runs {
+        *role = if execution.run.retried { Role::Superseded } else { last_role };
+    }
+    for at in 0..runs.len() {
+        if runs[at].1 == Role::Result
+            && runs[at].0.run.is_unstarted_retry()
+            && let Some(before) = attempt_before(&runs, at)
+        {
+            runs[before].1 = Role::Result;
+            runs[at].1 = Role::Superseded;
+        }
+    }
+    runs
+}
 
 /// The position of the attempt that the retry at `retry` follows: the one on its own node, or else
 /// one that has no next attempt on its node.
@@ -225,18 +268,6 @@ fn attempt_before(runs: &FireRuns, retry: usize) -> Option<usize> {
 }
 
 impl Job {
-    /// The due times in the history, newest first. A rerun belongs to the due time that it repeats,
-    /// however late it is.
-    pub fn due_times(&self) -> impl Iterator<Item = DueTime<'_>> {
-        DueTimes::new(self, self.newest_executions())
-    }
-
-    /// The same without the open fires, of which a job may have thousands.
-    pub fn ended_due_times(&self) -> impl Iterator<Item = DueTime<'_>> {
-        let ended = self.past.iter().flat_map(|past| past.history.summaries().rev());
-        DueTimes::new(self, ended.map(Summary::execution))
-    }
-
     /// Whether the work of a result is certainly still wanted. A lost run may have succeeded, and
     /// other ends were intended.
     pub fn needs_rerun(&self, ending: &Ending) -> bool {
@@ -249,15 +280,18 @@ impl Job {
         }
     }
 
-    /// Whether a fire after the parent job has run at `at` without success. A rerun is then for
-    /// that one, and not for a skipped one of the same second.
-    pub(super) fn has_unsuccessful_child_fire(&self, at: Second) -> bool {
-        self.ended_due_times().any(|due| {
-            due.at == at
-                && due.skip.is_none()
-                && due.trigger() == FireTrigger::Parent
-                && due.outcome() != Some(FinalState::Succeeded)
-        })
+    /// The entry of the history that has decided `due`, which its reruns name.
+    pub fn original_of(&self, due: &DueTime<'_>) -> Original {
+        match (due.skip, due.runs.first()) {
+            (Some((index, ..)), _) => Original::Skip(*index),
+            (None, Some((run, _))) if run.trigger != FireTrigger::Rerun => {
+                Original::Fire(run.group)
+            }
+            (None, _) => {
+                let named = due.runs.iter().find_map(|(run, _)| self.repeat_of(run.group));
+                named.map_or(Original::Absent, |repeat| repeat.original)
+            }
+        }
     }
 
     /// Whether the history may have dropped a fire of `due`. Nobody then knows on which other nodes
@@ -276,190 +310,4 @@ impl Job {
     pub fn has_full_history(&self) -> bool {
         self.past.as_ref().is_some_and(|past| past.history.is_full(self.facts.keep.into()))
     }
-}
-
-/// A fire that is no rerun.
-#[derive(Clone, Copy)]
-struct Original {
-    group: Index,
-    trigger: FireTrigger,
-    needs_rerun: bool,
-}
-
-/// Reads a history backwards, so that the newest due times cost the same however long it is.
-struct DueTimes<'a, R: Iterator> {
-    job: &'a Job,
-    runs: Peekable<R>,
-    /// In order of due time, so the newest is last.
-    skips: Vec<&'a SkipEntry>,
-    /// The reruns whose original has not been reached, by due time, newest first.
-    reruns: BTreeMap<Second, Vec<FireRuns>>,
-    /// The other fires by their due time. They are read when the first rerun needs them.
-    originals: Option<BTreeMap<Second, Vec<Original>>>,
-    /// The rest of a skip, some of whose due times were rerun.
-    ready: VecDeque<DueTime<'a>>,
-}
-
-impl<'a, R: Iterator<Item = Execution>> Iterator for DueTimes<'a, R> {
-    type Item = DueTime<'a>;
-
-    fn next(&mut self) -> Option<DueTime<'a>> {
-        while self.ready.is_empty() {
-            while let Some(run) = self.runs.next_if(|run| run.trigger == FireTrigger::Rerun) {
-                let fire = self.fire_of(run);
-                self.reruns.entry(run.due_second()).or_default().push(fire);
-            }
-            if let Some(at) = self.next_without_original() {
-                return Some(self.with_reruns(DueTime::new(at, None)));
-            } else if let Some(entry) = self.next_skip() {
-                self.read_skip(entry);
-            } else {
-                let run = self.runs.next()?;
-                return Some(self.read_fire(run));
-            }
-        }
-        self.ready.pop_front()
-    }
-}
-
-impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
-    fn new(job: &'a Job, newest_first: R) -> Self {
-        // A fire that waits in vain becomes a skip only when it ends, so the index does not tell.
-        let mut skips: Vec<&SkipEntry> = job.skips().collect();
-        skips.sort_by_key(|(.., skip)| (skip.clock_era, skip.until));
-        let runs = newest_first.peekable();
-        Self { job, runs, skips, reruns: BTreeMap::new(), originals: None, ready: VecDeque::new() }
-    }
-
-    /// The next due time, if it has only reruns: the history has dropped its original, or it never
-    /// had one.
-    fn next_without_original(&mut self) -> Option<Second> {
-        let at = *self.reruns.last_key_value()?.0;
-        if self.skips.iter().any(|(.., skip)| skip.until >= at) {
-            return None;
-        }
-        let Some(fire) = self.runs.peek() else { return Some(at) };
-        (fire.due_second() < at && self.originals_at(at).is_empty()).then_some(at)
-    }
-
-    /// The next skip, unless a fire is newer.
-    fn next_skip(&mut self) -> Option<&'a SkipEntry> {
-        let fire = self.runs.peek().map(|run| (run.group, run.due_second()));
-        self.skips.pop_if(|(index, _, skip)| {
-            fire.is_none_or(|(group, at)| *index > group && skip.until >= at)
-        })
-    }
-
-    /// All runs of the fire whose `last` run was just taken.
-    fn fire_of(&mut self, last: Execution) -> FireRuns {
-        let is_open = self.job.fire(last.group).is_some();
-        let with_role = |execution: Execution| {
-            if execution.run.retried {
-                (execution, Role::Superseded)
-            } else if is_open {
-                (execution, Role::Pending)
-            } else {
-                (execution, Role::Result)
-            }
-        };
-        let mut runs = vec![with_role(last)];
-        while let Some(run) = self.runs.next_if(|run| run.group == last.group) {
-            runs.push(with_role(run));
-        }
-        runs.reverse();
-        for at in 0..runs.len() {
-            if runs[at].1 == Role::Result
-                && runs[at].0.run.is_unstarted_retry()
-                && let Some(before) = attempt_before(&runs, at)
-            {
-                runs[before].1 = Role::Result;
-                runs[at].1 = Role::Superseded;
-            }
-        }
-        runs
-    }
-
-    /// Several fires may have the same second. A rerun then belongs to one whose inputs it has.
-    /// Among those it belongs to one that needed it, else to one without a success, and to a manual
-    /// one last.
-    fn read_fire(&mut self, last: Execution) -> DueTime<'a> {
-        let at = last.due_second();
-        let mut due = DueTime { runs: self.fire_of(last), ..DueTime::new(at, None) };
-        let Some(reruns) = self.reruns.remove(&at) else { return due };
-        let job = self.job;
-        let older = self.originals_at(at).iter().filter(|it| it.group < last.group);
-        let (older, others): (Vec<Original>, Vec<Original>) =
-            older.partition(|it| job.inputs(it.group) == job.inputs(last.group));
-        let (mut of_others, mut reruns): (Vec<_>, Vec<_>) = reruns.into_iter().partition(|rerun| {
-            let repeats = |group| job.has_inputs_of(rerun[0].0.group, group);
-            !repeats(last.group) && others.iter().any(|it| repeats(it.group))
-        });
-        let were_due = older.iter().filter(|it| it.trigger != FireTrigger::Manual);
-        let was_due = were_due.clone().next().is_some() || self.job.was_rerun(at);
-        let left = if last.trigger == FireTrigger::Manual && was_due {
-            reruns.len()
-        } else if due.results().any(|(_, ending)| self.job.needs_rerun(&ending)) {
-            0
-        } else {
-            were_due.filter(|it| it.needs_rerun).count()
-        };
-        let mut left = reruns.split_off(reruns.len().saturating_sub(left));
-        while (older.is_empty() || due.outcome() != Some(FinalState::Succeeded))
-            && let Some(rerun) = reruns.pop()
-        {
-            due.add_rerun(rerun);
-        }
-        reruns.append(&mut left);
-        reruns.append(&mut of_others);
-        reruns.sort_by_key(|rerun| std::cmp::Reverse(rerun[0].0.group));
-        if !reruns.is_empty() {
-            self.reruns.insert(at, reruns);
-        }
-        due
-    }
-
-    /// Makes a due time of each one in the range that was rerun, and one of all others.
-    fn read_skip(&mut self, entry: &'a SkipEntry) {
-        let (.., skip) = entry;
-        let rerun = self.reruns.range(skip.first..).map(|(at, _)| *at);
-        let rerun: Vec<Second> = rerun.take_while(|at| *at <= skip.until).collect();
-        for at in rerun {
-            if self.originals_at(at).iter().all(|it| it.trigger == FireTrigger::Manual) {
-                let due = self.with_reruns(DueTime::new(at, Some(entry)));
-                self.ready.push_front(due);
-            }
-        }
-        let count = if rules::rerun_settles_skip() { self.job.not_rerun(skip) } else { skip.count };
-        if count > 0 {
-            let rest = DueTime { count, ..DueTime::new(skip.until, Some(entry)) };
-            self.ready.insert(self.ready.partition_point(|due| due.at == skip.until), rest);
-        }
-    }
-
-    fn with_reruns(&mut self, mut due: DueTime<'a>) -> DueTime<'a> {
-        for rerun in self.reruns.remove(&due.at).into_iter().flatten().rev() {
-            due.add_rerun(rerun);
-        }
-        due
-    }
-
-    fn originals_at(&mut self, at: Second) -> &[Original] {
-        let job = self.job;
-        let originals = self.originals.get_or_insert_with(|| originals_of(job));
-        originals.get(&at).map_or(&[], Vec::as_slice)
-    }
-}
-
-fn originals_of(job: &Job) -> BTreeMap<Second, Vec<Original>> {
-    let mut originals = BTreeMap::<Second, Vec<Original>>::new();
-    for execution in job.executions().filter(|it| it.trigger != FireTrigger::Rerun) {
-        let Execution { group, trigger, run, .. } = execution;
-        let needs_rerun = !run.retried && run.outcome().is_some_and(|it| job.needs_rerun(&it));
-        let fires = originals.entry(execution.due_second()).or_default();
-        match fires.last_mut() {
-            Some(fire) if fire.group == group => fire.needs_rerun |= needs_rerun,
-            Some(_) | None => fires.push(Original { group, trigger, needs_rerun }),
-        }
-    }
-    originals
 }

@@ -18,6 +18,8 @@ pub struct Fire {
     pub due: Option<Second>,
     /// What caused the fire.
     pub trigger: FireTrigger,
+    /// How it waits for other fires of its job.
+    pub kind: FireKind,
     /// When the fire was claimed.
     pub claimed: Wall,
     /// The job's definition at the time of the claim: a later edit only affects later fires.
@@ -30,6 +32,33 @@ pub struct Fire {
     pub per_node: bool,
     /// The runs, in order of node and attempt.
     pub runs: Vec<Run>,
+}
+
+/// How a fire waits for other fires of its job. All but the first are owed work.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum FireKind {
+    /// As `concurrency` says.
+    #[default]
+    Ordinary,
+    /// It is caught up after an outage, or follows such a fire. It waits where `forbid` or a full
+    /// queue would refuse another one.
+    CaughtUp,
+    /// It is a rerun, or follows one. It waits for all earlier ones, and is never refused.
+    Rerun,
+    /// It is a rerun for nodes that have returned. It waits only for the reruns on these nodes.
+    NodeCatchup,
+}
+
+impl FireKind {
+    /// Whether such fires run one after another, and `concurrency` neither skips nor replaces them.
+    pub fn is_serial(self) -> bool {
+        matches!(self, Self::Rerun | Self::NodeCatchup)
+    }
+
+    /// The kind of the fires that follow such a fire of their parent job.
+    pub(in crate::store) fn of_children(self) -> Self {
+        if self.is_serial() { Self::Rerun } else { self }
+    }
 }
 
 /// One run of a fire.
@@ -218,6 +247,17 @@ impl Fire {
         self.trigger == FireTrigger::Rerun
     }
 
+    /// Whether a user has requested the fire.
+    pub fn is_requested(&self) -> bool {
+        self.trigger.is_requested() && self.kind != FireKind::NodeCatchup
+    }
+
+    /// The outcome of each target that has one.
+    pub(in crate::store) fn results(&self) -> impl Iterator<Item = (NodeId, Ending)> + '_ {
+        let last = self.runs.iter().filter(|run| !run.retried);
+        last.filter_map(|run| Some((run.node, run.outcome()?)))
+    }
+
     /// The runs that have neither ended nor are queued, and those that need a retry.
     pub(super) fn active_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         let is_active = |run: &&Run| !run.is_queued();
@@ -263,12 +303,6 @@ impl Fire {
             && self.run(next).is_none()
     }
 
-    /// The nodes on which it has succeeded. `None` unless all other targets have had nothing to do.
-    pub(super) fn success(&self) -> Option<Vec<NodeId>> {
-        let last = self.runs.iter().filter(|run| !run.retried);
-        success_of(last.map(|run| (run.node, run.outcome())))
-    }
-
     /// Why no run has started, if the nodes or other runs are the reason. `None` if a user
     /// asked for this fire or for the end of a run, because the user then looks for that run.
     pub(in crate::store) fn missed(&self) -> Option<SkipReason> {
@@ -287,6 +321,7 @@ impl Fire {
         let specific = reasons.iter().find_map(|reason| match reason {
             Reason::Lock(miss) => Some(SkipReason::Lock(*miss)),
             Reason::Unable(cause) => Some(SkipReason::Unable(*cause)),
+            Reason::Hindered(cause) => Some(SkipReason::Hindered(*cause)),
             _ => None,
         });
         if reasons.contains(&Reason::Killed) || reasons.contains(&Reason::Suspended) {
@@ -345,7 +380,7 @@ impl Fire {
     }
 }
 
-/// See [`Fire::success`].
+/// The nodes with a success. `None` unless all others have had nothing to do.
 pub(super) fn success_of(
     results: impl Iterator<Item = (NodeId, Option<Ending>)>,
 ) -> Option<Vec<NodeId>> {

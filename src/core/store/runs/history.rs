@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bellwether_base::ident::{Index, RunId};
+use bellwether_base::time::Wall;
 
 use super::fires::{Execution, Fire, RunState};
 use super::summary::Summary;
@@ -63,6 +64,14 @@ impl History {
         }
         let at = self.ended.binary_search_by_key(&id, Summary::id).ok()?;
         self.ended.get(at).map(Summary::execution)
+    }
+
+    /// The time that the processes of the fire `group` have got; `None` if it is not kept.
+    pub(in crate::store) fn scheduled_for(&self, group: Index) -> Option<Wall> {
+        let at = self.ended.partition_point(|summary| summary.group() < group);
+        let ended = self.ended.get(at).map(Summary::execution).filter(|it| it.group == group);
+        let open = || self.fire(group)?.executions().next();
+        ended.or_else(open).map(|execution| execution.scheduled_for())
     }
 
     /// The open fire of the claim at `group`.

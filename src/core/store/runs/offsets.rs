@@ -8,7 +8,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::fires::{Queue, Run, RunState};
-use crate::job::{Lock, Spread};
+use crate::job::{Feature, Lock, Spread};
 use crate::store::record::{Claim, Ending, FinalState, Finished, Reason};
 use crate::store::{Job, State, StateChange};
 
@@ -61,7 +61,7 @@ impl State {
     fn admit_released(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) -> RunState {
         // A due time from before a pause may be claimed after it has begun.
         if self.paused().is_some() {
-            return RunState::Ended(Ending::decided(FinalState::Skipped, Reason::Suspended, wall));
+            return RunState::Ended(Ending::decided(self.cancelled(), Reason::Suspended, wall));
         }
         let state = self.late_admission(id, run, wall);
         if state != RunState::Queued(Queue::Job) {
@@ -71,8 +71,14 @@ impl State {
         self.late_admission(id, run, wall)
     }
 
-    /// Skips the runs of the job that wait for their offset, because an operator has suspended it.
-    /// One whose offset has passed without a release, as on a full disk, is missed.
+    /// The end of a run that a suspension cancels before its offset. Its due time was not in the
+    /// suspension, so that is no waiver.
+    fn cancelled(&self) -> FinalState {
+        if self.supports(Feature::OwedWork) { FinalState::Missed } else { FinalState::Skipped }
+    }
+
+    /// Ends the runs of the job that wait for their offset, because an operator has suspended it.
+    /// One whose offset has passed without a release, as on a full disk, is missed in any schema.
     pub(super) fn cancel_offsets(&mut self, id: JobId, index: Index, wall: Wall) {
         let Some(job) = self.job(id) else { return };
         let runs = job.open_fires().flat_map(|fire| fire.runs_in(Queue::Offset));
@@ -81,7 +87,7 @@ impl State {
         };
         let (overdue, ahead) = runs.partition(is_overdue);
         self.end_queued(overdue, (FinalState::Missed, Reason::Suspended), index, wall);
-        self.end_queued(ahead, (FinalState::Skipped, Reason::Suspended), index, wall);
+        self.end_queued(ahead, (self.cancelled(), Reason::Suspended), index, wall);
     }
 
     /// The same for all jobs.

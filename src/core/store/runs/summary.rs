@@ -16,7 +16,7 @@
 //! | 4 | index of the record that ended the run, minus the group; 0 when there is no record |
 //! | 4 | exit code, signal or errno |
 //! | 1 | final state, trigger, whether there is a due time; in memory also whether it was retried |
-//! | 1, 1 | reason and type of the number above; stage of a failed start, or cause of a lock miss |
+//! | 1, 1 | reason and type of the number above; stage of a failed start, or cause of a miss |
 
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::{Index, NodeId, RunId};
@@ -59,6 +59,7 @@ impl Summary {
             (Some(Reason::StartFailed(stage, errno)), ..) => (0, stage, errno),
             (Some(Reason::Lock(miss)), ..) => (0, miss.kind(), 0),
             (Some(Reason::Unable(cause)), ..) => (0, cause.kind(), 0),
+            (Some(Reason::Hindered(cause)), ..) => (0, cause.kind(), 0),
             (_, Some(signal), _) => (SIGNAL, 0, signal),
             (_, None, Some(code)) => (EXIT_CODE, 0, code),
             (_, None, None) => (0, 0, 0),
@@ -250,7 +251,7 @@ impl Reader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{Impairment, LockMiss};
+    use crate::store::{Hindrance, Impairment, LockMiss};
 
     fn execution(ending: Ending) -> Execution {
         let node = NodeId::new(u32::MAX).unwrap();
@@ -291,6 +292,7 @@ mod tests {
             Ending::decided(FinalState::Missed, Reason::Unreachable, Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Drained, Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Unable(Impairment::NoLauncher), Wall(9)),
+            Ending::decided(FinalState::Missed, Reason::Hindered(Hindrance::Pause), Wall(9)),
             Ending::decided(FinalState::Skipped, Reason::JobDeleted, Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::Timeout), Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::QueueFull), Wall(9)),

@@ -156,7 +156,7 @@ impl<'a, D: Iterator<Item = DueTime<'a>>> Verdicts<'a, D> {
 }
 
 impl DueTime<'_> {
-    fn unstarted_nodes(&self) -> BTreeSet<NodeId> {
+    pub(super) fn unstarted_nodes(&self) -> BTreeSet<NodeId> {
         let unstarted = self.results().filter(|(_, ending)| !ending.was_tried());
         unstarted.map(|(execution, _)| execution.run.node).collect()
     }

@@ -11,8 +11,8 @@ use bellwether_base::time::{Second, Wall};
 
 use super::{
     AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INPUTS,
-    INTERRUPTION, JOB, NOTIFICATIONS, OPEN_FIRE, ORIGIN, PAUSE, PLANNED_SILENCES, RESPONSE,
-    RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
+    INTERRUPTION, JOB, NOTIFICATIONS, OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE, PLANNED_SILENCES,
+    RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
 };
 use crate::store::audit::AuditCounts;
 use crate::store::audit::entry::AuditEntry;
@@ -28,7 +28,7 @@ use crate::store::notifications::NotificationEntry;
 use crate::store::record::codec::OF_JOB;
 use crate::store::record::condition::Condition;
 use crate::store::record::{RestorePart, Skip};
-use crate::store::runs::fires::{Fire, Queue};
+use crate::store::runs::fires::{Fire, FireKind, Queue};
 use crate::store::runs::lost::LOST_MAX;
 use crate::store::runs::summary::Summary;
 use crate::store::{Inputs, Origin, State};
@@ -121,6 +121,7 @@ impl SnapshotLoader {
                 INTERRUPTION => self.add_interruption(input.get()?)?,
                 NOTIFICATIONS => self.add_notification(input.get()?)?,
                 ORIGIN => self.add_origin(input.get()?, input.get()?)?,
+                OWED_ORIGIN => self.add_owed_origin(&mut input)?,
                 JOB => self.open_job(&mut input)?,
                 OPEN_FIRE => self.add_open_fire(input.get()?)?,
                 SUMMARIES => self.add_summaries(&mut input)?,
@@ -271,6 +272,11 @@ impl SnapshotLoader {
         {
             fire.spec = Rc::clone(&job.spec);
         }
+        if fire.is_rerun() && fire.kind == FireKind::Ordinary {
+            fire.kind = FireKind::Rerun;
+        } else if fire.is_rerun() != (fire.kind == FireKind::NodeCatchup) {
+            return Err(DecodeError::Invalid("kind of a fire").into());
+        }
         let past = self.past(LoadPosition::OpenFires)?;
         if past.history.open_fires().next_back().is_some_and(|last| last.group >= fire.group) {
             return Err(SnapshotError::Order("fires out of order"));
@@ -378,6 +384,18 @@ impl SnapshotLoader {
         } else {
             Err(SnapshotError::Order("origins out of order, or without a pending fire"))
         }
+    }
+
+    fn add_owed_origin(&mut self, input: &mut Decoder<'_>) -> Result<(), SnapshotError> {
+        let key = input.get()?;
+        let mut origin: Origin = input.get()?;
+        origin.kind = input.get()?;
+        origin.is_missed = input.get()?;
+        let is_plain = origin.kind == FireKind::Ordinary && !origin.is_missed;
+        if is_plain || origin.kind == FireKind::NodeCatchup {
+            return Err(DecodeError::Invalid("kind of a pending fire").into());
+        }
+        self.add_origin(key, origin)
     }
 
     fn add_pause(&mut self, until: Option<Second>, author: String) -> Result<(), SnapshotError> {

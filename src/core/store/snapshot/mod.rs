@@ -22,10 +22,11 @@ use super::audit::entry::AuditEntry;
 use super::audit::{AuditCounts, AuditTrail};
 use super::idempotency::StoredResponse;
 use super::jobs::Job;
+use super::jobs::origins::Origin;
 use super::jobs::versions::FormerVersion;
 use super::record::RestorePart;
 use super::record::codec::OF_JOB;
-use super::runs::fires::Fire;
+use super::runs::fires::{Fire, FireKind};
 use super::{State, rules};
 use bellwether_base::codec::Encoder;
 use bellwether_base::ident::{Index, JobId};
@@ -59,6 +60,7 @@ pub(super) const DRAIN_TIME: u8 = 19;
 pub(super) const CONDITION: u8 = 20;
 pub(super) const ORIGIN: u8 = 21;
 pub(super) const INPUTS: u8 = 22;
+pub(super) const OWED_ORIGIN: u8 = 23;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -353,7 +355,7 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
         .map(|(node, it)| Encoder::new().u8(CONDITION).put(&node).put(&it).take());
     let of_nodes = drains.chain(conditions).chain(names);
     let origins = state.chains.origins();
-    let origins = origins.map(|(key, it)| Encoder::new().u8(ORIGIN).put(key).put(it).take());
+    let origins = origins.map(|(key, origin)| origin_entry(key, origin));
     let of_cluster = header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions);
     of_cluster.chain(notifications).chain(origins)
 }
@@ -369,7 +371,10 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
         }
         // Write the definition only if the job has been edited since the claim.
         let spec = if fire.spec == job.spec { OF_JOB.into() } else { Rc::clone(&fire.spec) };
-        emit(out.u8(OPEN_FIRE).put(&Fire { spec, ..fire.clone() }).take());
+        // Older schemas have reruns, but no kind.
+        let is_implied = fire.is_rerun() && fire.kind == FireKind::Rerun;
+        let kind = if is_implied { FireKind::Ordinary } else { fire.kind };
+        emit(out.u8(OPEN_FIRE).put(&Fire { spec, kind, ..fire.clone() }).take());
     }
     let mut summaries = past.history.summaries();
     while summaries.len() > 0 {
@@ -399,6 +404,14 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     for (group, inputs) in past.history.all_inputs() {
         emit(out.u8(INPUTS).put(group).put(inputs).take());
     }
+}
+
+fn origin_entry(key: &(JobId, Index), origin: &Origin) -> Vec<u8> {
+    let mut out = Encoder::new();
+    if origin.kind == FireKind::Ordinary && !origin.is_missed {
+        return out.u8(ORIGIN).put(key).put(origin).take();
+    }
+    out.u8(OWED_ORIGIN).put(key).put(origin).put(&origin.kind).put(&origin.is_missed).take()
 }
 
 fn response_entry(index: Index, response: &StoredResponse) -> Vec<u8> {

@@ -209,6 +209,7 @@ fn without_history(job: &Job) -> Job {
         spec: Rc::clone(&job.spec),
         timing: Rc::clone(&job.timing),
         past: Some(Box::new(JobPast { counts, ..JobPast::default() })),
+        former_marks: None,
         ..*job
     }
 }

@@ -39,7 +39,9 @@ fn the_schema_is_the_newest_that_every_server_can_read() {
     assert_eq!(world.state.schema(), 1);
     let servers = Servers { learners: vec![node(3)], ..Servers::of(ClusterId(5), nodes("1,2")) };
     world.apply(Record::Config(servers));
-    for (id, schema, all) in [(1, 9, 1), (2, 9, 1), (4, 0, 1), (3, 0, 0), (3, 9, SCHEMA)] {
+    for (id, schema, all) in
+        [(1, 99, 1), (2, 99, 1), (4, 0, 1), (3, 0, 0), (3, 9, 9), (3, 99, SCHEMA)]
+    {
         world.apply(registers(id, schema));
         assert_eq!(world.state.schema(), all, "{id} reads {schema}");
     }

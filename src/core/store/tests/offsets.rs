@@ -132,7 +132,7 @@ fn a_child_follows_the_nodes_on_which_its_parent_had_work() {
         (["skipped why=idle", "succeeded"], "4: 500 on [2], 5: 500 on []"),
         (["skipped why=idle", "skipped why=idle"], ""),
         (["skipped why=idle", "failed"], ""),
-        (["skipped why=asked", "succeeded"], ""),
+        (["skipped why=asked", "succeeded"], "4: 500 on [2] missed, 5: 500 on [] missed"),
     ] {
         let mut world = World::default();
         for line in [
@@ -142,6 +142,7 @@ fn a_child_follows_the_nodes_on_which_its_parent_had_work() {
             "put b after=a on=parent each",
             "put c after=a",
             "claim 3 due=500 on=1,2",
+            "node 2 b",
         ] {
             world.line(line);
         }

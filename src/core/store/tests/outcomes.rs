@@ -229,10 +229,10 @@ fn each_kind_of_record_says_which_runs_it_has_ended_and_which_due_times_it_has_s
     for (before, last, wanted) in [
         ("put a; claim 3 due=200", "end 4.1 failed", "4.1 failed"),
         (queued, "kill 5.1", "5.1 skipped"),
-        (queued, "put a forbid", "5.1 skipped"),
+        (queued, "put a forbid", "5.1 missed"),
         (queued, "delete 3", "5.1 skipped"),
         (queued, "remove 1", "5.1 missed, 4.1 lost"),
-        (&format!("{queued}; part put a forbid"), "restore 1", "5.1 skipped"),
+        (&format!("{queued}; part put a forbid"), "restore 1", "5.1 missed"),
         ("put a replace; claim 3 due=200; claim 3 due=300", "claim 3 due=400", "5.1 skipped"),
         ("put a forbid each; claim 3 due=200", "claim 3 due=300 on=1,2", "5.1 skipped"),
         ("put a forbid; claim 3 due=200", "claim 3 due=300 on=1,2", "2 skipped"),
@@ -244,7 +244,7 @@ fn each_kind_of_record_says_which_runs_it_has_ended_and_which_due_times_it_has_s
         (child, "put b after=a off", "1 missed"),
         ("put a", "claim 3 due=200", ""),
         // The run of a deleted job counts for the next job of that name.
-        ("put a forbid; claim 3 due=200; delete 3; put a forbid", "claim 6 hand", "7.1 skipped"),
+        ("put a forbid; claim 3 due=200; delete 3; put a forbid", "claim 6 hand", "7.1 missed"),
         ("put a; claim 3 due=200; delete 3; put a", "claim 6 hand", ""),
     ] {
         let state = world(SCHEMA, &format!("{before}; {last}")).state;

@@ -249,7 +249,7 @@ fn only_a_queued_run_can_be_skipped_because_of_an_overlap() {
 #[test]
 fn fires_that_one_record_takes_from_the_queue_share_one_skip() {
     for (queued, edit, wanted) in [
-        ("claim 4 due=899", "put b forbid after=a", vec![3]),
+        ("claim 4 due=899", "put b forbid after=a", vec![2, 1]),
         ("claim 4 due=899", "put b replace after=a", vec![2]),
         ("claim 4 for=6", "put b forbid after=a", vec![1, 1]),
     ] {
@@ -339,7 +339,7 @@ fn the_work_for_a_run_does_not_depend_on_the_number_of_other_nodes() {
                 apply(&mut state, Record::Claim(claim));
             }
             let (_, looks) = counted(|| {
-                state.admission(state.job(job).unwrap(), (FireTrigger::Manual, &targets), Wall(0))
+                state.admission(state.job(job).unwrap(), (FireKind::Ordinary, &targets), Wall(0))
             });
             let ending = Ending::decided(FinalState::Succeeded, Reason::Killed, Wall(0));
             let ((), ends) = counted(|| {

@@ -76,6 +76,11 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
         50..70 if state.owed_retries().len() > 0 => retry_of(rng, state),
         50..90 => end_of(rng, state),
         97 if rng.chance(1, 2) => any_record(rng, 19),
+        96 => Record::ClockReturned(ClockReturn {
+            job: job.map_or(JobId(77), |job| job.id),
+            clock_era: state.clock_era(),
+            until: Second(rng.below(2_000) as i64),
+        }),
         90..98 => skip_of(rng, state, job),
         98 if rng.chance(1, 2) => Record::HistoryCleared(job.map_or(JobId(77), |job| job.id)),
         98 if rng.chance(1, 2) => any_record(rng, 18),
@@ -134,9 +139,17 @@ fn claim_of(rng: &mut Rng, state: &State, job: Option<&Job>) -> Record {
         parent,
         inputs: Inputs::default(),
     };
-    let rerun =
-        Claim { trigger: FireTrigger::Rerun, due: Some(mark), parent: None, ..claim.clone() };
-    Record::Claim(if rng.chance(1, 6) { rerun } else { claim })
+    Record::Claim(if rng.chance(1, 6) { rerun_of(rng, job, claim) } else { claim })
+}
+
+/// A rerun of a due time in the history that names it, or one of an older leader.
+fn rerun_of(rng: &mut Rng, job: Option<&Job>, claim: Claim) -> Claim {
+    let mark = job.map_or(Second(0), |job| job.decided_until);
+    let rerun = Claim { trigger: FireTrigger::Rerun, due: Some(mark), parent: None, ..claim };
+    let Some(job) = job else { return rerun };
+    let Some(due) = job.due_times().nth(rng.below(4) as usize) else { return rerun };
+    let repeat = Repeat { original: job.original_of(&due), is_node_catchup: rng.chance(1, 3) };
+    Claim { due: Some(due.at), inputs: Inputs::default().repeating(repeat), ..rerun }
 }
 
 fn end_of(rng: &mut Rng, state: &State) -> Record {
@@ -177,6 +190,7 @@ fn skip_of(rng: &mut Rng, state: &State, job: Option<&Job>) -> Record {
         more: rng.chance(1, 9),
         reason: SkipReason::NoNode,
         parent: None,
+        node: maybe(rng, |rng| node(1 + rng.below(2) as u32)),
     })
 }
 

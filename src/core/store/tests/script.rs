@@ -28,6 +28,7 @@ impl World {
             "lost" => return runs(self.state.lost_runs()),
             "locks" => return self.locks(),
             "origins" => return self.origins(),
+            "outcomes" => return self.outcomes(JobId(words[1].parse().unwrap())),
             _ => {}
         }
         let record = self.record(&words);
@@ -155,13 +156,24 @@ impl World {
                 trigger: match number("for") {
                     Some(_) => FireTrigger::Parent,
                     None if flag("rerun") => FireTrigger::Rerun,
+                    None if flag("catchup") => FireTrigger::Catchup,
                     None if flag("hand") => FireTrigger::Manual,
                     None => FireTrigger::Schedule,
                 },
                 targets: nodes(value("on").unwrap_or("1")),
                 parent: number("for").map(|end| Index(end as u64)),
-                inputs: Inputs::default(),
+                inputs: match number("of") {
+                    Some(claim) => Inputs::default().repeating(Repeat {
+                        original: Original::Fire(Index(claim as u64)),
+                        is_node_catchup: false,
+                    }),
+                    None => Inputs::default(),
+                },
             }),
+            "silent" => Record::Condition {
+                node: nodes(words[1])[0],
+                condition: Some(Condition { cause: Impairment::NoResponse, since: Wall(0) }),
+            },
             "end" => Record::Finished(Finished {
                 run: run_id(words[1]),
                 ending: Ending {
@@ -173,7 +185,10 @@ impl World {
                         Some("asked") => Some(Reason::Killed),
                         _ => None,
                     },
-                    ..ending(end_named(words[2]), self.state.applied().0 as i64)
+                    ..ending(
+                        end_named(words[2]),
+                        number("at").unwrap_or(self.state.applied().0 as i64),
+                    )
                 },
                 tail: vec![b'x'; number("tail").unwrap_or(0) as usize],
             }),
@@ -194,6 +209,7 @@ impl World {
                 more: false,
                 reason: if flag("lost") { SkipReason::Lost } else { SkipReason::WindowPassed },
                 parent: number("for").map(|end| Index(end as u64)),
+                node: None,
             }),
             "setback" => Record::ClockSetBack(SetBack {
                 to: Second(words[1].parse().unwrap()),
@@ -207,11 +223,27 @@ impl World {
     /// The due time and the nodes that each pending fire follows.
     fn origins(&self) -> String {
         let shown = |(job, end)| {
-            let Origin { due, nodes } = self.state.origin(job, end)?;
+            let Origin { due, nodes, is_missed, .. } = self.state.origin(job, end)?;
             let nodes: Vec<u32> = nodes.iter().map(|node| node.get()).collect();
-            Some(format!("{job}: {} on {nodes:?}", due.second().0))
+            let missed = if *is_missed { " missed" } else { "" };
+            Some(format!("{job}: {} on {nodes:?}{missed}", due.second().0))
         };
         self.state.chained().filter_map(shown).collect::<Vec<_>>().join(", ")
+    }
+
+    /// What has become of each due time of a job, oldest first.
+    fn outcomes(&self, id: JobId) -> String {
+        let mut names = Vec::new();
+        for due in self.state.job(id).unwrap().due_times() {
+            let is_waiting = due.runs.iter().any(|(it, _)| it.run.is_queued());
+            names.push(match due.outcome() {
+                _ if is_waiting => "waits",
+                _ if due.is_open() => "open",
+                outcome => outcome.unwrap().name(),
+            });
+        }
+        names.reverse();
+        names.join(" ")
     }
 
     /// The holders of each lock, and the number of its waiters.

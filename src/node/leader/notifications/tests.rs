@@ -258,6 +258,7 @@ impl Office {
             more: false,
             reason: SkipReason::WindowPassed,
             parent: None,
+            node: None,
         }));
     }
 

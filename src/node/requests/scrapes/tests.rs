@@ -115,6 +115,7 @@ fn skip(reason: SkipReason, from: i64) -> Record {
         more: false,
         reason,
         parent: None,
+        node: None,
     })
 }
 

@@ -24,23 +24,23 @@ use super::world::{Crew, World};
 use crate::testing::get;
 use crate::{DiskSpace, Input};
 
-const WORKER: usize = 3;
+pub(super) const WORKER: usize = 3;
 const OTHER_WORKER: usize = 4;
 const LONG: u64 = 1_000 * SECOND;
 
 /// Why a node should get no runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Trouble {
+pub(super) enum Trouble {
     FullDisk,
     NoLauncher,
     Drained,
     Dead,
 }
 
-const TROUBLES: [Trouble; 4] =
+pub(super) const TROUBLES: [Trouble; 4] =
     [Trouble::FullDisk, Trouble::NoLauncher, Trouble::Drained, Trouble::Dead];
 
-fn with_two_workers(seed: u64) -> World {
+pub(super) fn with_two_workers(seed: u64) -> World {
     let mut world = calm_with(Crew { voters: 3, spares: 0, workers: 2 }, seed);
     for machine in &mut world.machines {
         machine.running_max = 100;
@@ -55,13 +55,13 @@ fn with_two_workers(seed: u64) -> World {
     world
 }
 
-fn request(world: &mut World, method: Method, path: &str, body: &Value) -> u16 {
+pub(super) fn request(world: &mut World, method: Method, path: &str, body: &Value) -> u16 {
     let leader = world.leader().expect("there is a leader");
     let body = if body.is_null() { String::new() } else { body.to_string() };
     ask(world, leader, (method, path), &body)
 }
 
-fn add(world: &mut World, name: &str, mut job: Value) {
+pub(super) fn add(world: &mut World, name: &str, mut job: Value) {
     job["name"] = name.into();
     job["command"] = "true".into();
     if job["schedule"].is_null() {
@@ -108,7 +108,7 @@ fn read(world: &mut World, at: usize, path: &str) -> (u16, Value) {
     (status, serde_json::from_str(&body).expect(&body))
 }
 
-fn begin(world: &mut World, at: usize, trouble: Trouble) {
+pub(super) fn begin(world: &mut World, at: usize, trouble: Trouble) {
     match trouble {
         Trouble::FullDisk => world.fault(Fault::Room(at, DiskSpace::Full)),
         Trouble::NoLauncher => world.fault(Fault::Launcher(at, LONG)),
@@ -117,7 +117,7 @@ fn begin(world: &mut World, at: usize, trouble: Trouble) {
     }
 }
 
-fn end(world: &mut World, at: usize, trouble: Trouble) {
+pub(super) fn end(world: &mut World, at: usize, trouble: Trouble) {
     match trouble {
         Trouble::FullDisk => world.fault(Fault::Room(at, DiskSpace::Enough)),
         Trouble::NoLauncher => world.machines[at].launcher_at = world.t,

@@ -106,7 +106,7 @@ fn lose_and_recover(seed: u64) -> (u64, usize) {
     found.records.into_iter().for_each(|entry| drop(state.apply(entry)));
     let node = new.machines[first].id;
     let hard = Hard {
-        cluster: ClusterId(3),
+        cluster: ClusterId(4),
         store: StoreId(7),
         node,
         starts: Lineage::default(),

@@ -83,6 +83,10 @@ impl World {
                 let to = civil::format_utc(to.wall());
                 format!("the clock was set back to {to}, and {} jobs go on", jobs.len())
             }
+            Record::ClockReturned(returned) => {
+                let until = civil::format_utc(returned.until.wall());
+                format!("{} was decided until {until} before", name(returned.job))
+            }
             Record::Node(member) if member.state == MemberState::Left => {
                 format!("{} has left", member.id)
             }

@@ -3,7 +3,8 @@
 //! Users work with a few jobs while nodes fail. The oracle knows their requests and the witness of
 //! each process. It learns everything else from HTTP responses and notifications, and uses none of
 //! the code that derives these. `live` checks during the faults, `calm` after them on each server,
-//! and `alerts` checks the notifications.
+//! and `alerts` checks the notifications. `ledger` checks which due times must run, be caught up or
+//! be repeated.
 //!
 //! `VIEW_SEEDS=n` runs n simulations, and `VIEW_SEED=n` repeats one. `CLUSTER_TELL` and
 //! `CLUSTER_MISTAKE` work as for the other simulations.
@@ -43,7 +44,7 @@ const STAGES: [fn(&mut Trial); 9] = [
 
 /// The least that the usual seeds must have exercised: about a third of what they do. A single word
 /// is the event of a notification.
-const MINIMUMS: [(&str, u64); 27] = [
+const MINIMUMS: [(&str, u64); 26] = [
     ("due times", 600),
     ("failed due times", 40),
     ("lost due times", 10),
@@ -54,7 +55,6 @@ const MINIMUMS: [(&str, u64); 27] = [
     ("misses that were made up", 10),
     ("explanations", 250),
     ("offered due times", 120),
-    ("processes that made up for others", 30),
     ("ended runs read again", 1_500),
     ("runs in the metrics", 200),
     ("open runs on a silent node", 100),

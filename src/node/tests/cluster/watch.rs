@@ -60,6 +60,8 @@ pub(super) struct Watch {
     pub(super) steps: bool,
     /// Whether they are set back so far that this counts as a correction.
     pub(super) corrects: bool,
+    /// Whether it leaves the runs unchecked, so that another check can show what it finds alone.
+    pub(super) is_passive: bool,
     pub(super) trace: u64,
     pub(super) told: bool,
     /// The runs that have got a process.
@@ -80,6 +82,7 @@ impl Watch {
             leaders: BTreeMap::new(),
             steps,
             corrects: false,
+            is_passive: false,
             trace: 0,
             told: false,
             started: BTreeSet::new(),
@@ -142,6 +145,9 @@ impl Watch {
             self.voters.clone_from(&servers.voters);
         }
         self.committed.push(raw);
+        if self.is_passive {
+            return self.oracle.take_unchecked(entry);
+        }
         let change = self.oracle.take(entry.clone(), machines);
         // A restore may be refused after some of its parts were staged. These have no visible
         // effect.
@@ -321,6 +327,9 @@ impl Watch {
     /// Checks that a process is requested only when the claim and the acceptance are durable, the
     /// order was valid, and the run has not ended.
     pub(super) fn check_spawn(&self, machine: &Machine, order: &SpawnOrder) {
+        if self.is_passive {
+            return;
+        }
         let run = order.run;
         assert_eq!(run.node, machine.id, "{run} is started where it was not claimed");
         let claim = self.committed.get(run.group.0 as usize - 1).map(disk::decode);
@@ -374,6 +383,9 @@ impl Watch {
     pub(super) fn started(&mut self, machines: &[Machine], run: RunId, t: u64) {
         self.spawns += 1;
         self.started.insert(run);
+        if self.is_passive {
+            return;
+        }
         self.is_alone(machines, run);
         self.has_slot(machines, run);
         let retry = self.retries.get(&run).map(|&(_, not_before)| not_before);

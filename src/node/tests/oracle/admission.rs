@@ -3,11 +3,13 @@
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_core::job::{Concurrency, Feature, Spec};
-use bellwether_core::store::{Claim, Ending, FinalState, Job, Queue, Reason, StateChange};
+use bellwether_core::store::{
+    Claim, Ending, FinalState, FireTrigger, Job, Queue, Reason, StateChange,
+};
 
 use super::Oracle;
 use crate::tests::launcher::Launchers;
-use crate::tests::turns::Admission;
+use crate::tests::turns::{Admission, Turn};
 
 impl Oracle {
     /// Whether `run` waited for its offset, its place or its lock before this record.
@@ -32,8 +34,35 @@ impl Oracle {
         self.slots.granted(run).or(self.turns.started(run)).or(self.offset_start(run))
     }
 
+    /// Checks what becomes of the runs of a new fire.
+    pub(super) fn begin_fire(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
+        let Some(turn) = self.turn_of_claim(claim) else {
+            assert_eq!(self.state.fire(claim.job, index), None, "its parent has not succeeded");
+            return;
+        };
+        self.turn_of.insert(index, turn);
+        if !self.await_offsets(claim, (index, wall)) {
+            self.admit(claim, (index, wall));
+        }
+    }
+
+    /// How the fire of `claim` waits for others; `None` if it is only recorded as missed.
+    fn turn_of_claim(&mut self, claim: &Claim) -> Option<Turn> {
+        let is_owed = self.state.supports(Feature::OwedWork);
+        match (claim.trigger, claim.parent) {
+            (FireTrigger::Rerun, Some(end)) => {
+                self.pending_turns.remove(&(claim.job, end)).flatten().map(|_| Turn::Rerun)
+            }
+            (FireTrigger::Rerun, _) if claim.is_node_catchup() => Some(Turn::OfNode),
+            (FireTrigger::Rerun, _) => Some(Turn::Rerun),
+            (FireTrigger::Catchup, _) if is_owed => Some(Turn::CaughtUp),
+            (_, Some(end)) => self.pending_turns.remove(&(claim.job, end)).flatten(),
+            (_, None) => Some(Turn::Ordinary),
+        }
+    }
+
     /// Checks which runs of a new fire may start, wait or are skipped.
-    pub(super) fn admit(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
+    fn admit(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
         let spec = self.claimed[&index].clone();
         let skipped = self.admit_as(claim, &spec, index, wall);
         let fire = self.state.fire(claim.job, index);
@@ -63,12 +92,26 @@ impl Oracle {
         let mut namesakes = Vec::new();
         if spec.concurrency != Concurrency::Allow && self.state.supports(Feature::Outcomes) {
             for (run, _) in self.state.open_runs().filter(|(_, job)| *job != claim.job) {
-                if self.claimed.get(&run.group).is_some_and(|other| other.name == spec.name) {
+                let Some(other) = self.claimed.get(&run.group) else { continue };
+                // The job of a file ends in the name of its node, which may have been renamed.
+                let stem = other.name.rsplit_once('.').map(|(stem, _)| stem);
+                let node = self.state.member(run.node).map(|member| &member.name);
+                let renamed = stem.zip(node).map(|(stem, node)| format!("{stem}.{node}"));
+                if other.name == spec.name || renamed.is_some_and(|name| name == spec.name) {
                     namesakes.push(run);
                 }
             }
         }
-        let admission = self.turns.claim((&claim, index, wall), spec, &namesakes, &owes, &waits);
+        let keeps_runs = claim.parent.is_some() || spec.runs_on_each() && count > 1;
+        let keeps_runs = keeps_runs && self.state.supports(Feature::OwedWork);
+        let is_folded = !claim.trigger.is_requested() && !keeps_runs;
+        let admission = self.turns.claim(
+            (&claim, index, wall),
+            (spec, self.turn_of[&index]),
+            (&namesakes, is_folded),
+            &owes,
+            &waits,
+        );
         let Admission { skipped, dropped, given_up, replaced } = admission;
         for run in dropped {
             let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);

@@ -7,7 +7,9 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::{self, JobTraits, Zone};
 use bellwether_core::job::{Concurrency, RunOn, Spec};
-use bellwether_core::store::{Claim, FireTrigger, Job, JobPut, Restored, SetBack, Skip};
+use bellwether_core::store::{
+    Claim, ClockReturn, FireTrigger, Job, JobPut, Record, Restored, SetBack, Skip,
+};
 
 use super::Oracle;
 
@@ -44,11 +46,15 @@ impl Oracle {
 
     pub(super) fn claim(&mut self, claim: &Claim, job: &Job, wall: Wall) {
         self.counts.claims += 1;
-        assert_eq!(claim.parent.is_some(), claim.trigger == FireTrigger::Parent);
+        // The success of a rerun repeats a child that was missed for the same due time.
+        if claim.trigger != FireTrigger::Rerun {
+            assert_eq!(claim.parent.is_some(), claim.trigger == FireTrigger::Parent);
+        }
         // `admit` checks that such a run has ended at once.
         let is_bound = Spec::from_bytes(&job.spec).unwrap().run_on == RunOn::Parent;
-        let may_name = (claim.trigger == FireTrigger::Rerun || is_bound)
-            && claim.targets.iter().any(|&node| !self.state.is_drained(node));
+        let has_other = claim.targets.iter().any(|&node| !self.state.is_drained(node));
+        let may_name = (claim.trigger == FireTrigger::Rerun || is_bound) && has_other
+            || is_bound && claim.parent.is_some();
         let drained = claim.targets.iter().find(|&&node| self.state.is_drained(node));
         assert!(drained.is_none() || may_name, "{}: a drained node gets nothing new", job.name);
         if let Some(end) = claim.parent {
@@ -99,6 +105,22 @@ impl Oracle {
         if let Some((_, newest)) = before.filter(|&(decided_in, _)| decided_in == era) {
             assert!(first > newest, "{}: {first:?} is decided twice", job.name);
         }
+    }
+
+    /// Notes how far the jobs and the journal have come, if `record` sets the clock back.
+    pub(super) fn note_step_back(&mut self, record: &Record) {
+        if matches!(record, Record::ClockCorrected { .. } | Record::ClockSetBack(_)) {
+            let marks = self.state.jobs().map(|job| job.decided_until);
+            let latest = marks.fold(self.state.newest_wall().second(), Second::max);
+            self.decided_before_step = self.decided_before_step.max(latest);
+        }
+    }
+
+    /// Checks that only due times that the clock has passed before go without a claim or a skip.
+    pub(super) fn returned(&self, returned: ClockReturn, job: &Job, wall: Wall) {
+        let is_known = returned.until <= self.decided_before_step
+            || job.decided_until < Wall::RELEASE.second();
+        assert!(is_known && returned.until <= wall.second(), "{}: {returned:?}", job.name);
     }
 
     /// Checks that no fixed time is decided again after the clock was set back a little.

@@ -41,6 +41,11 @@ impl Oracle {
         let is_failure = ending.end == FinalState::Failed;
         assert!(!is_failure || !self.has_skip_code(*run, ending), "{run} has had nothing to do");
         match ending.end {
+            _ if matches!(ending.reason, Some(Reason::Overlap | Reason::Hindered(_))) => {
+                let spec = &self.claimed[&run.group];
+                assert_eq!(spec.concurrency, Concurrency::Replace, "{run} may wait for ever");
+                assert!(self.turns.is_queued(*run), "{run} has left the queue");
+            }
             FinalState::Missed => {
                 self.counts.missed += 1;
                 assert_eq!(instance, None, "{run} is recorded as missed, but was started");
@@ -49,11 +54,6 @@ impl Oracle {
                 self.counts.dropped += 1;
                 assert!(self.killed.contains(run), "{run} was not killed by a user");
                 assert_eq!(instance, None, "{run} is recorded as skipped, but was started");
-            }
-            FinalState::Skipped if ending.reason == Some(Reason::Overlap) => {
-                let spec = &self.claimed[&run.group];
-                assert_eq!(spec.concurrency, Concurrency::Replace, "{run} may wait for ever");
-                assert!(self.turns.is_queued(*run), "{run} has left the queue");
             }
             FinalState::Skipped if ending.reason == Some(Reason::SkipCode) => {
                 self.counts.idle += 1;

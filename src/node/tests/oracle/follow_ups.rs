@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_core::job::spec::RETRY_WAIT_MAX;
 use bellwether_core::job::{Feature, Spec};
 use bellwether_core::store::{
-    CHAINED_MAX, Claim, Ending, FinalState, FireTrigger, Job, Reason, Retry, StateChange,
+    CHAINED_MAX, Claim, Ending, FinalState, FireKind, FireTrigger, Job, Reason, Retry, StateChange,
 };
 
 use super::Oracle;
+use crate::tests::turns::Turn;
 
 impl Oracle {
     /// The run that has waited longest for its retry, and since when.
@@ -57,17 +58,32 @@ impl Oracle {
     /// have too or had nothing to do. `change` is that of the record at `index`.
     pub(super) fn has_succeeded(&self, group: Index, index: Index, change: &StateChange) -> bool {
         let Some((_, targets)) = self.fires.get(&group) else { return false };
-        let last = |&node: &NodeId| {
-            let mut run = RunId { group, node, attempt: 1 };
-            while let Some(&next) = self.retried.get(&run) {
-                run = next;
+        let mut ends = Vec::new();
+        let mut is_certain = true;
+        let mut has_done_work = false;
+        for &node in targets {
+            let run = self.last_attempt(RunId { group, node, attempt: 1 });
+            let mut ending = self.ended.get(&run);
+            has_done_work |= ending.is_some_and(is_done);
+            if let Some((before, result)) = self.result_that_stands(run) {
+                // Children may share a second, and the history may have dropped that result.
+                let job = self.state.job(self.fires[&group].0);
+                let job = job.filter(|job| job.timing.parent.is_empty());
+                is_certain &= job.is_some_and(|job| job.executions().any(|it| it.id() == before));
+                ending = Some(result);
             }
-            self.ended.get(&run).filter(|ending| is_done(ending))
-        };
-        let Some(ends) = targets.iter().map(last).collect::<Option<Vec<_>>>() else { return false };
+            ends.push(ending.filter(|ending| is_done(ending)));
+        }
         // A rerun with nothing to do completes the successes that the history still has.
         let is_followed = matches!(change, StateChange::Completed(..))
             || self.state.chained().any(|(_, end)| end == index);
+        if !has_done_work {
+            return false;
+        }
+        if !is_certain {
+            return is_followed;
+        }
+        let Some(ends) = ends.into_iter().collect::<Option<Vec<_>>>() else { return false };
         // The failure counts unless the rerun has taken its place, or the history has dropped it.
         if self.leaves_a_failure(group) {
             return is_followed;
@@ -76,15 +92,50 @@ impl Oracle {
             || self.fires_before.contains_key(&group) && is_followed
     }
 
+    fn last_attempt(&self, mut run: RunId) -> RunId {
+        while let Some(&next) = self.retried.get(&run) {
+            run = next;
+        }
+        run
+    }
+
+    /// The earlier result that `run` of a rerun does not replace: a success if it has ended without
+    /// a start, or a failure if it has had nothing to do.
+    fn result_that_stands(&self, run: RunId) -> Option<(RunId, &Ending)> {
+        let earlier = self.repeated.get(&run.group)?;
+        if self.state.open_run(run).is_some() {
+            return None;
+        }
+        let own = self.ended.get(&run);
+        let is_idle = own.is_some_and(|ending| ending.reason == Some(Reason::SkipCode));
+        let is_unstarted = !is_idle && own.is_none_or(|it| !it.end.may_have_started());
+        let is_one_place =
+            self.fires[&run.group].1.len() == 1 && !self.claimed[&run.group].runs_on_each();
+        let mut before = self.ended.iter().rev().filter(|(other, ending)| {
+            earlier.contains(&other.group)
+                && (is_one_place || other.node == run.node)
+                && !self.retried.contains_key(other)
+                && (ending.end.may_have_started() || is_unstarted && is_done(ending))
+        });
+        let (&before, result) = before.next()?;
+        let is_part = self.fires[&run.group].1.len() > 1 && run.attempt == 1;
+        let stands = if is_done(result) { is_unstarted && is_part } else { is_idle };
+        stands.then_some((before, result))
+    }
+
     /// Notes which fires belong to the due time of `claim`.
     pub(super) fn note_due_time(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
         let due = claim.due.unwrap_or(wall.second());
-        let targets = self.due_targets.entry((claim.job, due)).or_default();
+        let key = (claim.job, due, claim.inputs.parent_due);
+        let targets = self.due_targets.entry(key).or_default();
         let is_partial = targets.iter().any(|node| !claim.targets.contains(node));
         targets.extend(&claim.targets);
-        let earlier = self.due_fires.entry((claim.job, due)).or_default();
+        let earlier = self.due_fires.entry(key).or_default();
         if claim.trigger == FireTrigger::Rerun && is_partial {
             self.fires_before.insert(index, earlier.clone());
+        }
+        if claim.trigger == FireTrigger::Rerun {
+            self.repeated.insert(index, earlier.clone());
         }
         earlier.push(index);
     }
@@ -121,14 +172,47 @@ impl Oracle {
         };
         for child in self.state.jobs_by_name().filter(follows).filter(may_run) {
             let id = child.id;
+            // A rerun of such a child may have done the work. The model of due times checks that.
+            let mut dues = self.starts.dues.get(&group).into_iter().flatten();
+            let was_passed_over = dues.any(|due| self.passed_over.contains(&(id, *due)));
+            if was_passed_over && !self.state.chained_of(id).any(|end| end == index) {
+                continue;
+            }
             let owed = self.chained.range((id, Index(0))..=(id, Index(u64::MAX))).count();
             if owed < CHAINED_MAX {
                 self.chained.insert((id, index), wall);
-                if self.state.supports(Feature::Inputs) {
+                let turn = match self.turn_of[&group] {
+                    _ if !self.state.supports(Feature::OwedWork) => Turn::Ordinary,
+                    Turn::OfNode => Turn::Rerun,
+                    turn => turn,
+                };
+                self.pending_turns.insert((id, index), Some(turn));
+                if self.state.supports(Feature::Inputs) && !was_passed_over {
                     let followed =
                         self.followed(&Spec::from_bytes(&child.spec).unwrap(), job, group);
                     self.starts.followed.insert((id, index), followed);
                 }
+            }
+        }
+    }
+
+    /// Takes from the state what follows a success on only some nodes, after a waiver or a removal
+    /// of the others. The model of due times checks that.
+    pub(super) fn accept_partial_successes(&mut self, wall: Wall) {
+        for (id, end) in self.state.chained() {
+            let Some(origin) = self.state.origin(id, end) else { continue };
+            if (origin.is_missed || self.has_removed_node) && !self.chained.contains_key(&(id, end))
+            {
+                let turn = match origin.kind {
+                    FireKind::Ordinary => Turn::Ordinary,
+                    FireKind::CaughtUp => Turn::CaughtUp,
+                    FireKind::Rerun | FireKind::NodeCatchup => Turn::Rerun,
+                };
+                if origin.is_missed {
+                    self.passed_over.insert((id, origin.due));
+                }
+                self.chained.insert((id, end), wall);
+                self.pending_turns.insert((id, end), (!origin.is_missed).then_some(turn));
             }
         }
     }

@@ -20,7 +20,7 @@ pub(super) struct Starts {
     /// The start of the runs that were released.
     pub(super) released: BTreeMap<RunId, Wall>,
     /// The due time that each fire passes on to children.
-    dues: BTreeMap<Index, Vec<Wall>>,
+    pub(super) dues: BTreeMap<Index, Vec<Wall>>,
     /// What each pending fire of a child follows.
     pub(super) followed: BTreeMap<(JobId, Index), Followed>,
 }
@@ -105,7 +105,7 @@ impl Oracle {
                 .map(|(run, _)| run.node)
                 .collect()
         };
-        let mut fires = self.due_fires.iter().filter(|((of, _), _)| *of == job);
+        let mut fires = self.due_fires.iter().filter(|((of, ..), _)| *of == job);
         let (_, all) = fires.find(|(_, all)| all.contains(&group)).expect("it has a due time");
         let least =
             if child.run_on == RunOn::Parent { succeeded_in(&[group]) } else { BTreeSet::new() };
@@ -118,7 +118,11 @@ impl Oracle {
         let mut dues = vec![claim.inputs.parent_due.unwrap_or(own)];
         // A rerun passes on the time of a fire in its second, if the history still has one.
         if claim.trigger == FireTrigger::Rerun {
-            let earlier = self.due_fires.get(&(claim.job, own.second())).into_iter().flatten();
+            let earlier = self
+                .due_fires
+                .iter()
+                .filter(|((job, at, _), _)| (*job, *at) == (claim.job, own.second()));
+            let earlier = earlier.flat_map(|(_, fires)| fires);
             dues.extend(earlier.filter_map(|it| self.starts.dues.get(it)).flatten());
         }
         self.starts.dues.insert(group, dues);

@@ -214,6 +214,7 @@ fn records(node: NodeId, run: RunId) -> Vec<store::Record> {
         more: false,
         reason: SkipReason::WindowPassed,
         parent: None,
+        node: None,
     };
     let ending = Ending::decided(FinalState::Succeeded, Reason::Killed, Wall(1));
     let key = RequestKey { text: "key".into(), print: 1, status: 201 };

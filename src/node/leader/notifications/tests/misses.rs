@@ -8,13 +8,14 @@ impl Office {
     /// A fire of the job `a` on two nodes ends so.
     fn run_on_both(&mut self, ends: [FinalState; 2]) {
         let job = self.node.state().job_named("a").expect("it exists");
+        let due = Some(job.decided_until.max(at(self.second).wall.second()).plus(1));
         let targets = vec![worker(0), worker(1)];
         let claim = Claim {
             job: job.id,
             version: job.version,
-            due: None,
+            due,
             clock_era: 0,
-            trigger: FireTrigger::Manual,
+            trigger: FireTrigger::Schedule,
             targets: targets.clone(),
             parent: None,
             inputs: Inputs::default(),
@@ -36,6 +37,8 @@ fn misses_are_told_once_until_a_success_on_all_nodes_whatever_other_alerts_do() 
         (&[bad, partial, partial, good, partial], "failure, missed, recovery of a part, missed"),
         (&[bad, good, partial], "failure, missed, recovery, missed"),
         (&[[Lost, Failed], bad, bad], "missed, failure, missed"),
+        (&[good, partial, partial, [Missed; 2], [Missed; 2], partial], "missed, missed"),
+        (&[good, [Missed; 2], [Missed; 2], partial], "missed"),
     ] {
         for restarts in [false, true] {
             let mut office = Office::new(&[job("a")]);
@@ -57,6 +60,16 @@ fn misses_are_told_once_until_a_success_on_all_nodes_whatever_other_alerts_do() 
             assert_eq!(told.join(", "), wanted, "{fires:?}, {restarts}");
         }
     }
+}
+
+#[test]
+fn the_misses_of_one_node_are_told_once_although_the_history_drops_their_beginning() {
+    let mut office = Office::new(&[Spec { keep: 2, ..job("a") }]);
+    office.run_on_both([Succeeded; 2]);
+    for _ in 0..6 {
+        office.run_on_both([Succeeded, Missed]);
+    }
+    assert_eq!(office.events(), ["missed"]);
 }
 
 #[test]

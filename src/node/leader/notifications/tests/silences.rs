@@ -85,7 +85,7 @@ fn people_who_know_of_a_failure_hear_of_the_recovery_during_a_silence() {
 }
 
 #[test]
-fn a_silence_also_holds_back_missed_due_times_and_can_end_early() {
+fn the_misses_during_a_silence_are_told_when_it_ends_early() {
     let mut office = Office::new(&[job("a")]);
     office.silence(3_600);
     office.miss("a");
@@ -95,5 +95,8 @@ fn a_silence_also_holds_back_missed_due_times_and_can_end_early() {
     let job = office.node.state().job_named("a").expect("it exists").id;
     office.append(Record::Operation(Operation::Unsilence(job)));
     office.wait(100);
-    assert_eq!(office.events(), ["failure"]);
+    let [sent] = &office.sent[..] else { panic!("one message is wanted: {:?}", office.sent) };
+    let summary: serde_json::Value = serde_json::from_str(&sent.text).expect("JSON");
+    let events = summary["jobs"].as_array().expect("a summary").iter().map(|it| &it["event"]);
+    assert_eq!(events.collect::<Vec<_>>(), ["failure", "missed"]);
 }

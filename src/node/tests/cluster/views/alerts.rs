@@ -3,7 +3,7 @@
 use bellwether_core::store::Record;
 
 use super::history::{Fire, History, Part, id_of};
-use super::jobs::SHORT;
+use super::jobs::{PINNED, SHORT};
 use super::live::{NO_PROCESS_IS_NOT_LONG, is_long};
 use super::trial::{SKEW_MS, Trial};
 use crate::tests::disk::decode;
@@ -13,9 +13,9 @@ const RECOVERY_IS_TRUE: &str = "a recovery follows a success of the failed due t
 const RESOLVED_IS_TRUE: &str = "no alert is resolved while its problem lasts";
 const UNSTABLE_IS_TRUE: &str = "only a job whose due times fail and succeed in turn is unstable";
 const MISS_IS_TRUE: &str = "a missed follows a miss or a loss";
-const ONE_MISSED: &str = "one missed is sent until the job has succeeded on all nodes";
+const ONE_MISSED: &str = "one missed is sent for a node until the job has succeeded on all";
 const ONE_FAILURE: &str = "one failure is sent until the alert has ended";
-const ALL_IS_TOLD: &str = "the recipient knows of each problem, and of its end";
+const ALL_IS_TOLD: &str = "the recipient knows of each failure, and of its end";
 
 /// A job with more changes between failures and successes is unstable.
 const CHANGES_MAX: usize = 6;
@@ -108,16 +108,19 @@ impl Trial {
             || alert.event == "late"
     }
 
-    /// Each lost run is reported, but a miss only if none was since a success on all nodes.
+    /// Each lost run is reported, but a miss only if none on its node was since a success on all
+    /// nodes. That of a pinned job names no run, so its node is unknown here.
     fn is_new_miss(&self, case: &Case<'_>) -> bool {
         let is_of_miss = |it: &&Notification| it.is_of_miss(case.history);
-        let Some(last) = case.before.iter().rfind(is_of_miss) else { return true };
+        let is_like = |it: &&Notification| is_of_miss(it) && it.node() == case.new.node();
+        let Some(last) = case.before.iter().rfind(is_like) else { return true };
         let is_later =
             |part: &Part| self.known_by.get(&part.run.id).is_none_or(|at| *at + SKEW_MS >= last.at);
         let is_end = |fire: &Fire| {
             fire.parts.values().all(|it| it.is("succeeded")) && fire.parts.values().any(is_later)
         };
         !is_of_miss(&case.new)
+            || case.history.job.name == PINNED && case.new.run.is_none()
             || case.ended_fires().any(is_end)
             || self.was_suspended_since(case, last)
     }
@@ -138,27 +141,6 @@ impl Trial {
         let is_failing = history.failures_in_a_row() > 0;
         let is_known = (last == "failure") == is_failing && last != "long";
         self.check(ALL_IS_TOLD, is_known || last == "unstable", case);
-        let has_missed = history.runs.iter().any(|run| run.state == "missed" && run.attempt == 1)
-            || history.ranges.iter().any(|range| range.state == "missed");
-        if has_missed && !self.was_suspended(job, i64::MIN, i64::MAX) {
-            let last = all.iter().rfind(|it| it.is_of_miss(history));
-            let is_told = last.is_some_and(|last| !self.has_missed_anew(history, last.at));
-            self.check(ALL_IS_TOLD, is_told, case);
-        }
-    }
-
-    /// Whether a due time after `told` has succeeded on all nodes, and another was missed then.
-    fn has_missed_anew(&self, history: &History, told: i64) -> bool {
-        let known = |part: &Part| self.known_by.get(&part.run.id).copied().unwrap_or(i64::MAX);
-        let later = history.fires.iter().filter(|fire| fire.due * 1_000 > told + SKEW_MS);
-        let good = later.filter(|fire| fire.parts.values().all(|part| part.is("succeeded")));
-        let Some(over) = good.filter_map(|fire| fire.parts.values().map(known).max()).min() else {
-            return false;
-        };
-        let runs = history.runs.iter().filter(|run| run.state == "missed" && run.attempt == 1);
-        let ranges = history.ranges.iter().filter(|range| range.state == "missed");
-        let mut misses = runs.map(|run| run.finished).chain(ranges.map(|it| it.first * 1_000));
-        misses.any(|at| at - SKEW_MS > over)
     }
 }
 
@@ -200,6 +182,10 @@ impl Notification {
     fn is_of_miss(&self, history: &History) -> bool {
         let mut lost = history.runs.iter().filter(|run| run.state == "lost");
         self.event == "missed" && lost.all(|run| Some(&run.id) != self.run.as_ref())
+    }
+
+    fn node(&self) -> Option<&str> {
+        self.run.as_ref()?.split('-').nth(1)
     }
 
     fn is_about(&self, part: &Part) -> bool {

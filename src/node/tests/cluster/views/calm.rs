@@ -9,18 +9,15 @@ use serde_json::{Value, json};
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
 use super::history::{DueTime, History, Part};
-use super::jobs::{CHILD, JOBS, Job, PERIOD_S, SHORT, STEADY, WARN_AFTER_MS, env};
+use super::jobs::{CHILD, JOBS, Job, SHORT, STEADY, WARN_AFTER_MS, env};
 use super::trial::{NODES, SERVERS, SKEW_MS, Suspension, Trial, items, number};
-use super::trial::{second_of, states_of, text, time_of};
-use crate::tests::witness::Witness;
+use super::trial::{ms_of, second_of, states_of, text, time_of};
 
 const DONE_IS_NOT_OFFERED: &str = "no plan has a due time whose work has succeeded";
 pub(crate) const MISSED_IS_TRUE: &str = "a job is missed or lost until a rerun has made up for it";
 pub(crate) const OUTCOME_IS_TRUE: &str = "each due time has the outcome of its last attempts";
 const NEWEST_IS_FIRST: &str = "the newest due time comes first";
 const WHY_IS_TRUE: &str = "why gives the outcome of the due time";
-const PLAN_IS_WHOLE: &str = "the plan has exactly the due times that lack a success";
-const RERUN_DOES_THE_REST: &str = "the reruns of a plan do the missing work, and that once";
 const FAILING_IS_TRUE: &str = "a job is failing if its newest due time that started has failed";
 const COUNTS_ARE_TRUE: &str = "the counts of a job are those of its last attempts";
 const VIEWS_AGREE: &str = "all views show the same outcomes and states";
@@ -49,22 +46,22 @@ impl Trial {
         self.note_leadership();
         let at = self.rng.below(SERVERS as u64) as usize;
         let histories: Vec<History> = JOBS.into_iter().map(|job| self.history(at, job)).collect();
+        let read = self.now();
         let shown = self.get(at, &format!("/v1/jobs?fields={JOB_FIELDS}"));
         for history in &histories {
             let job = history.job;
             let asked = self.now();
             let plan = self.get(at, &format!("{}/rerun", job.path()));
-            let offered = self.note_plan(job, &plan, asked);
+            self.note_plan(job, &plan, asked);
             if job.name != SHORT {
                 let object = items(&shown).iter().find(|it| it["name"] == job.name);
                 let object = object.expect("each job is listed");
                 self.compare_outcomes(at, history, object);
                 self.compare_why(at, history);
-                self.compare_plan(history, &offered);
                 self.compare_job(history, object);
             }
         }
-        self.compare_lists(at, items(&shown));
+        self.compare_lists(at, items(&shown), read);
         self.compare_metrics(&histories, items(&shown));
         histories
     }
@@ -145,31 +142,6 @@ impl Trial {
         }
     }
 
-    /// A range does not say which of its seconds were due, so its part of the plan is counted.
-    fn compare_plan(&mut self, history: &History, offered: &[i64]) {
-        let job = history.job;
-        let known = || history.due_times.iter().filter(|due| !due.is_manual);
-        let lacking = known().filter(|due| !due.missing(job).is_empty());
-        let wanted: BTreeSet<i64> = lacking.map(|due| due.second).collect();
-        let (with_runs, without): (BTreeSet<i64>, BTreeSet<i64>) =
-            offered.iter().partition(|&&second| known().any(|due| due.second == second));
-        let is_missed = |second: &i64| {
-            let mut ranges = history.ranges.iter();
-            second % PERIOD_S == 0 && ranges.any(|it| it.state == "missed" && it.covers(*second))
-        };
-        // The fires of a child that were missed in a row have only one time.
-        let are_ranges_whole = job.name == CHILD
-            || without.iter().all(is_missed) && without.len() as u64 == history.in_ranges("missed");
-        let is_in_order =
-            offered.is_sorted_by(|one, next| one < next || one == next && job.name == CHILD);
-        let case = || {
-            let times = |all: &BTreeSet<i64>| Vec::from_iter(all.iter().map(|at| time_of(*at)));
-            let wrong = times(&(&with_runs ^ &wanted));
-            format!("{}: wrong are {wrong:?}; {without:?} for {:?}", job.name, history.ranges)
-        };
-        self.check(PLAN_IS_WHOLE, with_runs == wanted && are_ranges_whole && is_in_order, case);
-    }
-
     fn compare_job(&mut self, history: &History, object: &Value) {
         let states = states_of(object);
         let failures = history.failures_in_a_row();
@@ -193,8 +165,8 @@ impl Trial {
         self.check(PRESENT_IS_TRUE, is_idle && is_first, || object.to_string());
     }
 
-    /// Compares the lists of jobs with the objects of the jobs.
-    fn compare_lists(&mut self, at: usize, jobs: &[Value]) {
+    /// Compares the lists of jobs with the objects of the jobs, which were `read` earlier.
+    fn compare_lists(&mut self, at: usize, jobs: &[Value], read: i64) {
         let with =
             |word: &str| names(jobs.iter().filter(|job| states_of(job).contains(&word)), "name");
         for (query, word) in [
@@ -222,6 +194,9 @@ impl Trial {
         let holds = problems(items(&summary["problems"]), "job_name") == wanted
             && summary["problem_jobs"] == wanted.len()
             && summary["open_runs"] == 0;
+        let late = items(&summary["attention"]).iter().filter_map(|it| it["late_since"].as_str());
+        let has_changed = late.map(ms_of).any(|since| since + 1_000 + SKEW_MS >= read);
+        let holds = holds || has_changed;
         self.check(VIEWS_AGREE, holds, || format!("the summary is {summary} for {wanted:?}"));
         let mut unstarted = names(items(&summary["unstarted"]).iter(), "job_name");
         unstarted.remove(SHORT);
@@ -291,30 +266,13 @@ impl Trial {
             self.change(Method::Patch, &job.path(), &repair.to_string());
         }
         for job in JOBS.into_iter().filter(|job| job.name != SHORT) {
-            let history = self.history(0, job);
-            let began = self.now();
+            let asked = self.now();
             let plan = self.get(0, &format!("{}/rerun", job.path()));
-            let mut wanted = Vec::new();
-            for second in self.note_plan(job, &plan, began) {
+            for second in self.note_plan(job, &plan, asked) {
                 let path = format!("{}/rerun?at={}", job.path(), time_of(second));
-                let who = self.send(Method::Post, &path, "");
-                let status = self.response_to(&who, SECOND);
-                let body = self.world.uploads.complete.remove(&who);
-                self.check(RERUN_DOES_THE_REST, status == Some(200), || {
-                    format!("{path}: {body:?}")
-                });
-                wanted.extend(work_of(&history, second).into_iter().map(|part| (second, part)));
+                self.change(Method::Post, &path, "");
             }
             self.wait_until_idle();
-            let is_per_node = job.is_per_node();
-            let part = |it: &Witness| if is_per_node { it.node.clone() } else { String::new() };
-            let new =
-                self.witnesses().filter(|it| it.job == job.name && it.started.0 + SKEW_MS > began);
-            let mut done: Vec<_> = new.map(|it| (second_of(&it.scheduled_for), part(it))).collect();
-            done.sort();
-            *self.seen.entry("processes that made up for others").or_default() += done.len() as u64;
-            let case = || format!("{}: {done:?} ran for {wanted:?}", job.name);
-            self.check(RERUN_DOES_THE_REST, done == wanted, case);
         }
         self.compare_on_leader();
     }
@@ -407,17 +365,6 @@ fn letters(history: &History, item: &Value) -> Vec<char> {
         words = parts.iter().map(|part| part.run.state.as_str()).collect();
     }
     words.iter().filter(|word| **word != "skipped").filter_map(|word| word.chars().next()).collect()
-}
-
-/// The parts that a rerun of the due time at `second` must do.
-fn work_of(history: &History, second: i64) -> Vec<String> {
-    let job = history.job;
-    let same = history.due_times.iter().filter(|due| due.second == second && !due.is_manual);
-    match same.map(|due| due.missing(job)).max_by_key(Vec::len) {
-        Some(missing) => missing.into_iter().map(str::to_owned).collect(),
-        None if job.is_per_node() => (1..=NODES).map(|number| format!("n{number}")).collect(),
-        None => vec![String::new()],
-    }
 }
 
 fn names<'a>(list: impl Iterator<Item = &'a Value>, key: &str) -> BTreeSet<&'a str> {

@@ -9,7 +9,7 @@ use bellwether_base::ident::RunId;
 use bellwether_core::store::{Finished, Record};
 use serde_json::Value;
 
-use super::jobs::{CHILD, Job, SHORT};
+use super::jobs::{Job, SHORT};
 use super::trial::{Trial, items, ms_of, number, second_of, text};
 use crate::tests::disk::decode;
 use crate::tests::witness::{ProcessEnd, Witness};
@@ -85,7 +85,7 @@ impl Trial {
         let list = self.get(at, &path);
         self.check_unchanged(items(&list));
         let (skips, shown): (Vec<&Value>, Vec<&Value>) =
-            items(&list).iter().rev().partition(|item| item["node_name"] == "");
+            items(&list).iter().rev().partition(|item| is_range(item));
         self.compare_with_witnesses(job, &shown);
         let mut runs: Vec<Run> = shown.into_iter().map(Run::of).collect();
         self.note_ends(&mut runs);
@@ -137,6 +137,11 @@ impl Trial {
     }
 }
 
+/// Whether an item of the history stands for due times without runs.
+pub(super) fn is_range(item: &Value) -> bool {
+    text(item, "id").ends_with("-skip")
+}
+
 pub(super) fn id_of(run: RunId) -> String {
     format!("{}-n{}-{}", run.group, run.node.get(), run.attempt)
 }
@@ -147,6 +152,7 @@ fn agrees(run: &Value, witness: Option<&Witness>) -> bool {
     let Some(witness) = witness else { return ["missed", "skipped", "lost"].contains(&state) };
     let states: &[&str] = match witness.ended.map(|(_, end)| end) {
         Some(ProcessEnd::Succeeded) => &["succeeded", "lost"],
+        Some(ProcessEnd::Idle) => &["skipped", "lost"],
         Some(ProcessEnd::Failed) => &["failed", "lost"],
         Some(ProcessEnd::TimedOut) => &["timed_out", "failed", "lost"],
         Some(ProcessEnd::Killed) => &["killed", "timed_out", "lost"],
@@ -193,10 +199,8 @@ impl History {
         if let Some(due) = same.max_by_key(|due| (follows_same(due), !due.missing(job).is_empty()))
         {
             due.groups.push(first.group);
-            let has_started = new.has_started();
             for (node, part) in new.parts {
-                let had_succeeded = due.parts.get(&node).is_some_and(|it| it.is("succeeded"));
-                if part.may_have_started() || has_started && had_succeeded && part.is("missed") {
+                if part.may_have_started() {
                     due.parts.insert(node, part);
                 }
             }
@@ -206,8 +210,7 @@ impl History {
         let ranges = self.ranges.iter_mut().filter(has_it);
         let Some(range) = ranges.max_by_key(|range| range.state == "missed") else { return false };
         if new.has_started() {
-            // The missed fires of a child have no times of their own, so one rerun is for all.
-            range.count = if job.name == CHILD { 0 } else { range.count - 1 };
+            range.count -= 1;
             new.is_made_up = true;
             self.due_times.push(new);
         }

@@ -4,8 +4,6 @@ use serde_json::{Value, json};
 
 use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS};
 
-/// Each due time of a schedule is a multiple of this many seconds.
-pub(super) const PERIOD_S: i64 = 5;
 /// After this time, a run of any job is long.
 pub(super) const WARN_AFTER_MS: i64 = 4_000;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::history::is_range;
 use super::jobs::{JOBS, WARN_AFTER_MS};
 use super::trial::{SERVERS, SKEW_MS, Trial, items, states_of, text};
 
@@ -105,7 +106,7 @@ impl Trial {
     /// Compares the ended runs with what was shown before. A range of skips may grow.
     pub(super) fn check_unchanged(&mut self, runs: &[Value]) {
         let is_ended = |run: &&Value| !text(run, "finished_at").starts_with("0001");
-        for run in runs.iter().filter(is_ended).filter(|run| run["node_name"] != "") {
+        for run in runs.iter().filter(is_ended).filter(|run| !is_range(run)) {
             let mut shown = run.clone();
             if run["state"] == "lost" {
                 for key in REPORTED_LATE {

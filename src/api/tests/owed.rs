@@ -1,0 +1,213 @@
+//! What the views say about work that is still owed, and about commands that hold work back.
+
+use super::reruns::{fire, planned, rerun};
+use super::why::{at, define, hourly, pass, world};
+use super::*;
+use FinalState::{Failed, Missed, Succeeded};
+use bellwether_core::store::{Inputs, Operation};
+
+/// Two nodes, the hourly job `a` with these `keys`, and its child.
+fn family(keys: &str) -> World {
+    let mut world = world();
+    world.apply(Record::Node(Member { server: false, schema: store::SCHEMA, ..member(2, "n2") }));
+    let child = define("child", r#""parent_job":"a","run_on":"parent""#);
+    world.talk(&[(&hourly(keys), "201"), (&child, "201")]);
+    world
+}
+
+/// Claims the due time of `a` at 13:00 on both nodes.
+fn open_fire(world: &mut World) {
+    pass(world, 60);
+    let job = world.state.job_named("a").unwrap();
+    world.apply(Record::Claim(Claim {
+        job: job.id,
+        version: job.version,
+        due: Some(at(60).second()),
+        clock_era: 0,
+        trigger: FireTrigger::Schedule,
+        targets: vec![node(1), node(2)],
+        parent: None,
+        inputs: Inputs::default(),
+    }));
+}
+
+#[test]
+fn a_child_names_the_due_time_and_the_node_that_it_waits_for() {
+    let mut world = family("");
+    fire(&mut world, 1, &[Succeeded, Failed]);
+    world.talk(&[(
+        "GET /v1/jobs/child/why",
+        "200 | ~ due time 2026-06-01 13:00 of a, which failed | ~ on n2 \
+         | ~ bellwether rerun a --at 2026-06-01T13:00:00Z",
+    )]);
+}
+
+#[test]
+fn the_remedy_for_a_miss_is_one_that_works() {
+    for (keys, ends, operation, wanted) in [
+        ("", [Succeeded, Missed], None, "To repeat it: bellwether rerun a --at"),
+        ("", [Succeeded, Missed], Some(Operation::Drain(node(2), true)), "node undrain n2; "),
+        ("", [Succeeded, Missed], Some(Operation::Remove(node(2))), ""),
+        (r#","tags":{"node":"n2"}"#, [Missed; 2], Some(Operation::Remove(node(2))), "job edit a"),
+    ] {
+        let mut world = family(keys);
+        fire(&mut world, 1, &ends);
+        if let Some(operation) = operation {
+            world.apply(Record::Operation(operation));
+        }
+        let why = world.body("GET /v1/jobs/a/why?at=13:00", 200);
+        let advice = why["advice"].as_str().unwrap_or_default();
+        assert!(advice.contains(wanted) && advice.is_empty() == wanted.is_empty(), "{why}");
+    }
+}
+
+#[test]
+fn a_removal_names_the_children_that_have_waited_for_the_node() {
+    let mut world = family("");
+    fire(&mut world, 1, &[Succeeded, Missed]);
+    world.now.mono = Mono(60_000_000_000);
+    world.talk(&[(
+        "DELETE /v1/members/n2?dry-run=effect",
+        "200 | ~ child will no longer wait for it",
+    )]);
+}
+
+/// Lets the scheduler claim what follows a success, and lets all open runs succeed. Returns the
+/// nodes on which `child` has run.
+fn settle(world: &mut World) -> Vec<u32> {
+    let child = world.state.job_named("child").unwrap().id;
+    let mut nodes = Vec::new();
+    for _ in 0..3 {
+        world.scheduler.become_leader(&world.state, &world.zones, world.now);
+        let is_reachable = |_| true;
+        for record in
+            world.scheduler.poll(&world.state, &world.unapplied, &is_reachable, None, world.now)
+        {
+            world.apply(record);
+        }
+        for (run, job) in Vec::from_iter(world.state.open_runs()) {
+            nodes.extend((job == child).then_some(run.node.get()));
+            world.end(run.group.0, run.node.get(), Succeeded, b"");
+        }
+    }
+    nodes
+}
+
+#[test]
+fn a_child_that_was_passed_over_runs_once_whichever_job_is_rerun_first() {
+    for (run_on, first, wanted) in [
+        ("parent", "a", [2, 0]),
+        ("parent", "child", [1, 1]),
+        ("any", "a", [1, 0]),
+        ("any", "child", [1, 0]),
+    ] {
+        let mut world = family("");
+        world.talk(&[(&format!("PATCH /v1/jobs/child\n\n{{\"run_on\":\"{run_on}\"}}"), "201")]);
+        fire(&mut world, 1, &[Succeeded, FinalState::Skipped]);
+        assert_eq!(settle(&mut world), [0; 0]);
+        world.talk(&[
+            ("GET /v1/jobs?state=missed", "200 | X-Total-Count: 1"),
+            ("GET /v1/jobs/child/why", "200 | ~ on n2 | ~ bellwether rerun a --at"),
+        ]);
+        let mut runs = Vec::new();
+        for name in [first, if first == "a" { "child" } else { "a" }] {
+            world.ask(&format!("POST /v1/jobs/{name}/rerun?at=13:00"));
+            runs.push(settle(&mut world).len());
+        }
+        assert_eq!(runs, wanted, "{run_on}, {first}");
+        world.talk(&[("GET /v1/jobs?state=missed", "200 | X-Total-Count: 0")]);
+    }
+}
+
+#[test]
+fn a_further_node_of_a_rerun_neither_hides_a_miss_nor_is_hidden() {
+    for ends in [[Missed, Succeeded], [Succeeded, Missed]] {
+        let mut world = family("");
+        fire(&mut world, 1, &[Missed]);
+        let (group, nodes) = rerun(&mut world, "rerun?all&at=13:00");
+        assert_eq!(nodes, [1, 2]);
+        for (on, end) in nodes.into_iter().zip(ends) {
+            world.end(group, on, end, b"");
+        }
+        assert_eq!(planned(&mut world, ""), [1], "{ends:?}");
+    }
+}
+
+#[test]
+fn a_child_that_follows_a_repeated_success_settles_what_a_pause_has_cost_it() {
+    let mut world = family("");
+    open_fire(&mut world);
+    let group = world.state.applied().0;
+    world.talk(&[("POST /v1/pause", "200")]);
+    for on in [1, 2] {
+        world.end(group, on, Succeeded, b"");
+    }
+    world.talk(&[
+        ("POST /v1/unpause", "200"),
+        ("GET /v1/jobs?state=missed", "200 | X-Total-Count: 1"),
+        ("POST /v1/jobs/a/rerun?all&at=13:00", "200"),
+    ]);
+    assert_eq!(settle(&mut world), [1, 2]);
+    world.talk(&[("GET /v1/jobs?state=missed", "200 | X-Total-Count: 0")]);
+}
+
+#[test]
+fn a_child_is_late_while_its_parent_is() {
+    let mut world = family("");
+    fire(&mut world, 1, &[Succeeded, Succeeded]);
+    fire(&mut world, 2, &[Missed, Missed]);
+    for (minutes, wanted) in [(121, "200 | X-Total-Count: 0"), (200, "200 | X-Total-Count: 2")] {
+        pass(&mut world, minutes);
+        world.talk(&[("GET /v1/jobs?state=late", wanted)]);
+    }
+    world.talk(&[("GET /v1/jobs/child?fields=states", "200 | ~ it runs after a, which is late")]);
+}
+
+#[test]
+fn a_command_names_the_work_that_it_holds_back() {
+    let cancels = "~ cancels 2 runs that spread has not started yet: a on n1";
+    for (keys, request, wanted) in [
+        ("", "POST /v1/pause", "200 | ~ a success within the pause does not start child".into()),
+        (r#","spread":"30m""#, "POST /v1/pause", format!("200 | {cancels}")),
+        (
+            r#","spread":"30m""#,
+            "PATCH /v1/jobs/a\n\n{\"disabled\":true}",
+            format!("201 | {cancels}"),
+        ),
+        (
+            "",
+            "POST /v1/members/n2/drain?dry-run=effect",
+            "200 | ~ child will be missed there".into(),
+        ),
+    ] {
+        let mut world = family(keys);
+        open_fire(&mut world);
+        world.talk(&[(request, &wanted)]);
+    }
+}
+
+#[test]
+fn a_miss_of_a_job_that_is_bound_to_a_node_names_it() {
+    let mut world = family(r#","tags":{"node":"n2"}"#);
+    let job = world.state.job_named("a").unwrap();
+    let due = at(60).second();
+    let skip = Skip {
+        job: job.id,
+        clock_era: 0,
+        after: job.decided_until,
+        until: due,
+        first: due,
+        count: 1,
+        more: false,
+        reason: SkipReason::Unreachable,
+        parent: None,
+        node: Some(node(2)),
+    };
+    pass(&mut world, 61);
+    world.apply(Record::Skip(skip));
+    world.talk(&[
+        ("GET /v1/executions?state=missed&node=n2", r#"200 | ~ "node_name":"n2""#),
+        ("GET /v1/executions?state=missed&node=n1", "200 | = []"),
+        ("GET /v1/jobs/a/why?at=13:00", "200 | ~ (n2)"),
+    ]);
+}

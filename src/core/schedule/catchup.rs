@@ -1,0 +1,306 @@
+//! Lets a node that can work again catch up what it has missed, as a single node does.
+//!
+//! Such a run was recorded as missed, so the leader reruns it. What is owed follows from the
+//! history alone: see `misses`. This module only remembers which jobs to examine, and when.
+
+mod misses;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::time::{Mono, Now, Wall};
+
+use super::targets::{NodeReach, is_node_of};
+use super::{Budget, PastTimes, RERUNS_MAX, Repeated, Rerun, Scheduler, rerun_inputs, rules};
+use crate::job::{Catchup, Feature, Spec};
+use crate::store::{
+    Claim, DueTime, FireTrigger, InterruptionCause, Job, MemberState, Record, State, StateChange,
+    Unapplied,
+};
+use misses::{Miss, is_node_miss, is_node_skip};
+
+/// After a catch-up of a job for all nodes, further nodes wait so long, and then share one fire.
+/// Each fire adds to the cost of reading its due time.
+const GATHER_FOR: Duration = Duration::from_secs(2);
+
+/// What the leader knows when it examines jobs.
+#[derive(Clone, Copy)]
+pub struct CatchupView<'a> {
+    /// The state and the time zones.
+    pub past: PastTimes<'a>,
+    /// The records that are not applied yet.
+    pub unapplied: &'a Unapplied,
+    /// The schedules.
+    pub scheduler: &'a Scheduler,
+    /// Whether a node would start a run now.
+    pub can_start: NodeReach<'a>,
+    /// Whether a process of a run was reported.
+    pub has_started: &'a dyn Fn(RunId) -> bool,
+    /// A number that changes when that may have changed for any node.
+    pub node_changes: u64,
+    /// The time.
+    pub now: Now,
+}
+
+impl CatchupView<'_> {
+    fn works(&self, node: NodeId) -> bool {
+        (self.can_start)(node) && !self.past.state.is_drained(node)
+    }
+}
+
+/// The jobs that may have something to catch up.
+#[derive(Debug, Default)]
+pub struct NodeCatchups {
+    /// The jobs to examine now.
+    queue: BTreeSet<JobId>,
+    /// Those with misses under former leaders, and when the nodes have had time to connect.
+    inherited: Option<(Mono, Vec<JobId>)>,
+    /// The jobs that wait for an open fire, or for an unapplied record.
+    deferred: BTreeSet<JobId>,
+    /// The jobs that gather returning nodes, and until when, in order of that time.
+    gathering: BTreeSet<JobId>,
+    gather_until: VecDeque<(Mono, JobId)>,
+    /// The nodes that cannot work, with the jobs that wait for just this node.
+    awaited: BTreeMap<NodeId, BTreeSet<JobId>>,
+    /// The jobs that wait for any of their nodes.
+    unbound: BTreeSet<JobId>,
+    /// When each awaited node has returned.
+    returned: BTreeMap<NodeId, Wall>,
+    node_changes: u64,
+}
+
+impl NodeCatchups {
+    /// For a new leader, which examines the earlier misses after `wait`.
+    pub fn new(state: &State, wait: Duration, now: Now) -> Self {
+        let with_misses = state.jobs().filter(|job| job.counts().missed_count > 0);
+        let jobs: Vec<JobId> = with_misses.map(|job| job.id).collect();
+        let inherited = if jobs.is_empty() { None } else { Some((now.mono + wait, jobs)) };
+        Self { inherited, ..Self::default() }
+    }
+
+    /// Notes what the last applied record has missed and ended.
+    pub fn applied(&mut self, state: &State, change: &StateChange) {
+        for run in state.ended().iter().filter(|run| is_node_miss(&run.execution)) {
+            self.deferred.insert(run.job);
+        }
+        for skipped in state.skipped().iter().filter(|it| is_node_skip(it.skip.reason)) {
+            self.queue.insert(skipped.skip.job);
+        }
+        match *change {
+            StateChange::Ended(job, run) if state.fire(job, run.group).is_some() => {}
+            StateChange::Members | StateChange::Paused | StateChange::Restored(_) => {
+                self.queue.append(&mut self.deferred);
+                self.queue.append(&mut self.unbound);
+            }
+            StateChange::Void(job) => self.queue.extend(job.and_then(|it| self.deferred.take(&it))),
+            _ => self.queue.extend(change.job().and_then(|job| self.deferred.take(&job))),
+        }
+    }
+
+    /// When [`NodeCatchups::poll`] must be called at the latest, if a claim is possible.
+    pub fn poll_timeout(&self, node_changes: u64, now: Mono) -> Option<Mono> {
+        let may_have_returned = !self.awaited.is_empty() && self.node_changes != node_changes;
+        if may_have_returned || !self.queue.is_empty() {
+            return Some(now);
+        }
+        let inherited = self.inherited.as_ref().map(|(at, _)| *at);
+        inherited.into_iter().chain(self.gather_until.front().map(|(at, _)| *at)).min()
+    }
+
+    /// Examines the next jobs. Returns the claims to append, for about `room` runs at most.
+    pub fn poll(&mut self, view: &CatchupView<'_>, room: usize) -> Vec<Record> {
+        if let Some((_, jobs)) = self.inherited.take_if(|(at, _)| *at <= view.now.mono) {
+            self.queue.extend(jobs);
+        }
+        while let Some(&(at, id)) = self.gather_until.front()
+            && at <= view.now.mono
+        {
+            self.gather_until.pop_front();
+            self.gathering.remove(&id);
+            self.queue.insert(id);
+        }
+        self.find_returned(view);
+        let state = view.past.state;
+        let mut records = Vec::new();
+        let mut runs = 0;
+        let mut budget = Budget::step();
+        while runs < room && !budget.is_spent() {
+            let Some(id) = self.queue.pop_first() else { break };
+            budget.spend(1);
+            let Some(job) = state.job(id).filter(|_| !self.gathering.contains(&id)) else {
+                continue;
+            };
+            if !view.unapplied.is_settled(id, state) {
+                self.deferred.insert(id);
+            } else if state.supports(Feature::OwedWork) && rules::nodes_catch_up() {
+                budget.read_state(view.scheduler, job);
+                let claims = self.examine(view, job);
+                if !claims.is_empty() && job.facts.per_node {
+                    self.gathering.insert(id);
+                    self.gather_until.push_back((view.now.mono + GATHER_FOR, id));
+                }
+                for claim in claims {
+                    budget.spend(CLAIM_UNITS);
+                    runs += claim.targets.len();
+                    records.push(Record::Claim(claim));
+                }
+            }
+        }
+        records
+    }
+
+    /// Queues the jobs of the awaited nodes that work again, or will never.
+    fn find_returned(&mut self, view: &CatchupView<'_>) {
+        if std::mem::replace(&mut self.node_changes, view.node_changes) == view.node_changes {
+            return;
+        }
+        let state = view.past.state;
+        let is_gone =
+            |node| state.member(node).is_none_or(|it| it.state != MemberState::Registered);
+        let awaited = self.awaited.keys().copied();
+        let over: Vec<NodeId> = awaited.filter(|&node| view.works(node) || is_gone(node)).collect();
+        for node in over {
+            self.queue.extend(self.awaited.remove(&node).unwrap_or_default());
+            self.queue.append(&mut self.unbound);
+            self.returned.insert(node, view.now.wall);
+        }
+        self.returned.retain(|node, _| !is_gone(*node));
+    }
+
+    /// The reruns that `job` is to get now, oldest first.
+    fn examine(&mut self, view: &CatchupView<'_>, job: &Job) -> Vec<Claim> {
+        let Ok(spec) = Spec::from_bytes(&job.spec) else { return Vec::new() };
+        if spec.catchup == Catchup::Skip {
+            return Vec::new();
+        }
+        let state = view.past.state;
+        let mut room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
+        let mut claims = Vec::new();
+        for (due, misses) in misses::owed(view, job, &spec) {
+            let mut ready = Vec::new();
+            for miss in misses {
+                let Some(returned) = self.return_of(view, (job, &spec), miss.node) else {
+                    continue;
+                };
+                if !is_wanted(view, (job, &spec), (&due, &miss), returned) {
+                    continue;
+                }
+                if miss.must_wait || room == 0 {
+                    self.deferred.insert(job.id);
+                } else {
+                    ready.push(miss);
+                }
+            }
+            let targets = targets(view, (job, &spec), &due, &ready);
+            if !targets.is_empty()
+                && let Ok(inputs) = rerun_inputs(state, (job, &spec), &due, true)
+            {
+                room -= 1;
+                claims.push(Claim {
+                    job: job.id,
+                    version: job.version,
+                    due: Some(due.at),
+                    clock_era: state.clock_era(),
+                    trigger: FireTrigger::Rerun,
+                    targets,
+                    parent: None,
+                    inputs,
+                });
+            }
+        }
+        claims
+    }
+
+    /// Since when `node`, or else any node of the job, has been able to work. If it is not, the job
+    /// is examined again when it is.
+    fn return_of(
+        &mut self,
+        view: &CatchupView<'_>,
+        (job, spec): (&Job, &Spec),
+        node: Option<NodeId>,
+    ) -> Option<Return> {
+        let state = view.past.state;
+        let members: Vec<_> = match node {
+            Some(node) => state.member(node).into_iter().collect(),
+            None => state.members().collect(),
+        };
+        let nodes: Vec<NodeId> =
+            members.into_iter().filter(|it| is_node_of(it, spec)).map(|it| it.id).collect();
+        let working = nodes.iter().filter(|node| view.works(**node));
+        if let Some(since) = working.map(|node| self.returned.get(node).copied()).min() {
+            return Some(since.map_or(Return::Unknown, Return::At));
+        }
+        for other in nodes {
+            self.returned.remove(&other);
+            let jobs = self.awaited.entry(other).or_default();
+            if node.is_some() {
+                jobs.insert(job.id);
+            }
+        }
+        if node.is_none() {
+            self.unbound.insert(job.id);
+        }
+        None
+    }
+}
+
+/// What a claim costs the leader until it is ordered, in units of [`Budget`].
+const CLAIM_UNITS: usize = 20;
+
+/// Since when a node has been able to work again.
+#[derive(Clone, Copy)]
+enum Return {
+    /// This leader has not waited for it.
+    Unknown,
+    At(Wall),
+}
+
+/// Whether `miss` is within the catch-up window, and no suspension has withdrawn it.
+fn is_wanted(
+    view: &CatchupView<'_>,
+    (job, spec): (&Job, &Spec),
+    (due, miss): (&DueTime<'_>, &Miss),
+    returned: Return,
+) -> bool {
+    let state = view.past.state;
+    let now = view.now.wall;
+    if state.paused().is_some() || !job.is_enabled_at(now.second()) {
+        return false;
+    }
+    let known = miss.recorded.max(due.at.wall());
+    let (away_until, possible_since) = match returned {
+        Return::At(at) => (at.max(known), at.max(miss.recorded).min(now)),
+        Return::Unknown => (known, now),
+    };
+    let is_after_suspension = Some(away_until) > last_suspension(state, job);
+    let window = view.scheduler.catchup_window(job, spec, due.at);
+    is_after_suspension && window.is_some_and(|window| possible_since.second() - due.at <= window)
+}
+
+/// When `job` was last enabled again, or the last pause has ended.
+fn last_suspension(state: &State, job: &Job) -> Option<Wall> {
+    let enabled = job.revisions().iter().rfind(|revision| revision.disabled);
+    let mut interruptions = state.interruptions();
+    let pause = interruptions.rfind(|it| matches!(it.cause, InterruptionCause::Pause(_)));
+    let ends = enabled.map(|revision| revision.until).into_iter().chain(pause.map(|it| it.until));
+    // A later one was recorded by a wrong clock.
+    ends.filter(|end| *end <= state.newest_wall()).max()
+}
+
+/// The nodes that make up for the `misses` of `due`.
+fn targets(
+    view: &CatchupView<'_>,
+    (job, spec): (&Job, &Spec),
+    due: &DueTime<'_>,
+    misses: &[Miss],
+) -> Vec<NodeId> {
+    let Some(unbound) = misses.iter().find(|miss| miss.node.is_none()) else {
+        let nodes: BTreeSet<NodeId> = misses.iter().filter_map(|miss| miss.node).collect();
+        return nodes.into_iter().collect();
+    };
+    let state = view.past.state;
+    let repeated = Repeated { runs: unbound.runs.clone(), is_skip: unbound.runs.is_empty() };
+    let rerun = Rerun::of(state, job, due, &repeated, false);
+    rerun.choose(state, job, spec, &|node| view.works(node)).targets
+}

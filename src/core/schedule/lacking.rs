@@ -1,0 +1,135 @@
+//! Finds the due times of a job that lack a success, and what a rerun of one repeats.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use bellwether_base::time::Second;
+
+use super::PastTimes;
+use crate::job::Feature;
+use crate::store::{DueTime, Execution, FinalState, Fire, FireTrigger, Job, State};
+
+/// Results of one due time, whose place a rerun takes.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Repeated {
+    /// The runs.
+    pub runs: Vec<Execution>,
+    /// Whether the due time was skipped, and has no result on any node.
+    pub is_skip: bool,
+}
+
+impl Repeated {
+    /// The results that are repeated if a user names `due`.
+    pub fn named(job: &Job, due: &DueTime<'_>) -> Self {
+        let Unsuccessful { lacking, doubtful } = Unsuccessful::of(job, due);
+        if lacking.is_empty() { doubtful } else { lacking }
+    }
+
+    /// The runs of all results of `due`.
+    pub fn all(due: &DueTime<'_>) -> Self {
+        Self { runs: due.results().map(|(execution, _)| *execution).collect(), is_skip: false }
+    }
+
+    /// Whether there is no result.
+    pub fn is_empty(&self) -> bool {
+        self.runs.is_empty() && !self.is_skip
+    }
+}
+
+/// The results of a due time that are no success.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Unsuccessful {
+    /// Those whose work is certainly still wanted.
+    pub lacking: Repeated,
+    /// Those that a user must name. A lost run may have succeeded, and other ends were intended.
+    pub doubtful: Repeated,
+}
+
+impl Unsuccessful {
+    /// Those of `due`.
+    pub fn of(job: &Job, due: &DueTime<'_>) -> Self {
+        let mut found = Self::default();
+        if due.success().is_some() {
+            return found;
+        }
+        for (execution, ending) in due.results() {
+            if job.needs_rerun(&ending) {
+                found.lacking.runs.push(*execution);
+            } else if ending.end != FinalState::Succeeded {
+                found.doubtful.runs.push(*execution);
+            }
+        }
+        if due.worst().is_none()
+            && let Some((.., skip)) = due.skip
+        {
+            found.lacking.is_skip = match skip.reason.outcome() {
+                FinalState::Lost => job.facts.ends.is_idempotent(),
+                end => end == FinalState::Missed,
+            };
+            found.doubtful.is_skip = !found.lacking.is_skip;
+        }
+        found
+    }
+}
+
+impl<'a> PastTimes<'a> {
+    /// The due times in `range`, and of each range of skipped ones the first `max`. A manual run
+    /// has one only once it is rerun. Of several in one second, the one counts that is open or has
+    /// not succeeded.
+    pub fn due_times(
+        self,
+        job: &'a Job,
+        range: &RangeInclusive<Second>,
+        max: usize,
+    ) -> BTreeMap<Second, DueTime<'a>> {
+        let all =
+            job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || due.reruns() > 0);
+        let mut single: Vec<_> =
+            all.filter(|due| due.range().is_none() && range.contains(&due.at)).collect();
+        single.sort_by_cached_key(|due| {
+            let Unsuccessful { lacking, doubtful } = Unsuccessful::of(job, due);
+            let was_due = due.trigger() != FireTrigger::Manual;
+            (due.is_open(), !lacking.is_empty(), was_due, !doubtful.is_empty())
+        });
+        let mut found = BTreeMap::new();
+        for due in single {
+            found.insert(due.at, due);
+        }
+        // Not by the count of a range: that also shrinks by a backfill between its due times.
+        let mut skips: Vec<_> = job.skips().collect();
+        skips.sort_by_key(|(.., skip)| (skip.clock_era, skip.until));
+        for entry in skips.into_iter().rev() {
+            let times = self.not_rerun(job, entry, range).filter(|at| !found.contains_key(at));
+            for at in times.take(max).collect::<Vec<_>>() {
+                found.insert(at, DueTime::new(at, Some(entry)));
+            }
+        }
+        found
+    }
+}
+
+/// The due times that follow one of the parent job, as far as a rerun can tell them apart. Several
+/// may be in one second.
+pub fn after_parent<'a>(
+    state: &State,
+    job: &'a Job,
+) -> impl Iterator<Item = DueTime<'a>> + use<'a> {
+    let are_named = state.supports(Feature::OwedWork);
+    job.due_times().filter(move |due| {
+        due.trigger() == FireTrigger::Parent && (are_named || job.parent_due_of(due).is_some())
+    })
+}
+
+/// Whether `due` has an open run, or an open rerun that may be one of it.
+pub fn is_open(job: &Job, due: &DueTime<'_>) -> bool {
+    let repeats_it = |fire: &Fire| job.may_repeat(due, fire.due, job.inputs(fire.group));
+    due.is_open() || job.open_reruns().any(repeats_it)
+}
+
+/// Of the runs after a parent job at `at` that lack a success, the one with the oldest try.
+/// So a request for each of them repeats each once.
+pub fn next_of_second<'a>(state: &State, job: &'a Job, at: Second) -> Option<DueTime<'a>> {
+    let ended = after_parent(state, job).filter(|due| due.at == at && !is_open(job, due));
+    let lacking = ended.filter(|due| !Unsuccessful::of(job, due).lacking.is_empty());
+    lacking.min_by_key(|due| (due.runs.last().map(|(run, _)| run.group), job.original_of(due)))
+}

@@ -1,0 +1,136 @@
+//! Finds the single due times in a range of skipped ones, which the history only counts, and in a
+//! period for which it has nothing.
+
+use std::ops::RangeInclusive;
+
+use bellwether_base::time::Second;
+
+use crate::cron::{self, JobTraits, Schedule, Zone, Zones};
+use crate::store::{DueTime, InterruptionCause, Job, JobTiming, Skip, SkipEntry, State};
+
+/// Most due times of one skip that are looked at.
+const SEARCHED_MAX: usize = 20_000;
+/// Most of them that are passed on the way to the last one, for a list of jobs.
+const LEFT_MAX: usize = 1_000;
+
+/// Finds due times of the past, which takes the pauses in the state, and the time zones.
+#[derive(Clone, Copy)]
+pub struct PastTimes<'a> {
+    /// The state of the jobs.
+    pub state: &'a State,
+    /// The time zones of this node.
+    pub zones: &'a dyn Zones,
+}
+
+impl<'a> PastTimes<'a> {
+    /// The time of `due`; for a range, the last one that was not rerun.
+    pub fn last_due_time(self, job: &'a Job, due: &DueTime<'a>) -> Second {
+        match (due.skip, due.range()) {
+            (Some(entry), Some(skip)) if job.was_rerun(skip.until) => {
+                let left = self.not_rerun(job, entry, &(skip.first..=skip.until));
+                left.take(LEFT_MAX).last().unwrap_or(due.at)
+            }
+            _ => due.at,
+        }
+    }
+
+    /// The due times of `entry` in `range` for which no rerun was claimed, oldest first.
+    pub(super) fn not_rerun(
+        self,
+        job: &'a Job,
+        entry: &'a SkipEntry,
+        range: &RangeInclusive<Second>,
+    ) -> impl Iterator<Item = Second> + use<'a> {
+        self.skipped(job, &entry.2, range).filter(move |due| !job.was_rerun_in(entry, *due))
+    }
+
+    /// The newest `count` due times of `skip`, oldest first.
+    pub(super) fn newest(self, job: &'a Job, skip: &'a Skip, count: usize) -> Vec<Second> {
+        // A schedule is read forwards, and a range may be too long to be read as a whole.
+        let mut span: i64 = 0;
+        loop {
+            let from = skip.until.plus(-span).max(skip.first);
+            let mut times: Vec<Second> = self.skipped(job, skip, &(from..=skip.until)).collect();
+            if times.len() >= count || from == skip.first {
+                return times.split_off(times.len().saturating_sub(count));
+            }
+            span = span.saturating_mul(4).max(60);
+        }
+    }
+
+    /// The due times of `skip` in `range`. Skips in a row share one entry, so the job may have been
+    /// changed, disabled or paused between two of them.
+    fn skipped(
+        self,
+        job: &'a Job,
+        skip: &'a Skip,
+        range: &RangeInclusive<Second>,
+    ) -> Box<dyn Iterator<Item = Second> + 'a> {
+        let from = skip.first.max(*range.start());
+        let to = skip.until.min(*range.end());
+        if skip.parent.is_some() || skip.first == skip.until {
+            let due = if range.contains(&skip.until) { Some(skip.until) } else { None };
+            return Box::new(due.into_iter());
+        }
+        let former = job.revisions().iter().map(|it| (it.until.second(), &it.timing, it.disabled));
+        let periods = former.chain([(Second(i64::MAX), &job.timing, job.facts.disabled)]);
+        let mut began = Second(i64::MIN);
+        let times = periods.filter_map(move |(ended, timing, disabled)| {
+            let after = std::mem::replace(&mut began, ended);
+            let last = to.min(ended).min(timing.expires.unwrap_or(to));
+            let first = from.max(after.plus(1)).max(timing.starts.unwrap_or(from));
+            if disabled || first > last {
+                return None;
+            }
+            let (schedule, zone) = self.schedule(timing)?;
+            // Only `@every` depends on this. It counts from the change of the schedule.
+            let anchor = if after < skip.first {
+                skip.first
+            } else if *timing == job.timing {
+                job.anchor
+            } else {
+                after
+            };
+            let next = move |&at: &Second| {
+                let traits = JobTraits { zone: &zone, name: &job.name, anchor };
+                schedule.next_after(at, &traits).filter(|&due| due <= last)
+            };
+            let start = if first == skip.first { Some(first) } else { next(&first.plus(-1)) };
+            Some(std::iter::successors(start, next))
+        });
+        let pauses =
+            self.state.interruptions().filter(|it| matches!(it.cause, InterruptionCause::Pause(_)));
+        let pauses = pauses.map(|pause| pause.from.second().plus(1)..=pause.until.second());
+        // A pause cannot contain a due time, unless the clock was set back during it.
+        let pauses = pauses.filter(|it| skip.first < *it.start() && *it.end() < skip.until);
+        let pauses: Vec<_> = pauses.filter(|it| *it.start() <= to && from <= *it.end()).collect();
+        let is_owed = move |due: &Second| !pauses.iter().any(|pause| pause.contains(due));
+        Box::new(times.flatten().take(SEARCHED_MAX).filter(is_owed))
+    }
+
+    /// The due times in `range` by the schedule that `job` has now, oldest first, whether or not
+    /// the job existed and was enabled.
+    pub fn scheduled<'j>(
+        self,
+        job: &'j Job,
+        range: &RangeInclusive<Second>,
+    ) -> impl Iterator<Item = Second> + use<'j> {
+        let JobTiming { starts, expires, .. } = *job.timing;
+        let first = starts.unwrap_or(*range.start()).max(*range.start());
+        let last = expires.unwrap_or(*range.end()).min(*range.end());
+        let schedule = if job.timing.parent.is_empty() { self.schedule(&job.timing) } else { None };
+        let next = move |&at: &Second| {
+            let (schedule, zone) = schedule.as_ref()?;
+            let traits = JobTraits { zone, name: &job.name, anchor: job.anchor };
+            schedule.next_after(at, &traits).filter(|&due| due <= last)
+        };
+        std::iter::successors(next(&first.plus(-1)), next)
+    }
+
+    /// The schedule of a job and its time zone; `None` if one of them can't be read on this node.
+    pub fn schedule(self, timing: &JobTiming) -> Option<(Schedule, Zone)> {
+        let expression = cron::parse(&timing.schedule).ok()?;
+        let zone = self.zones.zone(expression.zone.as_deref().unwrap_or(&timing.timezone))?;
+        Some((expression.schedule, zone))
+    }
+}

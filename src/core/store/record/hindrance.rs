@@ -1,0 +1,38 @@
+//! Why work was missed although its node may have been able to do it.
+
+use bellwether_base::codec::variants;
+
+/// What has kept a due time from running. None of these is a waiver, so the due time is missed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Hindrance {
+    /// A rerun, or the child of one, had its place.
+    Rerun,
+    /// Due times that are caught up were still waiting.
+    CaughtUp,
+    /// The run before it was on a node that did not respond, or was unable.
+    StuckRun,
+    /// A deleted job with the same name still had an open run.
+    DeletedJob,
+    /// The run that it was to replace has not ended in time.
+    Unreplaced,
+    /// It was queued when its job was changed to `forbid`.
+    Edit,
+    /// Too many fires of its job were waiting for their turn.
+    Limit,
+    /// The parent job has succeeded only on some of its nodes.
+    PartialParent,
+    /// The parent job has succeeded during a pause.
+    Pause,
+}
+
+variants!(Hindrance "hindrance" {
+    Rerun = 0 "rerun",
+    CaughtUp = 1 "caught_up",
+    StuckRun = 2 "stuck_run",
+    DeletedJob = 3 "deleted_job",
+    Unreplaced = 4 "unreplaced",
+    Edit = 5 "edit",
+    Limit = 6 "limit",
+    PartialParent = 7 "partial_parent",
+    Pause = 8 "pause",
+});

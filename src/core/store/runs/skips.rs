@@ -1,0 +1,170 @@
+//! Keeps the due times that get no run.
+//!
+//! Those in a row share one entry, so that the last real runs stay in the history while a job
+//! cannot run. A fire of which no run has started becomes such an entry, too.
+
+use bellwether_base::ident::{Index, NodeId};
+use bellwether_base::time::Wall;
+
+use super::fires::{Fire, FireKind, RunState};
+use crate::job::node_files::NODE_TAG;
+use crate::job::{Feature, SpecReader};
+use crate::store::jobs::Job;
+use crate::store::record::{Claim, FinalState, FireTrigger, Reason, Skip, SkipReason};
+use crate::store::{SkippedTimes, State, StateChange};
+
+impl State {
+    pub(in crate::store) fn skip(&mut self, skip: Skip, index: Index, wall: Wall) -> StateChange {
+        let id = skip.job;
+        if let Some(end) = skip.parent {
+            return self.skip_chained(skip, end, (index, wall));
+        }
+        if !self.skip_applies(&skip) {
+            return StateChange::Void(Some(id));
+        }
+        self.save_before(id);
+        let shares_skips = self.shares_skips();
+        let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the skip applies") };
+        assert!(skip.until > job.decided_until, "invariant: a due time is decided once");
+        job.decided_until = skip.until;
+        let runs = u64::from(skip.count);
+        self.add_skip(skip, runs, shares_skips, (index, wall));
+        StateChange::Skipped(id)
+    }
+
+    /// Adds a claim to the skips of its job if all of its runs are refused for the same reason, so
+    /// that the last real runs stay in the history. Returns false for all other claims, for those
+    /// that a user asked for, and while a server of the cluster can't read such skips.
+    pub(super) fn skip_refused(
+        &mut self,
+        (claim, kind): (&Claim, FireKind),
+        group: Index,
+        wall: Wall,
+    ) -> bool {
+        if claim.trigger.is_requested() {
+            return false;
+        }
+        let Some(job) = self.job(claim.job) else { return false };
+        let states = self.admission(job, (kind, &claim.targets), wall);
+        let reason = match states.first().filter(|first| states.iter().all(|one| one == *first)) {
+            Some(RunState::Ended(_)) if !self.shares_skips() => return false,
+            Some(RunState::Ended(ending)) => match ending.reason {
+                Some(Reason::Lock(miss)) => SkipReason::Lock(miss),
+                Some(Reason::Hindered(cause)) => SkipReason::Hindered(cause),
+                Some(Reason::Drained) => SkipReason::Drained,
+                _ => SkipReason::Overlap,
+            },
+            Some(RunState::Open | RunState::Queued(_)) | None => return false,
+        };
+        if self.needs_runs(job, claim.trigger, &claim.targets, reason) {
+            return false;
+        }
+        let until = claim.due.unwrap_or(wall.second());
+        let skip = Skip {
+            job: job.id,
+            clock_era: self.clock_era,
+            after: if claim.due.is_some() { job.decided_until } else { until },
+            until,
+            first: until,
+            count: 1,
+            more: false,
+            reason,
+            parent: claim.parent,
+            node: self.missing_node(job, &claim.targets, reason),
+        };
+        let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("it was just found") };
+        job.decided_until = claim.due.unwrap_or(job.decided_until);
+        self.add_skip(skip, claim.targets.len() as u64, true, (group, wall));
+        true
+    }
+
+    /// Adds due times that get no run to the history of their job, and counts them as `runs` runs.
+    /// With `may_share`, they may join the last entry.
+    pub(in crate::store) fn add_skip(
+        &mut self,
+        skip: Skip,
+        runs: u64,
+        may_share: bool,
+        (index, at): (Index, Wall),
+    ) {
+        self.save_before(skip.job);
+        let is_strict = self.supports(Feature::Outcomes);
+        let is_owed = self.supports(Feature::OwedWork);
+        let Some(job) = self.jobs.get_mut(&skip.job) else { return };
+        let past = job.past_mut();
+        // These runs may have happened, so they count as errors instead of missed runs.
+        if skip.reason == SkipReason::Lost {
+            past.count_lost(runs);
+        } else {
+            past.count_missed(runs);
+        }
+        // One record has at most one entry.
+        if may_share || is_owed && past.skips.back().is_some_and(|(last, ..)| *last == index) {
+            past.extend_skip(past.history.newest(), (index, at), skip.clone(), is_strict);
+        } else {
+            past.push_skip(index, at, skip.clone());
+        }
+        let entry = past.skips.back().map_or(index, |(entry, ..)| *entry);
+        self.events.skipped.push(SkippedTimes { skip, entry, at, runs });
+    }
+
+    /// Whether skips in a row share one entry.
+    fn shares_skips(&self) -> bool {
+        self.supports(Feature::SharedSkips)
+    }
+
+    /// The skip that takes the place of `fire`, which the record at `index` has ended.
+    pub(super) fn skip_for(&self, job: &Job, fire: &Fire, index: Index) -> Option<Skip> {
+        let reason = fire.missed()?;
+        // A skip would not tell a rerun the nodes of the parent job.
+        if !self.shares_skips() || fire.trigger == FireTrigger::Parent && job.runs_on_parent() {
+            return None;
+        }
+        let nodes: Vec<NodeId> = fire.runs.iter().map(|run| run.node).collect();
+        let is_mixed = fire.results().any(|(_, ending)| ending.end != reason.outcome());
+        if is_mixed && self.supports(Feature::OwedWork)
+            || self.needs_runs(job, fire.trigger, &nodes, reason)
+        {
+            return None;
+        }
+        let until = fire.due.unwrap_or(fire.claimed.second());
+        Some(Skip {
+            job: job.id,
+            clock_era: self.clock_era,
+            after: until.plus(-1),
+            until,
+            first: until,
+            count: 1,
+            more: false,
+            reason,
+            parent: if fire.due.is_none() { Some(index) } else { None },
+            node: self.missing_node(job, &nodes, reason),
+        })
+    }
+
+    /// The node to name in a skip of `job` that was meant for `nodes`: the only one, if the due
+    /// time is missed and no other node could have taken its place.
+    pub fn missing_node(&self, job: &Job, nodes: &[NodeId], reason: SkipReason) -> Option<NodeId> {
+        let &[node] = nodes else { return None };
+        if reason.outcome() != FinalState::Missed || !self.supports(Feature::OwedWork) {
+            return None;
+        }
+        let is_bound =
+            job.facts.per_node || SpecReader::new(&job.spec).tags().get().contains_key(NODE_TAG);
+        is_bound.then_some(node)
+    }
+
+    /// Whether a miss must be kept as runs, because a skip would not tell a rerun what is owed: by
+    /// which nodes, or for which due time of the parent job.
+    fn needs_runs(
+        &self,
+        job: &Job,
+        trigger: FireTrigger,
+        nodes: &[NodeId],
+        reason: SkipReason,
+    ) -> bool {
+        reason.outcome() == FinalState::Missed
+            && (trigger == FireTrigger::Parent || job.facts.per_node && nodes.len() > 1)
+            && self.supports(Feature::OwedWork)
+    }
+}

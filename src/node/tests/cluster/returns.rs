@@ -1,0 +1,123 @@
+//! Simulations of a worker that cannot work for three due times, and then returns.
+
+use serde_json::{Value, json};
+
+use bellwether_core::store::FinalState;
+use bellwether_http::Method;
+
+use super::conditions::{TROUBLES, Trouble, WORKER, add, begin, end, request, with_two_workers};
+use super::health::told;
+use super::machine::SECOND;
+use super::plan::Fault;
+use super::world::World;
+
+/// The job `a`, with these further `keys`, is due on the worker every 20 seconds, and has just run.
+fn before_outage(keys: &Value) -> World {
+    let mut world = with_two_workers(1);
+    for machine in &mut world.machines {
+        machine.launcher.lasts = Some(std::time::Duration::from_secs(1));
+        machine.launcher.fails = Some(false);
+    }
+    let mut job =
+        json!({ "schedule": "@every 20s", "tags": { "node": "n4" }, "start_deadline": "5s" });
+    for (key, value) in keys.as_object().expect("an object") {
+        job[key] = value.clone();
+    }
+    add(&mut world, "a", job);
+    world.pass(24 * SECOND);
+    world
+}
+
+/// For each due time, how many processes it has had. One without any must be missed.
+fn starts(world: &World) -> Vec<usize> {
+    let job = world.watch.oracle.state.job_named("a").expect("it exists");
+    let first = job.executions().next().and_then(|run| run.due).expect("it has run");
+    let started = job.executions().filter(|run| world.watch.started.contains(&run.id()));
+    let mut counts = vec![0; 4];
+    for run in started {
+        counts[((run.due.expect("it was due") - first) / 20) as usize] += 1;
+    }
+    assert!(job.due_times().all(|due| due.outcome() != Some(FinalState::Skipped)));
+    counts
+}
+
+#[test]
+fn a_worker_that_returns_runs_what_catchup_selects() {
+    for (keys, wanted) in [
+        (json!({}), [1, 0, 0, 1]),
+        (json!({ "concurrency": "forbid" }), [1, 0, 0, 1]),
+        (json!({ "run_on": "any" }), [1, 0, 0, 1]),
+        (json!({ "catchup": "skip" }), [1, 0, 0, 0]),
+        (json!({ "catchup": "all", "concurrency": "forbid" }), [1, 1, 1, 1]),
+        (json!({ "catchup": "all", "catchup_max": 2 }), [1, 0, 1, 1]),
+        (json!({ "catchup": "all", "catchup_window": "40s" }), [1, 0, 1, 1]),
+        (json!({ "catchup_window": "6s" }), [1, 0, 0, 0]),
+    ] {
+        for trouble in TROUBLES {
+            let mut world = before_outage(&keys);
+            begin(&mut world, WORKER, trouble);
+            world.pass(62 * SECOND);
+            end(&mut world, WORKER, trouble);
+            world.pass(8 * SECOND);
+            assert_eq!(starts(&world), wanted, "{trouble:?}, {keys}");
+        }
+    }
+}
+
+#[test]
+fn a_worker_that_was_frozen_catches_up_too() {
+    for (max, wanted) in [(100, [1, 1, 1, 1]), (2, [1, 0, 1, 1])] {
+        let mut world = before_outage(&json!({ "catchup": "all", "catchup_max": max }));
+        world.fault(Fault::Pause(WORKER, 62 * SECOND));
+        world.pass(72 * SECOND);
+        assert_eq!(starts(&world), wanted);
+    }
+}
+
+#[test]
+fn a_job_that_is_suspended_when_its_worker_returns_catches_nothing_up() {
+    for (suspend, resume) in
+        [("/v1/pause", "/v1/unpause"), ("/v1/jobs/a/toggle", "/v1/jobs/a/toggle")]
+    {
+        for (resumes_first, wanted) in [(true, [1, 0, 0, 1]), (false, [1, 0, 0, 0])] {
+            let mut world = before_outage(&json!({}));
+            begin(&mut world, WORKER, Trouble::Dead);
+            world.pass(61 * SECOND);
+            assert_eq!(request(&mut world, Method::Post, suspend, &Value::Null), 200);
+            if !resumes_first {
+                end(&mut world, WORKER, Trouble::Dead);
+                world.pass(4 * SECOND);
+            }
+            assert_eq!(request(&mut world, Method::Post, resume, &Value::Null), 200);
+            if resumes_first {
+                end(&mut world, WORKER, Trouble::Dead);
+            }
+            world.pass(5 * SECOND);
+            assert_eq!(starts(&world), wanted, "{resume}, {resumes_first}");
+        }
+    }
+}
+
+#[test]
+fn a_worker_that_leaves_the_cluster_is_not_reported_as_lost() {
+    let mut world = before_outage(&json!({ "spread": "19s", "start_deadline": "100s" }));
+    world.run_to("a run that waits for its offset", |world| {
+        let state = &world.watch.oracle.state;
+        state.open_runs().len() == 1 && state.open_runs().all(|(run, _)| state.is_queued(run))
+    });
+    world.fault(Fault::Leave(WORKER, 1_000 * SECOND));
+    world.pass(150 * SECOND);
+    assert_eq!(told(&world, WORKER), []);
+}
+
+#[test]
+fn a_new_leader_lets_a_worker_catch_up_what_it_has_missed_under_the_former_one() {
+    let mut world = before_outage(&json!({ "catchup": "all", "catchup_window": "1h" }));
+    begin(&mut world, WORKER, Trouble::Dead);
+    world.pass(42 * SECOND);
+    let leader = world.leader().expect("there is a leader");
+    world.fault(Fault::Agent(leader, 5 * SECOND));
+    end(&mut world, WORKER, Trouble::Dead);
+    world.pass(28 * SECOND);
+    assert_eq!(starts(&world), [1, 1, 1, 1]);
+}
