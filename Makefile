@@ -93,17 +93,21 @@ client-test: build
 
 # Simulated worlds with faults at any step: servers that elect and replicate, whole clusters, one
 # node, and the gossip of many. SEEDS worlds of each, but GOSSIPS of the gossip, and VIEWS in which
-# the API and the notifications are compared with the processes; FAILOVERS failovers measured, and
-# 100 deaths and an hour of peace among 1,000 nodes for each rate of loss. SIM_SEED=n,
-# CLUSTER_SEED=n, VIEW_SEED=n, NODE_SEED=n and GOSSIP_SEED=n replay one.
+# the API and the notifications are compared with the processes; LEDGERS with generated jobs, in
+# which a model says what becomes of each due time; FAILOVERS failovers measured, and 100 deaths
+# and an hour of peace among 1,000 nodes for each rate of loss. SIM_SEED=n, CLUSTER_SEED=n,
+# VIEW_SEED=n, LEDGER_SEED=n, NODE_SEED=n and GOSSIP_SEED=n replay one.
 FAILOVERS    ?= 10000
 GOSSIPS      ?= 300
 VIEWS        ?= 1000
+LEDGERS      ?= 2000
 sim:
 	SIM_SEEDS=$(SEEDS) SIM_FAILOVERS=$(FAILOVERS) SIM_HOURS=1 SIM_GATE=15 \
 		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --include-ignored --nocapture
 	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) CONDITION_SEEDS=$(VIEWS) FILE_SEEDS=$(VIEWS) \
 		$(CARGO) test --locked --release -p bellwether-node tests::cluster
+	LEDGER_SEEDS=$(LEDGERS) \
+		$(CARGO) test --locked --release -p bellwether-node ledger::each_due_time -- --nocapture
 	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::a_node_keeps
 	GOSSIP_SEEDS=$(GOSSIPS) $(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::worlds
 	GOSSIP_NODES=1000 GOSSIP_SEEDS=4 GOSSIP_MINUTES=60 \

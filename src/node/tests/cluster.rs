@@ -15,6 +15,7 @@ mod failovers;
 mod files;
 mod health;
 mod injected_faults;
+mod ledger;
 mod machine;
 mod network;
 mod plan;

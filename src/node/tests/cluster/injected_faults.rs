@@ -7,7 +7,7 @@ use std::panic::catch_unwind;
 use bellwether_base::fault::{InjectedFault, Injection};
 
 use super::world::World;
-use super::{live, views, with_recipient};
+use super::{ledger, live, views, with_recipient};
 
 /// The faults, the first seed with which each one is tested, and what its check says.
 const FAULTS: [(InjectedFault, u64, &str); 10] = [
@@ -33,6 +33,15 @@ const OF_VIEWS: [(InjectedFault, &str); 3] = [
     (InjectedFault::UnstartedRunIsLong, views::NO_PROCESS_IS_NOT_LONG),
     (InjectedFault::RerunLeavesMiss, views::MISSED_IS_TRUE),
 ];
+/// The faults of due times, the first seed with which each one is tested, and the rule of the model
+/// that it breaks.
+const OF_DUE_TIMES: [(InjectedFault, u64, &str); 5] = [
+    (InjectedFault::OverlapHidesMiss, 2, ledger::ONLY_WAIVERS_SKIP),
+    (InjectedFault::ReturnCatchesNothingUp, 5, ledger::IS_CAUGHT_UP),
+    (InjectedFault::OwedWorkIsSkipped, 2, ledger::OWED_WORK_WAITS),
+    (InjectedFault::CorrectedClockRepeats, 20, ledger::NOTHING_RUNS_TWICE),
+    (InjectedFault::RerunIsGuessed, 14, ledger::SUCCESS_STAYS),
+];
 /// Most simulations that may be needed to detect a fault.
 const WORLDS_MAX: u64 = 100;
 
@@ -56,7 +65,8 @@ pub(super) fn named(name: &str) -> Option<InjectedFault> {
         InjectedFault::OrderOutlivesLease,
         InjectedFault::ImpairmentIsHidden,
     ];
-    let all = FAULTS.iter().chain(&OF_ONE).map(|&(fault, ..)| fault).chain(steered);
+    let all = FAULTS.iter().chain(&OF_ONE).chain(&OF_DUE_TIMES);
+    let all = all.map(|&(fault, ..)| fault).chain(steered);
     let all = all.chain(OF_LOCKS.iter().chain(&OF_VIEWS).map(|&(fault, _)| fault));
     all.into_iter().find(|fault| format!("{fault:?}") == name)
 }
@@ -119,6 +129,42 @@ fn the_oracle_of_views_detects_each_of_their_faults() {
         assert!(found.is_some(), "{fault:?} is not caught");
         println!("{fault:?} is caught with seed {found:?}");
     }
+}
+
+#[test]
+fn the_model_detects_a_miss_that_is_called_skipped() {
+    check_model_detects(InjectedFault::OverlapHidesMiss);
+}
+
+#[test]
+fn the_model_detects_a_node_that_returns_and_catches_nothing_up() {
+    check_model_detects(InjectedFault::ReturnCatchesNothingUp);
+}
+
+#[test]
+fn the_model_detects_owed_work_that_is_skipped() {
+    check_model_detects(InjectedFault::OwedWorkIsSkipped);
+}
+
+#[test]
+fn the_model_detects_a_due_time_that_a_corrected_clock_repeats() {
+    check_model_detects(InjectedFault::CorrectedClockRepeats);
+}
+
+#[test]
+fn the_model_detects_a_rerun_whose_original_is_guessed() {
+    check_model_detects(InjectedFault::RerunIsGuessed);
+}
+
+/// Finds a seed that breaks the rule of `fault` with the fault, and not without it.
+fn check_model_detects(fault: InjectedFault) {
+    let (_, first, rule) = OF_DUE_TIMES.into_iter().find(|row| row.0 == fault).expect("a row");
+    let injection = Injection::new(Some(fault));
+    let found = (first..first + 3 * WORLDS_MAX).find(|seed| ledger::breaks(*seed, rule));
+    drop(injection);
+    let seed = found.unwrap_or_else(|| panic!("{fault:?} is not caught"));
+    println!("{fault:?} is caught with seed {seed}");
+    assert!(!ledger::breaks(seed, rule), "seed {seed} breaks the rule without {fault:?}");
 }
 
 #[test]

@@ -1,0 +1,187 @@
+//! Checks what becomes of each due time against a model of the rules in `docs/jobs.md`.
+//!
+//! `generator` draws jobs for a seed, `users` and `faults` act on the simulated cluster, and
+//! `evidence` writes down the `story`. From that alone, `owed`, `model` and `catch_up` say how each
+//! due time may have ended. `books` compares this with the history, the reruns and the
+//! notifications of the cluster.
+//!
+//! `LEDGER_SEEDS=n` runs n simulations, from `LEDGER_FROM` on. `LEDGER_SEED=n` repeats one, and
+//! prints the story of the jobs that break a rule. `CLUSTER_TELL` and `CLUSTER_MISTAKE` work as for
+//! the other simulations.
+
+mod books;
+mod catch_up;
+mod coverage;
+mod evidence;
+mod faults;
+mod generator;
+mod model;
+mod owed;
+mod story;
+mod time;
+mod trial;
+mod users;
+mod work;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bellwether_base::fault::Injection;
+
+use books::Balance;
+pub(super) use books::{
+    IS_CAUGHT_UP, NOTHING_RUNS_TWICE, ONLY_WAIVERS_SKIP, OWED_WORK_WAITS, SUCCESS_STAYS,
+};
+use coverage::Coverage;
+use evidence::Account;
+use story::Story;
+use trial::Trial;
+use work::Work;
+
+/// Number of simulations in an ordinary test run.
+const SEEDS: u64 = 80;
+/// The least that these must have exercised: about a third of what they do.
+const MINIMUMS: [(&str, u64); 17] = [
+    ("due times", 1_000),
+    ("Waived(Overlap)", 8),
+    ("Waived(Suspension)", 60),
+    ("Waived(Drained)", 5),
+    ("Missed(Node)", 20),
+    ("Missed(Outage)", 3),
+    ("Missed(Drained)", 4),
+    ("Missed(BehindOwedWork)", 3),
+    ("Missed(Lock)", 5),
+    ("Missed(Suspension)", 4),
+    ("misses that must be caught up", 2),
+    ("misses that must not be caught up", 50),
+    ("misses that were notified", 130),
+    ("failures that were notified", 15),
+    ("reruns by the leader", 15),
+    ("replaced processes", 5),
+    ("due times that were made up at the end", 250),
+];
+const PAIRS_MIN: usize = 350;
+/// Of 100 due times without a process, at most so many may be both waived and missed for the model.
+const TWO_ANSWERS_MAX: u64 = 40;
+
+/// A simulation that has ended, with all that is known about it.
+struct Audit {
+    trial: Trial,
+    story: Story,
+    works: Vec<Work>,
+    accounts: Vec<Account>,
+    balance: Balance,
+}
+
+#[test]
+fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
+    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    let first = number("LEDGER_FROM").unwrap_or(0);
+    let seeds = match number("LEDGER_SEED") {
+        Some(seed) => seed..seed + 1,
+        None => first..first + number("LEDGER_SEEDS").unwrap_or(SEEDS),
+    };
+    let wrong = std::env::var("CLUSTER_MISTAKE").ok();
+    let wrong =
+        wrong.map(|name| super::injected_faults::named(&name).expect("a mistake of that name"));
+    let _making = Injection::new(wrong);
+    let mut counts = BTreeMap::<String, u64>::new();
+    let mut coverage = Coverage::default();
+    let mut failed = Vec::new();
+    for seed in seeds.clone() {
+        let Ok(audit) = catch_unwind(AssertUnwindSafe(|| Audit::of(Trial::new(seed)))) else {
+            println!("LEDGER_SEED={seed} panics");
+            failed.push(seed);
+            continue;
+        };
+        if !audit.balance.complaints.is_empty() {
+            audit.print_complaints(seed);
+            failed.push(seed);
+        }
+        if number("LEDGER_SEED").is_some() {
+            audit.print_story();
+        }
+        coverage.add(&audit.story, &audit.works, &audit.trial.happenings);
+        for (what, count) in audit.balance.counts {
+            *counts.entry(what).or_default() += count;
+        }
+    }
+    let count = |what: &str| counts.get(what).copied().unwrap_or(0);
+    let doubts = count("due times with two answers");
+    let unstarted = count("due times without a process");
+    if seeds.end - seeds.start > 1 {
+        println!("{counts:#?}\n{}", coverage.report());
+        let all = count("due times");
+        println!("two answers for {doubts} of {all} due times, {unstarted} without a process");
+    }
+    assert!(failed.is_empty(), "the books do not balance with the seeds {failed:?}");
+    if seeds.start == 0 && seeds.end >= SEEDS {
+        for (what, minimum) in MINIMUMS {
+            assert!(count(what) >= minimum, "only {} {what}, and not {minimum}", count(what));
+        }
+        assert!(coverage.pairs_met() >= PAIRS_MIN, "too few pairs have met");
+        assert!(100 * doubts <= TWO_ANSWERS_MAX * unstarted, "the model allows too much");
+    }
+}
+
+/// Whether the model alone finds that the simulation of `seed` breaks `rule`.
+pub(super) fn breaks(seed: u64, rule: &str) -> bool {
+    let mut trial = Trial::new(seed);
+    trial.world.watch.is_passive = true;
+    Audit::of(trial).balance.complaints.contains_key(rule)
+}
+
+impl Audit {
+    fn of(mut trial: Trial) -> Self {
+        trial.create_jobs();
+        trial.live();
+        let stopped = trial.calm_down();
+        let missed = trial.missed_jobs();
+        let made_up = trial.now();
+        trial.pass(500);
+        trial.make_up();
+        let (story, accounts) = trial.evidence((stopped, made_up), &missed);
+        let works = model::judge(&story);
+        let balance = books::balance(&story, &works, &accounts);
+        Self { trial, story, works, accounts, balance }
+    }
+
+    fn print_complaints(&self, seed: u64) {
+        for (rule, cases) in &self.balance.complaints {
+            let (job, case) = &cases[0];
+            let name = &self.story.jobs[*job].name;
+            println!("LEDGER_SEED={seed} breaks {} times: {rule}\n  {name}: {case}", cases.len());
+        }
+    }
+
+    /// Prints the jobs with a complaint, and their parents. Times are in milliseconds, and jobs and
+    /// nodes are numbered from 0.
+    fn print_story(&self) {
+        let story = &self.story;
+        println!("{:?}\nshaky: {:?}, paused: {:?}", self.trial.swarm, story.shaky, story.paused);
+        println!("stopped at {}, made up from {}", story.stopped, story.made_up);
+        for node in &story.nodes {
+            println!("{node:?}");
+        }
+        for happening in self.trial.happenings.iter().filter(|it| it.when.from < story.made_up) {
+            println!("{happening:?}");
+        }
+        let mut jobs = BTreeSet::new();
+        for (job, _) in self.balance.complaints.values().flatten() {
+            jobs.extend(std::iter::successors(Some(*job), |&job| story.jobs[job].parent));
+        }
+        for job in jobs {
+            println!("{:?}", story.jobs[job]);
+            for work in self.works.iter().filter(|work| work.job == job) {
+                println!("  {work:?}");
+            }
+            for run in story.runs.iter().filter(|run| run.job == job) {
+                println!("  {run:?}");
+            }
+            for line in self.accounts[job].history.iter().filter(|it| it.state != "succeeded") {
+                println!("  {line:?}");
+            }
+            println!("  notifications: {:?}", self.accounts[job].notifications);
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! Turns the notes of a simulation into the [`Story`] for the model. Apart from it, collects what
+//! the cluster has said, which only the books read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bellwether_base::rng::stable_hash;
+use bellwether_core::store::{Entry, Record};
+use serde_json::Value;
+
+use super::story::{Job, Process, Request, Run, Schedule, Scope, Story, Trigger, Version};
+use super::time::{FOREVER, Span, Track, moment, span};
+use super::trial::{Trial, Wish};
+use super::users::{items, parse_time, time_of};
+use crate::tests::disk::decode;
+use crate::tests::witness::{EDITION, ProcessEnd, Witness};
+use crate::tests::world::BEGIN;
+
+/// The most by which the clock of a node differs from the right one, unless it is set.
+const DRIFT_MS: i64 = 100;
+
+/// What the cluster has said about one job.
+#[derive(Default)]
+pub(super) struct Account {
+    pub(super) history: Vec<Line>,
+    /// The groups that the filter `node` finds for each node.
+    pub(super) groups_by_node: Vec<BTreeSet<u64>>,
+    /// The event of each notification, and when it was decided.
+    pub(super) notifications: Vec<(&'static str, i64)>,
+    /// Whether its states included `missed` before the last reruns.
+    pub(super) was_shown_missed: bool,
+}
+
+/// A run in the history, or a range of due times without one.
+#[derive(Clone, Debug)]
+pub(super) struct Line {
+    pub(super) group: u64,
+    pub(super) node: Option<usize>,
+    pub(super) attempt: u64,
+    pub(super) state: String,
+    pub(super) is_rerun: bool,
+    /// The first and the last due time. Those of a child are when it was to start.
+    pub(super) times: Span,
+    pub(super) parent_due: Option<i64>,
+    /// When it was written, on the clock of that time.
+    pub(super) recorded: i64,
+    /// The number of due times in a range; `None` for a run.
+    pub(super) count: Option<u64>,
+}
+
+/// The journal, and when each record took effect.
+struct Journal {
+    entries: Vec<(Entry, Span)>,
+}
+
+impl Trial {
+    /// The jobs that are shown as missed.
+    pub(super) fn missed_jobs(&mut self) -> BTreeSet<String> {
+        let list = self.get("/v1/jobs?fields=name&state=missed").expect("the list of jobs");
+        items(&list).iter().filter_map(|job| Some(job["name"].as_str()?.to_owned())).collect()
+    }
+
+    /// The story, and the account of each of its jobs.
+    pub(super) fn evidence(
+        &mut self,
+        (stopped, made_up): (i64, i64),
+        missed: &BTreeSet<String>,
+    ) -> (Story, Vec<Account>) {
+        self.collect_witnesses();
+        let journal = self.journal();
+        let mut story = Story {
+            jobs: Vec::new(),
+            nodes: self.nodes.clone(),
+            leaderless: self.leaderless.clone(),
+            shaky: self.shaky.clone(),
+            stalled: self.stalled.clone(),
+            paused: Track::new(false),
+            wrong_clocks: self.wrong_clocks.clone(),
+            runs: Vec::new(),
+            reruns: Vec::new(),
+            manual_runs: Vec::new(),
+            kills: Vec::new(),
+            stopped,
+            made_up,
+        };
+        let state = &self.world.watch.oracle.state;
+        let id_of = |job| state.job_named(&self.name_of(job)).map_or(u64::MAX, |job| job.id.0);
+        let ids: Vec<u64> = (0..self.jobs.len()).map(id_of).collect();
+        for (job, &id) in ids.iter().enumerate() {
+            story.jobs.push(self.job_of(job, id, &journal));
+        }
+        let by_users = self.apply_wishes(&mut story, &ids, &journal);
+        let mut accounts = Vec::new();
+        for (job, &id) in ids.iter().enumerate() {
+            let mut account = Account::default();
+            if id != u64::MAX {
+                account = self.account_of(job, id, &journal);
+                account.was_shown_missed = missed.contains(&story.jobs[job].name);
+                story.runs.extend(self.runs_of((job, id), &account, &by_users, &journal));
+            }
+            accounts.push(account);
+        }
+        story.runs.sort_by_key(|run| run.group);
+        (story, accounts)
+    }
+
+    fn journal(&self) -> Journal {
+        let mut entries = Vec::new();
+        for (raw, &(committed, error_ms)) in self.world.watch.committed.iter().zip(&self.commits) {
+            let entry = decode(raw);
+            let mut times =
+                [error_ms, 0].into_iter().chain(self.wrong_clocks.iter().map(|it| it.1));
+            let written = |error_ms| entry.wall.0 - BEGIN - error_ms;
+            let is_right = |ms: &i64| (-DRIFT_MS..600_000).contains(&(committed - written(*ms)));
+            let from = times.find(is_right).map_or(committed, written);
+            entries.push((entry, span(from - DRIFT_MS, committed + DRIFT_MS)));
+        }
+        Journal { entries }
+    }
+
+    /// `id` is the index of the record that has created the job. One that is gone is never due.
+    fn job_of(&self, job: usize, id: u64, journal: &Journal) -> Job {
+        let draft = &self.jobs[job];
+        let name = self.name_of(job);
+        let mut versions = Track::new(Version { schedule: Schedule::Never, ..draft.version });
+        let mut created = moment(FOREVER);
+        let mut is_recreated = false;
+        let mut last = None;
+        for (entry, when) in &journal.entries {
+            let put = entry.record.job_put().filter(|put| is_named(&put.name, &name));
+            let Some(put) = put else { continue };
+            if entry.index.0 < id {
+                is_recreated = true;
+                continue;
+            }
+            let spec: Value = serde_json::from_slice(&put.spec).expect("JSON");
+            let edition: usize = spec["env"][EDITION].as_str().unwrap().parse().unwrap();
+            if last.replace(edition) != Some(edition) {
+                versions.set(*when, self.editions[edition]);
+            }
+            created = created.min(*when);
+        }
+        let mut offsets = Vec::new();
+        for (at, machine) in self.world.machines.iter().enumerate() {
+            let seconds = draft.keys.spread_ms.map_or(1, |ms| ms as u64 / 1_000);
+            let offset = |node: &str| stable_hash(format!("{name}/{node}").as_bytes()) % seconds;
+            let first = offset(&format!("n{}", at + 1)) as i64 * 1_000;
+            let last = offset(&machine.name) as i64 * 1_000;
+            offsets.push(span(first.min(last), first.max(last)));
+        }
+        Job {
+            name,
+            keys: draft.keys,
+            parent: draft.parent,
+            created,
+            is_recreated,
+            versions,
+            disabled: Track::new(false),
+            silenced: Track::new(false),
+            offsets,
+        }
+    }
+
+    /// Adds the requests that had an effect. Returns the triggers of the reruns, by group.
+    fn apply_wishes(
+        &self,
+        story: &mut Story,
+        ids: &[u64],
+        journal: &Journal,
+    ) -> BTreeMap<u64, Trigger> {
+        let effects = &self.world.watch.oracle.effects;
+        let mut applied = BTreeMap::new();
+        for (who, wish) in &self.wishes {
+            if let Some(index) = effects.get(who).and_then(|all| all.last()) {
+                applied.insert(index.0, wish);
+            }
+        }
+        let mut by_users = BTreeMap::new();
+        for (index, wish) in applied {
+            let at = journal.time_of(index);
+            if let Wish::Rerun { scope, .. } = *wish {
+                let trigger = if scope == Scope::All { Trigger::Backfill } else { Trigger::Rerun };
+                by_users.insert(index, trigger);
+            }
+            if wish.job().is_some_and(|job| index < ids[job]) {
+                continue;
+            }
+            let request = |job, due| Request { job, due, group: index, at, scope: Scope::Lacking };
+            match *wish {
+                Wish::Disable(job, end) => self.begin(&mut story.jobs[job].disabled, at, end),
+                Wish::Enable(job) | Wish::Create(job) => story.jobs[job].disabled.set(at, false),
+                Wish::Pause(end) => self.begin(&mut story.paused, at, end),
+                Wish::Unpause => story.paused.set(at, false),
+                Wish::Silence(job, end) => self.begin(&mut story.jobs[job].silenced, at, Some(end)),
+                Wish::Drain(node, is_on) => story.nodes[node].drained.set(at, is_on),
+                Wish::Remove(node) => story.nodes[node].removed = Some(at),
+                Wish::Rerun { job, at: due, scope } => {
+                    story.reruns.push(Request { scope, ..request(job, due) });
+                }
+                Wish::Kill { job, due, .. } => story.kills.push(request(job, due)),
+                Wish::Run(job) => {
+                    story.manual_runs.push(request(job, (at.from + DRIFT_MS) / 1_000 * 1_000));
+                }
+                Wish::Edit(_) | Wish::Delete(_) => {}
+            }
+        }
+        by_users
+    }
+
+    /// Begins a suspension or a silence. A wrong clock may end it early or late.
+    fn begin(&self, track: &mut Track<bool>, at: Span, end: Option<i64>) {
+        track.set(at, true);
+        let Some(end) = end else { return };
+        let mut ends = span(end.max(at.from), end.max(at.until));
+        for (wrong, _) in self.wrong_clocks.iter().filter(|it| it.0.meets(span(at.from, end))) {
+            ends = span(ends.from.min(wrong.from), ends.until.max(wrong.until));
+        }
+        track.set(ends, false);
+    }
+
+    fn account_of(&mut self, job: usize, id: u64, journal: &Journal) -> Account {
+        let name = self.name_of(job);
+        let path = format!("/v1/jobs/{name}/executions?state=all&output_size_limit=0&_end=1000");
+        let list = self.get(&path).expect("the history");
+        let history = items(&list).iter().rev().map(Line::of).collect();
+        let mut account = Account { history, ..Account::default() };
+        for at in 0..self.swarm.nodes {
+            let is_missed = |line: &Line| line.state == "missed" && line.node == Some(at);
+            let mut groups = BTreeSet::new();
+            if account.history.iter().any(|line| is_missed(line) && line.count.is_some()) {
+                let node = self.world.machines[at].name.clone();
+                let list = self.get(&format!("{path}&node={node}")).expect("the history");
+                groups.extend(items(&list).iter().filter_map(|line| line["group"].as_u64()));
+            }
+            account.groups_by_node.push(groups);
+        }
+        for (entry, when) in &journal.entries {
+            let Record::Notifications(changes) = &entry.record else { continue };
+            for decided in changes.decided.iter().filter(|decided| decided.job.0 == id) {
+                account.notifications.push((decided.kind.name(), when.from + DRIFT_MS));
+            }
+        }
+        account
+    }
+
+    fn runs_of(
+        &self,
+        (job, id): (usize, u64),
+        account: &Account,
+        by_users: &BTreeMap<u64, Trigger>,
+        journal: &Journal,
+    ) -> Vec<Run> {
+        let name = self.name_of(job);
+        let mut own: Vec<_> =
+            self.witnesses.iter().filter(|(_, it)| is_named(&it.1.job, &name)).collect();
+        own.sort_by_key(|(run, _)| (run.group, run.attempt));
+        let mut runs = BTreeMap::new();
+        for (run, (node, witness)) in own {
+            let group = run.group.0;
+            let trigger = match witness.trigger.as_str() {
+                "schedule" => Trigger::Schedule,
+                "catchup" => Trigger::Catchup,
+                "manual" => Trigger::Manual,
+                "parent" => Trigger::Parent,
+                _ => by_users.get(&group).copied().unwrap_or(Trigger::Leader),
+            };
+            let due = witness.parent_scheduled_for.as_ref().unwrap_or(&witness.scheduled_for);
+            let place = self.jobs[job].keys.place(*node);
+            let new = Run {
+                job,
+                due: parse_time(due).expect("a time"),
+                place,
+                group,
+                trigger,
+                is_former: group < id,
+                claimed: journal.time_of(group),
+                processes: Vec::new(),
+            };
+            let mut process = self.process_of(*node, witness);
+            let is_it = |line: &&Line| {
+                (line.group, line.node, line.attempt) == (group, Some(*node), witness.attempt)
+            };
+            match account.history.iter().find(is_it).map(|line| line.state.as_str()) {
+                Some("lost") => process.end = None,
+                // Without a launcher, a process may end by itself before the kill reaches it.
+                Some("killed") => process.end = Some(ProcessEnd::Killed),
+                Some(_) | None => {}
+            }
+            runs.entry((group, place)).or_insert(new).processes.push(process);
+        }
+        runs.into_values().collect()
+    }
+
+    fn process_of(&self, node: usize, witness: &Witness) -> Process {
+        let from = witness.started.0;
+        let mut losses = self.power_losses.iter().filter(|(at, _)| *at == node).map(|it| it.1);
+        let loss = losses.find(|at| *at + DRIFT_MS >= from).unwrap_or(FOREVER).max(from);
+        let until = witness.ended.map_or(loss, |(at, _)| at.0);
+        let end = witness.ended.map(|(_, end)| end);
+        Process { node, attempt: witness.attempt, alive: span(from, until), end }
+    }
+}
+
+impl Journal {
+    fn time_of(&self, index: u64) -> Span {
+        self.entries[index as usize - 1].1
+    }
+}
+
+impl Line {
+    fn of(shown: &Value) -> Self {
+        let name = shown["node_name"].as_str().expect("a name");
+        let last = time_of(&shown["scheduled_for"]).expect("a time");
+        let count = &shown["skipped_count"];
+        let is_range = name.is_empty() || !count.is_null();
+        Self {
+            group: shown["group"].as_u64().expect("a group"),
+            node: name.get(1..).and_then(|number| number.parse::<usize>().ok()?.checked_sub(1)),
+            attempt: shown["attempt"].as_u64().expect("an attempt"),
+            state: shown["state"].as_str().expect("a state").to_owned(),
+            is_rerun: shown["trigger"] == "rerun",
+            times: span(time_of(&shown["skipped_from"]).unwrap_or(last), last),
+            recorded: time_of(&shown["started_at"]).expect("a time"),
+            parent_due: time_of(&shown["parent_scheduled_for"]),
+            count: if is_range { Some(count_of(count)) } else { None },
+        }
+    }
+}
+
+/// A range with too many due times has a text in place of their number.
+fn count_of(count: &Value) -> u64 {
+    if count.is_null() { 1 } else { count.as_u64().unwrap_or(u64::MAX) }
+}
+
+/// Whether `name` is that of the job `last`. The job of a file had another before its node `n3` was
+/// renamed to `m3`.
+fn is_named(name: &str, last: &str) -> bool {
+    name == last || name == last.replace(".m", ".n")
+}

@@ -1,0 +1,335 @@
+//! The facts of one simulation: the definitions, the actions, the faults and the processes.
+//!
+//! This is all that the model knows. From the cluster it has only when each request and each claim
+//! took effect, and which runs the cluster has lost or killed.
+
+use super::time::{Periods, Span, Track, moment, span};
+use crate::tests::witness::ProcessEnd;
+
+/// The most by which clocks differ, and that a message or a record takes while nothing fails.
+pub(super) const SLACK_MS: i64 = 300;
+/// How long the cluster may take to notice that a node is away.
+pub(super) const NOTICE_MS: i64 = 10_000;
+
+/// The `kill_grace` of all jobs.
+pub(super) const KILL_GRACE_MS: i64 = 2_000;
+
+/// A node, or `None` for the whole cluster.
+pub(super) type Place = Option<usize>;
+
+pub(super) struct Story {
+    /// The jobs that exist at the end. A child follows its parent.
+    pub(super) jobs: Vec<Job>,
+    pub(super) nodes: Vec<Node>,
+    /// When there was certainly no leader, and when decisions may have been delayed.
+    pub(super) leaderless: Periods,
+    pub(super) shaky: Periods,
+    /// When there was none because it was frozen.
+    pub(super) stalled: Periods,
+    pub(super) paused: Track<bool>,
+    /// When all clocks were wrong, and by how much.
+    pub(super) wrong_clocks: Vec<(Span, i64)>,
+    /// In the order of their claims.
+    pub(super) runs: Vec<Run>,
+    /// What users have asked for.
+    pub(super) reruns: Vec<Request>,
+    pub(super) manual_runs: Vec<Request>,
+    pub(super) kills: Vec<Request>,
+    /// When the schedules were ended, and when the users began to rerun what lacks a success.
+    pub(super) stopped: i64,
+    pub(super) made_up: i64,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Node {
+    /// When it certainly could not start a process, and when it may have been unable or late.
+    pub(super) down: Periods,
+    pub(super) shaky: Periods,
+    /// When it was down and the leader was told so, so that no run was sent to it.
+    pub(super) closed: Periods,
+    /// When its agent has started.
+    pub(super) starts: Periods,
+    pub(super) drained: Track<bool>,
+    pub(super) removed: Option<Span>,
+}
+
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) name: String,
+    /// The keys that no edit changes.
+    pub(super) keys: Keys,
+    pub(super) parent: Option<usize>,
+    pub(super) created: Span,
+    /// Whether a job of its name was deleted before.
+    pub(super) is_recreated: bool,
+    pub(super) versions: Track<Version>,
+    pub(super) disabled: Track<bool>,
+    pub(super) silenced: Track<bool>,
+    /// Its offset on each node, under all names of that node.
+    pub(super) offsets: Vec<Span>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Keys {
+    pub(super) run_on: RunOn,
+    /// The only node that has its tags.
+    pub(super) pinned: Option<usize>,
+    pub(super) is_from_file: bool,
+    pub(super) deadline_ms: i64,
+    pub(super) window_ms: Option<i64>,
+    pub(super) catchup_max: Option<usize>,
+    pub(super) queue_max: usize,
+    pub(super) retries: u64,
+    pub(super) backoff_ms: i64,
+    /// All jobs with a lock have the same one.
+    pub(super) lock_timeout_ms: Option<i64>,
+    pub(super) spread_ms: Option<i64>,
+    pub(super) has_skip_codes: bool,
+    pub(super) has_params: bool,
+    /// From `starts_at` to `expires_at`.
+    pub(super) valid: Option<Span>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Version {
+    pub(super) schedule: Schedule,
+    pub(super) concurrency: Concurrency,
+    pub(super) catchup: Catchup,
+    pub(super) fails_percent: u64,
+    pub(super) lasts_max_ms: i64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Schedule {
+    /// At each multiple of this time.
+    Every(i64),
+    At(i64),
+    Never,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum RunOn {
+    Any,
+    All,
+    Parent,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Concurrency {
+    Allow,
+    Forbid,
+    Queue,
+    Replace,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Catchup {
+    Latest,
+    All,
+    Skip,
+}
+
+/// The processes of one claim at one place.
+#[derive(Clone, Debug)]
+pub(super) struct Run {
+    pub(super) job: usize,
+    /// The due time; for a child, that of the first job of its chain.
+    pub(super) due: i64,
+    pub(super) place: Place,
+    pub(super) group: u64,
+    pub(super) trigger: Trigger,
+    /// Whether it belongs to a deleted job of the same name.
+    pub(super) is_former: bool,
+    pub(super) claimed: Span,
+    /// The attempts, of which there is at least one.
+    pub(super) processes: Vec<Process>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Trigger {
+    Schedule,
+    Catchup,
+    Manual,
+    Parent,
+    /// A user has asked for what lacks a success, or for the whole due time.
+    Rerun,
+    Backfill,
+    /// A rerun for which nobody has asked.
+    Leader,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Process {
+    pub(super) node: usize,
+    pub(super) attempt: u64,
+    pub(super) alive: Span,
+    /// `None` if its machine has lost its power, or the cluster has lost its run.
+    pub(super) end: Option<ProcessEnd>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Request {
+    pub(super) job: usize,
+    pub(super) due: i64,
+    pub(super) group: u64,
+    pub(super) at: Span,
+    pub(super) scope: Scope,
+}
+
+/// What a rerun repeats.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Scope {
+    /// What has failed or was missed.
+    Lacking,
+    Skipped,
+    All,
+}
+
+impl Story {
+    /// The nodes on which `job` may run at `place`.
+    pub(super) fn nodes_of(&self, job: usize, place: Place) -> Vec<usize> {
+        match place.or(self.jobs[job].keys.pinned) {
+            Some(node) => vec![node],
+            None => (0..self.nodes.len()).collect(),
+        }
+    }
+
+    /// Whether neither the cluster nor any of the nodes of `place` has a fault.
+    pub(super) fn is_calm(&self, job: usize, place: Place, when: Span) -> bool {
+        let nodes = self.nodes_of(job, place);
+        !self.shaky.meets(when) && nodes.iter().all(|&node| !self.nodes[node].shaky.meets(when))
+    }
+
+    /// By when the leader knows what has happened on `nodes` until `at`, and has acted on it.
+    pub(super) fn known_by(&self, nodes: &[usize], mut at: i64) -> i64 {
+        loop {
+            let free = nodes.iter().map(|&node| self.nodes[node].shaky.free_from(at));
+            let next = self.shaky.free_from(free.max().unwrap_or(at));
+            if next == at {
+                return at + SLACK_MS;
+            }
+            at = next;
+        }
+    }
+
+    /// Whether the leader certainly knows all through `when` that `node` is away.
+    pub(super) fn is_known_away(&self, node: usize, when: Span) -> bool {
+        let since = span(when.from - NOTICE_MS, when.until);
+        self.nodes[node].down.around(since).is_some() && !self.shaky.meets(since)
+    }
+
+    pub(super) fn may_be_suspended(&self, job: usize, when: Span) -> bool {
+        self.paused.may_be_on(when) || self.jobs[job].disabled.may_be_on(when)
+    }
+
+    pub(super) fn has_wrong_clock(&self, when: Span) -> bool {
+        self.wrong_clocks.iter().any(|(wrong, _)| wrong.meets(when))
+    }
+
+    /// The runs for a due time at a place.
+    pub(super) fn runs_for(&self, job: usize, due: i64, place: Place) -> Vec<&Run> {
+        let own = self.runs.iter().filter(|run| run.job == job && !run.is_former);
+        own.filter(|run| run.due == due && run.place == place).collect()
+    }
+
+    /// Whether `run` leaves nothing to do at its place. Finding nothing to do ends no failure.
+    pub(super) fn is_done(&self, run: &Run) -> bool {
+        let all = self.runs_for(run.job, run.due, run.place);
+        let is_idle = |run: &Run| run.last().end == Some(ProcessEnd::Idle);
+        let last = all.iter().rfind(|other| other.group <= run.group && !is_idle(other));
+        last.is_none_or(|last| last.has_succeeded())
+    }
+
+    /// Whether a user has asked that a job before `job` in its chain does the work of `due` again.
+    pub(super) fn may_follow_twice(&self, job: usize, due: i64) -> bool {
+        let Some(parent) = self.jobs[job].parent else { return false };
+        self.reruns.iter().any(|it| it.job == parent && it.due == due && it.scope == Scope::All)
+            || self.may_follow_twice(parent, due)
+    }
+
+    /// Whether a user has rerun the skipped part of the parent's due time. The child may have been
+    /// missed for that skip, and is then repeated.
+    pub(super) fn follows_skip(&self, job: usize, due: i64) -> bool {
+        let mut requests = self.reruns.iter().filter(|it| it.scope == Scope::Skipped);
+        requests.any(|it| Some(it.job) == self.jobs[job].parent && it.due == due)
+    }
+
+    /// From when on, and until when, `run` may have been open.
+    pub(super) fn may_be_open(&self, run: &Run) -> Span {
+        let keys = self.jobs[run.job].keys;
+        let last = run.last();
+        let mut until = self.known_by(&[last.node], last.alive.until);
+        let may_be_retried = matches!(last.end, Some(ProcessEnd::Failed) | None);
+        if may_be_retried && last.attempt <= keys.retries {
+            until += 3 * keys.backoff_ms + keys.lock_timeout_ms.unwrap_or(0) + keys.deadline_ms;
+            until = self.known_by(&self.nodes_of(run.job, run.place), until);
+        }
+        span(self.entry_of(run).from, until)
+    }
+
+    pub(super) fn is_open(&self, run: &Run, when: Span) -> bool {
+        let last = run.last();
+        let removed = self.nodes[last.node].removed.map_or(i64::MAX, |at| at.from);
+        span(self.entry_of(run).until, last.alive.until.min(removed) - SLACK_MS).covers(when)
+    }
+
+    /// When `concurrency` was applied to `run`.
+    pub(super) fn entry_of(&self, run: &Run) -> Span {
+        let is_scheduled = matches!(run.trigger, Trigger::Schedule | Trigger::Catchup);
+        if !is_scheduled || self.jobs[run.job].keys.spread_ms.is_none() {
+            return run.claimed;
+        }
+        let offset = self.offset(run.job, run.place);
+        // A clock that was ahead has claimed it before its due time.
+        let is_early = run.due > run.claimed.until + SLACK_MS;
+        let due = if is_early { span(0, run.claimed.until) } else { span(run.due, run.due) };
+        let from = run.claimed.from.max(due.from + offset.from - SLACK_MS);
+        let until = self.known_by(&[], run.claimed.until.max(due.until + offset.until));
+        let started = run.processes[0].alive.from;
+        span(from.min(started), until.min(started))
+    }
+
+    pub(super) fn offset(&self, job: usize, place: Place) -> Span {
+        let offsets = self.nodes_of(job, place).into_iter().map(|at| self.jobs[job].offsets[at]);
+        let both = |one: Span, next: Span| span(one.from.min(next.from), one.until.max(next.until));
+        offsets.reduce(both).unwrap_or(moment(0))
+    }
+}
+
+impl Job {
+    pub(super) fn may_become_forbid(&self, when: Span) -> bool {
+        let forbids = |version: &Version| version.concurrency == Concurrency::Forbid;
+        self.versions.may(when, forbids) && !self.versions.always(when, forbids)
+    }
+}
+
+impl Keys {
+    /// The place of a run on `node`.
+    pub(super) fn place(&self, node: usize) -> Place {
+        if self.run_on == RunOn::Any { self.pinned } else { Some(node) }
+    }
+}
+
+impl Schedule {
+    pub(super) fn has(self, due: i64) -> bool {
+        match self {
+            Self::Every(period) => due % period == 0,
+            Self::At(at) => due == at,
+            Self::Never => false,
+        }
+    }
+}
+
+impl Run {
+    pub(super) fn last(&self) -> Process {
+        self.processes[self.processes.len() - 1]
+    }
+
+    pub(super) fn is_rerun(&self) -> bool {
+        matches!(self.trigger, Trigger::Rerun | Trigger::Backfill | Trigger::Leader)
+    }
+
+    pub(super) fn has_succeeded(&self) -> bool {
+        self.last().end == Some(ProcessEnd::Succeeded)
+    }
+}

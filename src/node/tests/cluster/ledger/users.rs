@@ -1,0 +1,393 @@
+//! The course of a simulation, and what its users do.
+
+use bellwether_core::cron::civil;
+use bellwether_core::job::node_files::{NodeFile, NodeFiles};
+use bellwether_http::Method;
+use serde_json::{Value, json};
+
+use super::generator::{ACTIVE_MS, Event, between, pick, time_text};
+use super::owed::GRID_MS;
+use super::story::{Schedule, Scope, Version};
+use super::time::{moment, span};
+use super::trial::{Happening, Trial, Wish};
+use crate::Input;
+use crate::tests::world::BEGIN;
+
+/// How often a user asks for the reruns of a job at the end. Each plan has at most 100.
+const ROUNDS_MAX: usize = 3;
+
+impl Trial {
+    pub(super) fn create_jobs(&mut self) {
+        while self.world.leader().is_none() {
+            self.pass(100);
+        }
+        self.pass(3_500);
+        for job in 0..self.jobs.len() {
+            self.next_edition(job, self.jobs[job].version);
+            if !self.jobs[job].keys.is_from_file {
+                assert!(self.wish(Wish::Create(job)), "{:?} is refused", self.jobs[job]);
+            }
+        }
+        self.reload();
+    }
+
+    /// Lets the users act and the nodes fail. Faults rarely overlap, so that most have an effect
+    /// that the model can tell.
+    pub(super) fn live(&mut self) {
+        let faults: Vec<Event> =
+            self.swarm.events.iter().copied().filter(|event| event.is_fault()).collect();
+        let actions: Vec<Event> =
+            self.swarm.events.iter().copied().filter(|event| !event.is_fault()).collect();
+        let mut end = ACTIVE_MS;
+        while self.now() < end {
+            let wait_ms = between(&mut self.rng, 500, 1_500);
+            self.pass(wait_ms);
+            self.follow_agenda();
+            let now = self.now();
+            let is_calm = self.nodes.iter().all(|node| !node.shaky.meets(span(now - 6_000, now)));
+            if !faults.is_empty() && self.rng.chance(1, if is_calm { 14 } else { 120 }) {
+                let fault = pick(&mut self.rng, &faults);
+                self.fail(fault);
+            } else if !actions.is_empty() && self.rng.chance(1, 6) {
+                let action = pick(&mut self.rng, &actions);
+                self.act(action);
+                end += (self.now() - now - 20_000).max(0);
+            }
+        }
+    }
+
+    /// Ends the faults, the suspensions and then the schedules, and repairs the jobs. Returns when
+    /// the schedules were ended.
+    pub(super) fn calm_down(&mut self) -> i64 {
+        let now = self.now();
+        self.world.stop_faults();
+        for until in &mut self.sick_until {
+            *until = now.min(*until);
+        }
+        self.pass(4_000);
+        // A request without a response may have taken effect after the one that was to undo it.
+        for (_, wish) in &self.wishes {
+            let undo = match *wish {
+                Wish::Disable(job, None) => Wish::Enable(job),
+                Wish::Pause(None) => Wish::Unpause,
+                Wish::Drain(node, true) => Wish::Drain(node, false),
+                _ => continue,
+            };
+            self.agenda.push((0, undo));
+        }
+        for _ in 0..60 {
+            self.follow_agenda();
+            if self.agenda.is_empty() {
+                break;
+            }
+            self.pass(1_000);
+        }
+        assert!(self.agenda.is_empty(), "the cluster refuses {:?}", self.agenda);
+        let ends = self.happenings.iter().filter(|it| !it.event.is_fault()).map(|it| it.when.until);
+        self.pass((ends.max().unwrap_or(0) - self.now()).max(0) + 12_000);
+        let stopped = self.now();
+        for job in 0..self.jobs.len() {
+            let old = self.jobs[job].version;
+            let schedule = Schedule::Never;
+            self.next_edition(job, Version { schedule, fails_percent: 0, lasts_max_ms: 20, ..old });
+            if !self.jobs[job].keys.is_from_file {
+                self.wish(Wish::Edit(job));
+            }
+        }
+        self.reload();
+        self.wait_until_idle();
+        self.pass(3_000);
+        stopped
+    }
+
+    /// Does what `rerun --since` does, for each job after its parent.
+    pub(super) fn make_up(&mut self) {
+        for job in 0..self.jobs.len() {
+            for _ in 0..ROUNDS_MAX {
+                if self.rerun_lacking(job, usize::MAX) == 0 {
+                    break;
+                }
+                self.wait_until_idle();
+            }
+        }
+    }
+
+    fn act(&mut self, event: Event) {
+        let job = self.rng.below(self.jobs.len() as u64) as usize;
+        let node = self.rng.below(self.swarm.nodes as u64) as usize;
+        let node = pick(&mut self.rng, &[node, self.swarm.home]);
+        let now = self.now();
+        let most_s = pick(&mut self.rng, &[4, 12, 30]);
+        let end = (now / 1_000 + between(&mut self.rng, 2, most_s)) * 1_000;
+        let is_root = self.jobs[job].parent.is_none();
+        let lasts = |it: &&Happening| it.event == event && it.when.until + 5_000 > now;
+        let is_repeated = self.happenings.iter().any(|it| lasts(&it));
+        let is_first = !self.happenings.iter().any(|it| it.event.sets_clock());
+        match event {
+            Event::Rerun => {
+                let most = pick(&mut self.rng, &[1, 6]);
+                if self.rerun_lacking(job, most) == 0 && is_root {
+                    self.rerun_skipped(job);
+                }
+            }
+            Event::Backfill if is_root => self.backfill(job),
+            // A child could not tell a manual run of its parent from a due time in that second.
+            Event::ManualRun if is_root && (1_000..3_000).contains(&(now % GRID_MS)) => {
+                self.wish_for(event, Wish::Run(job), now, None);
+            }
+            Event::Kill => self.kill(),
+            Event::Edit => self.edit(job),
+            Event::Recreation if !is_repeated => self.recreate(job),
+            Event::Removal if self.rng.chance(1, 2) => self.retire_node(),
+            Event::Rename => self.rename_node(),
+            _ if event.sets_clock() && is_first && now > 25_000 => self.confuse_clocks(event),
+            _ if is_repeated => {}
+            Event::Disable => {
+                self.wish_for(event, Wish::Disable(job, None), end, Some(Wish::Enable(job)));
+            }
+            Event::TimedDisable => self.wish_for(event, Wish::Disable(job, Some(end)), end, None),
+            Event::Pause => self.wish_for(event, Wish::Pause(None), end, Some(Wish::Unpause)),
+            Event::TimedPause => self.wish_for(event, Wish::Pause(Some(end)), end, None),
+            Event::Silence => {
+                self.wish_for(event, Wish::Silence(job, end + 15_000), end + 15_000, None);
+            }
+            Event::Drain => {
+                let undo = Some(Wish::Drain(node, false));
+                self.wish_for(event, Wish::Drain(node, true), end + 10_000, undo);
+            }
+            _ => {}
+        }
+    }
+
+    /// Requests something that lasts until `end`, when the user requests `undo`.
+    fn wish_for(&mut self, event: Event, wish: Wish, end: i64, undo: Option<Wish>) {
+        let when = span(self.now(), end);
+        let node = if let Wish::Drain(node, _) = wish { Some(node) } else { None };
+        self.happenings.push(Happening { event, when, job: wish.job(), node });
+        self.wish(wish);
+        if let Some(undo) = undo {
+            self.agenda.push((end, undo));
+        }
+    }
+
+    fn follow_agenda(&mut self) {
+        for (at, wish) in std::mem::take(&mut self.agenda) {
+            if at > self.now() || !self.wish(wish.clone()) {
+                self.agenda.push((at, wish));
+            } else if let Wish::Remove(node) = wish {
+                let when = moment(self.now());
+                self.nodes[node].removed = Some(when);
+                let when = span(when.from - 30_000, when.until);
+                let node = Some(node);
+                self.happenings.push(Happening { event: Event::Removal, when, job: None, node });
+            }
+        }
+    }
+
+    /// Returns whether the request has certainly succeeded, or has found nothing to change.
+    fn wish(&mut self, wish: Wish) -> bool {
+        let path = wish.job().map(|job| format!("/v1/jobs/{}", self.name_of(job)));
+        let path = path.unwrap_or_default();
+        let until = |end: Option<i64>| match end {
+            Some(end) => json!({ "until": time_text(end) }).to_string(),
+            None => String::new(),
+        };
+        let member = |node: usize| format!("/v1/members/{}", self.world.machines[node].name);
+        let definition = |job: usize| self.jobs[job].definition(&self.jobs).to_string();
+        let post = |path: String| (Method::Post, path, String::new());
+        let (method, path, body) = match wish {
+            Wish::Create(job) => (Method::Post, "/v1/jobs".to_owned(), definition(job)),
+            Wish::Edit(job) => (Method::Patch, path, definition(job)),
+            Wish::Delete(_) => (Method::Delete, path, String::new()),
+            Wish::Run(job) if self.jobs[job].keys.has_params => {
+                (Method::Post, format!("{path}/run"), r#"{"params":{"DAY":"other"}}"#.to_owned())
+            }
+            Wish::Run(_) => post(format!("{path}/run")),
+            Wish::Disable(_, end) => (Method::Post, format!("{path}/disable"), until(end)),
+            Wish::Enable(_) => post(format!("{path}/enable")),
+            Wish::Pause(end) => (Method::Post, "/v1/pause".to_owned(), until(end)),
+            Wish::Unpause => post("/v1/unpause".to_owned()),
+            Wish::Silence(_, end) => (Method::Post, format!("{path}/silence"), until(Some(end))),
+            Wish::Drain(node, true) => post(format!("{}/drain", member(node))),
+            Wish::Drain(node, false) => post(format!("{}/undrain", member(node))),
+            Wish::Remove(node) => (Method::Delete, self.member_path(node), String::new()),
+            Wish::Rerun { at, scope, .. } => {
+                let all = if scope == Scope::All { "&all" } else { "" };
+                post(format!("{path}/rerun?at={}{all}", time_text(at)))
+            }
+            Wish::Kill { ref id, .. } => post(format!("{path}/executions/{id}/kill")),
+        };
+        let (who, response) = self.request(method, &path, &body);
+        let is_gone = matches!(response, Err(Some((404, _))));
+        let is_moot = match wish {
+            Wish::Enable(_) | Wish::Remove(_) => is_gone,
+            Wish::Drain(node, _) => is_gone && self.world.machines[node].is_gone,
+            _ => false,
+        };
+        if let (Wish::Create(_) | Wish::Edit(_), Err(Some((400 | 422, why)))) = (&wish, &response) {
+            panic!("{body} is refused: {why}");
+        }
+        self.wishes.push((who, wish));
+        response.is_ok() || is_moot
+    }
+
+    /// A node that went before the cluster knew its new name still has the old one.
+    fn member_path(&self, node: usize) -> String {
+        let member = self.world.watch.oracle.state.member(self.world.machines[node].id);
+        format!("/v1/members/{}", member.map_or("none", |member| &member.name))
+    }
+
+    fn next_edition(&mut self, job: usize, version: Version) {
+        self.jobs[job].version = version;
+        self.jobs[job].edition = self.editions.len();
+        self.editions.push(version);
+    }
+
+    fn edit(&mut self, job: usize) {
+        let version = self.swarm.edited(&mut self.rng, &self.jobs[job]);
+        self.next_edition(job, version);
+        if self.jobs[job].keys.is_from_file {
+            let when = moment(self.now());
+            self.happenings.push(Happening {
+                event: Event::Edit,
+                when,
+                job: Some(job),
+                node: None,
+            });
+            self.reload();
+        } else {
+            self.wish_for(Event::Edit, Wish::Edit(job), self.now(), None);
+        }
+    }
+
+    fn recreate(&mut self, job: usize) {
+        let is_parent = self.jobs.iter().any(|other| other.parent == Some(job));
+        if is_parent || self.jobs[job].keys.is_from_file || !self.wish(Wish::Delete(job)) {
+            return;
+        }
+        let when = span(self.now(), self.now() + 5_000);
+        let event = Event::Recreation;
+        self.happenings.push(Happening { event, when, job: Some(job), node: None });
+        self.agenda.push((0, Wish::Create(job)));
+        self.follow_agenda();
+    }
+
+    /// Gives the node with the files their present content.
+    fn reload(&mut self) {
+        let mut jobs = Vec::new();
+        for job in self.jobs.iter().filter(|job| job.keys.is_from_file) {
+            let Value::Object(mut keys) = job.definition(&self.jobs) else { continue };
+            keys.retain(|_, value| !value.is_null());
+            jobs.push(serde_json::to_vec(&keys).expect("JSON"));
+        }
+        if jobs.is_empty() {
+            return;
+        }
+        let at = self.swarm.home;
+        let machine = &mut self.world.machines[at];
+        let number = machine.files.as_ref().map_or(1, |old| old.number + 1);
+        let files = vec![NodeFile { path: "/d/jobs.conf".into(), jobs }];
+        let files = Box::new(NodeFiles { number, files, ..NodeFiles::default() });
+        machine.files = Some(files.clone());
+        if machine.paused_until <= self.world.t {
+            self.world.input(at, Input::Files(files));
+        }
+    }
+
+    /// Reruns the oldest due times that lack a success. Returns how many there were.
+    fn rerun_lacking(&mut self, job: usize, most: usize) -> usize {
+        let Some(plan) = self.get(&format!("/v1/jobs/{}/rerun", self.name_of(job))) else {
+            return 0;
+        };
+        let offered = items(&plan["due_times"]);
+        for due in offered.iter().take(most) {
+            let at = time_of(&due["scheduled_for"]).expect("a time");
+            let wish = Wish::Rerun { job, at, scope: Scope::Lacking };
+            self.wish_for(Event::Rerun, wish, self.now(), None);
+        }
+        offered.len()
+    }
+
+    /// Reruns the newest due time that was skipped, unless that may have been for nothing to do.
+    fn rerun_skipped(&mut self, job: usize) {
+        if self.jobs[job].keys.has_skip_codes {
+            return;
+        }
+        let path = format!("/v1/jobs/{}/executions?state=skipped&_end=1", self.name_of(job));
+        let Some(list) = self.get(&path) else { return };
+        let newest = items(&list).first().and_then(|line| time_of(&line["scheduled_for"]));
+        if let Some(at) = newest.filter(|at| at % GRID_MS == 0) {
+            let wish = Wish::Rerun { job, at, scope: Scope::Skipped };
+            self.wish_for(Event::Rerun, wish, self.now(), None);
+        }
+    }
+
+    fn backfill(&mut self, job: usize) {
+        let schedule = self.jobs[job].version.schedule;
+        let past = (0..self.now()).step_by(GRID_MS as usize).filter(|&due| schedule.has(due));
+        let past: Vec<i64> = past.collect();
+        let first = past.len().saturating_sub(between(&mut self.rng, 1, 6) as usize);
+        for &at in past[first..].iter().take(between(&mut self.rng, 1, 3) as usize) {
+            let wish = Wish::Rerun { job, at, scope: Scope::All };
+            self.wish_for(Event::Backfill, wish, self.now(), None);
+        }
+    }
+
+    fn kill(&mut self) {
+        let Some(open) = self.get("/v1/busy?output_size_limit=0") else { return };
+        let open: Vec<&Value> = items(&open).iter().collect();
+        if open.is_empty() {
+            return;
+        }
+        let run = pick(&mut self.rng, &open);
+        let job = (0..self.jobs.len()).find(|&job| run["job_name"] == self.name_of(job));
+        let due = time_of(&run["parent_scheduled_for"]).or(time_of(&run["scheduled_for"]));
+        if let (Some(job), Some(due), Some(id)) = (job, due, run["id"].as_str()) {
+            let wish = Wish::Kill { job, id: id.to_owned(), due };
+            self.wish_for(Event::Kill, wish, self.now(), None);
+        }
+    }
+
+    fn wait_until_idle(&mut self) {
+        let mut idle = 0;
+        for _ in 0..2_000 {
+            self.pass(500);
+            let open = self.get("/v1/busy?output_size_limit=0&_end=1");
+            idle = if open.is_some_and(|open| items(&open).is_empty()) { idle + 1 } else { 0 };
+            if idle == 2 {
+                return;
+            }
+        }
+        panic!("runs stay open");
+    }
+}
+
+impl Wish {
+    pub(super) fn job(&self) -> Option<usize> {
+        match *self {
+            Self::Create(job)
+            | Self::Edit(job)
+            | Self::Delete(job)
+            | Self::Run(job)
+            | Self::Disable(job, _)
+            | Self::Enable(job)
+            | Self::Silence(job, _)
+            | Self::Rerun { job, .. }
+            | Self::Kill { job, .. } => Some(job),
+            Self::Pause(_) | Self::Unpause | Self::Drain(..) | Self::Remove(_) => None,
+        }
+    }
+}
+
+pub(super) fn items(list: &Value) -> &[Value] {
+    list.as_array().unwrap_or_else(|| panic!("this is no list: {list}"))
+}
+
+pub(super) fn time_of(value: &Value) -> Option<i64> {
+    parse_time(value.as_str()?)
+}
+
+/// The time, in whole seconds. That of a manual run has a fraction.
+pub(super) fn parse_time(text: &str) -> Option<i64> {
+    Some((civil::parse_rfc3339(text)?.0 - BEGIN).div_euclid(1_000) * 1_000)
+}
