@@ -29,8 +29,6 @@ const STEM_MAX_BYTES: usize = 60;
 const DISPLAYNAME_MAX_BYTES: usize = 256;
 /// So many of the longest names fit into a line of the policy.
 const UNITS_PER_LINE: usize = key_value::LINE_MAX_BYTES / (NAME_MAX_BYTES + 2);
-/// The longest `start_deadline`, in seconds.
-const DAY: u64 = 86_400;
 
 /// Where timers are imported.
 #[derive(Clone, Copy)]
@@ -220,6 +218,10 @@ impl<'a> Import<'a> {
         for job in &mut jobs {
             self.validate(job)?;
             self.spread(job, timer.delay());
+            if job.keys.iter().any(|(key, _)| *key == "spread") && timer.is_persistent() {
+                let what = "a run that is caught up after an outage has no random delay";
+                job.remarks.push(format!("Persistent: {what}"));
+            }
         }
         Ok(jobs)
     }
@@ -329,12 +331,6 @@ impl Job {
         }
         self.set("catchup", "latest");
         self.set("catchup_window", "365d");
-        // While its node is down, a run is not caught up: it waits, until the next one is due.
-        self.set("start_deadline", span::format(times.longest_pause.unwrap_or(DAY).max(60)));
-        if times.longest_pause.is_none() {
-            let what = "a run waits at most 24h for a node that is down while its cluster is up";
-            self.remarks.push(format!("Persistent: {what}"));
-        }
     }
 
     fn text(&self) -> String {

@@ -12,7 +12,6 @@ use bellwether_core::cron::{JobTraits, Schedule, Zone};
 
 use super::calendar::{Calendar, FROM_END, Field, Values, WEEKDAYS};
 
-const DAY: u64 = 86_400;
 const WEEK: i64 = 7 * 86_400;
 /// After 28 years, dates have the same days of the week again.
 const CYCLE_WEEKS: i64 = 28 * 53;
@@ -23,8 +22,6 @@ pub(super) struct Times {
     pub(super) schedule: String,
     pub(super) zone: Option<String>,
     pub(super) years: RangeInclusive<u64>,
-    /// The longest time between two due times, in seconds; `None` if it may exceed a day.
-    pub(super) longest_pause: Option<u64>,
 }
 
 /// The times of jobs that are together due once at each time of `calendars`.
@@ -158,25 +155,11 @@ fn times_of(calendar: &Calendar, days: &str, weekdays: &str) -> Vec<Times> {
         schedule: format!("{second}{minute} {hour} {days} {month} {weekdays}"),
         zone: calendar.zone.clone(),
         years: Field::Year.range(),
-        longest_pause: ([days, &month, weekdays] == ["*"; 3]).then(|| longest_pause(calendar)),
     };
     runs(calendar.get(Field::Year))
         .into_iter()
         .map(|years| Times { years, ..times.clone() })
         .collect()
-}
-
-/// The longest time between two times of a calendar that matches each day.
-fn longest_pause(calendar: &Calendar) -> u64 {
-    let mut times = Vec::new();
-    for hour in calendar.get(Field::Hour) {
-        for minute in calendar.get(Field::Minute) {
-            let start = hour * 3_600 + minute * 60;
-            times.extend(calendar.get(Field::Second).iter().map(|second| start + second));
-        }
-    }
-    times.extend(times.first().map(|first| first + DAY));
-    times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(DAY)
 }
 
 /// `values` as one item with a step if that is shorter, and else as a list.

@@ -135,10 +135,9 @@ fn only_a_persistent_timer_is_caught_up() {
     for (lines, values, remark) in [
         ("OnCalendar=daily", "skip", ""),
         ("OnCalendar=daily\nPersistent=yes\nPersistent=off", "skip", ""),
-        ("OnCalendar=daily\nPersistent=yes\nPersistent=", "latest; 365d; 24h", "t:4: Persistent="),
-        ("OnCalendar=9..17:00\nPersistent=1", "latest; 365d; 16h", ""),
-        ("OnCalendar=*:*:*\nPersistent=1", "latest; 365d; 1m", ""),
-        ("OnCalendar=weekly\nPersistent=True", "latest; 365d; 24h", "at most 24h"),
+        ("OnCalendar=daily\nPersistent=yes\nPersistent=", "latest; 365d", "t:4: Persistent="),
+        ("OnCalendar=9..17:00\nPersistent=1", "latest; 365d", ""),
+        ("OnCalendar=weekly\nPersistent=True\nRandomizedDelaySec=1h", "latest; 365d", "caught up"),
         ("OnUnitActiveSec=1h\nPersistent=true", "skip", "intervals count"),
     ] {
         check(lines, &["catchup", "catchup_window", "start_deadline"], values, remark);

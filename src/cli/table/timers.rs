@@ -25,8 +25,8 @@ it, and needs no systemd.
 
 OnCalendar becomes a schedule with exactly the same times, with one exception: if the clock skips
 such a time, systemd leaves it out, but the job runs right after the gap. OnUnitActiveSec and
-OnUnitInactiveSec become @every, RandomizedDelaySec becomes spread, and Persistent becomes catchup
-and start_deadline. Runs never overlap. Warnings and comments name what differs from the timer.
+OnUnitInactiveSec become @every, RandomizedDelaySec becomes spread, and Persistent becomes catchup.
+Runs never overlap. Warnings and comments name what differs from the timer.
 
 A timer is left out, with a warning, if it is masked or in a directory systemd/user,
 if it elapses only after a boot, if no

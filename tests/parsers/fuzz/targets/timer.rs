@@ -9,7 +9,7 @@ use bellwether::timers::{Host, Import, Timer, Unit, UnitName};
 use std::collections::BTreeMap;
 
 /// The keys that an import writes. Any other key was injected by a value.
-const KEYS: [&str; 14] = [
+const KEYS: [&str; 13] = [
     "name",
     "displayname",
     "unit",
@@ -22,7 +22,6 @@ const KEYS: [&str; 14] = [
     "expires_at",
     "catchup",
     "catchup_window",
-    "start_deadline",
     "spread",
 ];
 
