@@ -1,6 +1,8 @@
 //! Tests several real agents: they found a cluster, run each due time once, and continue when some
 //! of them die. `SURVIVAL_SEED` repeats the same random moments.
 
+mod returns;
+
 use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, Builder, DEADLINE, Net, Seed, make_key, pass, wait_until};
 use crate::survival::audit;
