@@ -5,7 +5,7 @@
 //! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
 //! [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
-//! [files] [tls] [handshakes] [audit] [locks] [versions]]`
+//! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
@@ -24,6 +24,7 @@ mod numbers;
 mod output;
 mod posts;
 mod reads;
+mod returns;
 mod stalls;
 mod strangers;
 mod tls;
@@ -67,6 +68,8 @@ fn main() {
         ("failover", &cluster::failover),
         ("workers", &|| cluster::workers(&tools, runs)),
         ("spread", &|| cluster::spread(&tools, runs)),
+        ("returns", &|| returns::measure(returns::Jobs::Own, runs)),
+        ("returns-all", &|| returns::measure(returns::Jobs::Shared, runs)),
         ("files", &|| files::measure(runs)),
         ("tls", &|| tls::beside_nginx(runs)),
         ("handshakes", &|| tls::stalled(&tools, runs)),

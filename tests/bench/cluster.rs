@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 const TRIALS: usize = 50;
 /// The longest time between a request and the kill, in microseconds: about as long as it takes.
 const APART_MAX_US: u64 = 4_000;
+/// How many servers lead the workers.
+pub(crate) const SERVERS: usize = 3;
 /// How many workers there are, unless `BENCH_WORKERS` says otherwise.
 const WORKERS: usize = 200;
 /// How many workers start at the same time.
@@ -82,7 +84,7 @@ pub(crate) fn failover() {
 pub(crate) fn workers(tools: &Tools, runs: usize) {
     let home = tempfile::tempdir().expect("a directory can be made");
     let agents = fleet(home.path());
-    let leader = &agents[leader_of(&agents[..3])];
+    let leader = &agents[leader_of(&agents[..SERVERS])];
     let idle = (0..runs).map(|_| {
         let before = process_time(leader);
         let began = Instant::now();
@@ -117,7 +119,7 @@ pub(crate) fn workers(tools: &Tools, runs: usize) {
 pub(crate) fn spread(tools: &Tools, runs: usize) {
     let home = tempfile::tempdir().expect("a directory can be made");
     let agents = fleet(home.path());
-    let leader = agents[leader_of(&agents[..3])].unix();
+    let leader = agents[leader_of(&agents[..SERVERS])].unix();
     let stamps = home.path().join("stamps");
     let job = json!({
         "name": "all", "schedule": "@every 60s", "spread": "60s", "run_on": "all", "keep": runs + 1,
@@ -147,15 +149,15 @@ pub(crate) fn spread(tools: &Tools, runs: usize) {
     println!("on half of the nodes: {p50}\non all nodes: {last} (aim 1,000)");
 }
 
-/// Three servers and many workers, all ready.
-fn fleet(home: &Path) -> Vec<Agent> {
+/// The servers and many workers, all ready.
+pub(crate) fn fleet(home: &Path) -> Vec<Agent> {
     let count = number_in("BENCH_WORKERS", WORKERS);
-    println!("\n3 servers and {count} workers");
+    println!("\n{SERVERS} servers and {count} workers");
     raise_descriptors();
     let net = Net::draw();
-    let mut agents = net.found(3, home, |agent| agent);
-    for numbers in (4..4 + count).collect::<Vec<_>>().chunks(STARTED_AT_ONCE) {
-        let worker = || Agent::builder().args(["--server=false"]);
+    let mut agents = net.found(SERVERS, home, |agent| agent);
+    for numbers in (SERVERS + 1..=SERVERS + count).collect::<Vec<_>>().chunks(STARTED_AT_ONCE) {
+        let worker = || Agent::builder().args(["--server=false", "--tag", "role=worker"]);
         let launch = |&number| net.node(worker(), number, &home.join("key")).launch();
         let mut started: Vec<Agent> = numbers.iter().map(launch).collect();
         started.iter_mut().for_each(Agent::wait_until_ready_on_socket);

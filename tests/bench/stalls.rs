@@ -33,9 +33,9 @@ const IDLE_TIME: Duration = Duration::from_secs(1);
 
 /// The longest wait for `/health`, and the most processor time of the event loop during one wait.
 #[derive(Clone, Copy, Default)]
-struct Stall {
-    wait_ms: f64,
-    processor_ms: f64,
+pub(crate) struct Stall {
+    pub(crate) wait_ms: f64,
+    pub(crate) processor_ms: f64,
 }
 
 impl Stall {
@@ -106,7 +106,7 @@ fn row(name: &str, stalls: &[Stall]) -> String {
 }
 
 /// Requests `/health` without a pause, and once more after `is_done`.
-fn poll_health(agent: &Agent, is_done: impl Fn() -> bool) -> Stall {
+pub(crate) fn poll_health(agent: &Agent, is_done: impl Fn() -> bool) -> Stall {
     let mut connection = agent.unix().connect().expect("the agent listens");
     let mut longest = Stall::default();
     loop {
