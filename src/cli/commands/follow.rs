@@ -542,7 +542,11 @@ pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             Request::post(&format!("{}/executions/{}/{action}", job_path(&job), in_path(&id)));
         let after: Execution =
             cx.client.fetch(request.with_effect()).map_err(|failure| failure.about(&id))?;
-        let planned = if is_open(run) { action } else { "stop no process for the ended run" };
+        let planned = match action {
+            "forget" if run.still_running => "stop no process for the lost run",
+            _ if is_open(run) => action,
+            _ => "stop no process for the ended run",
+        };
         let fate = if run.still_running { of_process } else { "" };
         let done = format!("{id} of {job}: {}{fate}", after.state);
         cx.report(&done, &format!("{planned} {id} of {job}"))?;

@@ -38,9 +38,13 @@ pub(in crate::cli) fn transfer(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let to = cx.line.args.first();
     let body = to.map_or(json!({}), |to| json!({ "to": to }));
     let leader: Member<'_> = cx.client.fetch(Request::post("/v1/voters/transfer").json(&body))?;
-    let leader = leader.name.to_string();
-    let planned = if to.is_some() { &leader } else { "another voter" };
-    cx.report(&format!("{leader} leads now"), &format!("let {planned} lead"))?;
+    let name = leader.name.to_string();
+    let planned = match to {
+        None => "let another voter lead".to_owned(),
+        Some(_) if leader.status.is(MemberStatus::Alive) => format!("let {name} lead"),
+        Some(_) => format!("let {name} lead only if it responds again in time"),
+    };
+    cx.report(&format!("{name} leads now"), &planned)?;
     Ok(ExitCode::SUCCESS)
 }
 

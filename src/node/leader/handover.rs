@@ -92,8 +92,9 @@ impl Leader {
         if until <= cx.now.mono {
             cx.lifecycle.end_handover();
             cx.effects.log(Level::Warn, "no other voter took over", Vec::new());
-            let message = "the other voter did not take over in time; this node still leads";
-            cx.reply(request, api::unavailable(api::ErrorCode::NoLeader, message));
+            let name = &cx.local.settings.name;
+            let message = format!("no other voter took over in time; {name} still leads");
+            cx.reply(request, api::unavailable(api::ErrorCode::NoLeader, &message));
             if cx.lifecycle.awaits_registry() {
                 cx.append(Record::Node(cx.view().registration()), BY_NODE);
             } else if let Some(next) = self.next_config(cx.view())

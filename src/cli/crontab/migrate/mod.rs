@@ -188,7 +188,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         let prefix = host.origin_prefix();
         each(cx.client.open(&ListedJob::all(cx)?)?, &mut |job: ListedJob| {
             stored.insert(job.name.clone());
-            let lacks_node = job.lacks_node(&nodes);
+            let lacks_node = job.is_from_crontab() && job.lacks_node(&nodes);
             on_host.extend(job.on_host(&host.node));
             if let Some((origin, job)) = job.moved().filter(|it| it.0.starts_with(&prefix)) {
                 if lacks_node {

@@ -95,8 +95,12 @@ impl ListedJob {
             user: self.run_as_user.clone(),
             command: self.command.clone(),
             schedule: self.schedule.clone(),
-            is_from_cron: is_of_cron_dir || self.metadata.contains_key(CRONTAB_KEY),
+            is_from_cron: is_of_cron_dir || self.is_from_crontab(),
         })
+    }
+
+    pub(super) fn is_from_crontab(&self) -> bool {
+        self.metadata.contains_key(CRONTAB_KEY)
     }
 
     /// Whether the job is enabled, and bound to none of these `nodes`.
