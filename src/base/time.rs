@@ -42,9 +42,6 @@ pub struct Wall(pub i64);
 newtype!(Wall, |wall: &Wall| Printed::Time(wall.0));
 
 impl Wall {
-    /// A clock that shows an earlier time than 2026-01-01T00:00:00Z is wrong.
-    pub const RELEASE: Self = Self(1_767_225_600_000);
-
     /// The time in UTC, as in `2026-01-02T03:04:05.006Z`, within the range of [`Second::utc`].
     pub fn rfc3339(self) -> String {
         let UtcTime { year, month, day, hour, minute, second, .. } = self.second().utc();

@@ -9,12 +9,10 @@
 use std::time::Duration;
 
 use bellwether_base::time::{Mono, Now, Second, Wall};
-use bellwether_core::store::{Entry, Record, State};
+use bellwether_core::store::{Entry, RELEASE, Record, State};
 
 use super::rules::{self, CORRECTION_MS, STEP_MS};
 
-/// See [`Wall::RELEASE`].
-pub const RELEASE: Wall = Wall::RELEASE;
 /// How long a node waits after its start for a wrong clock to be set.
 pub const CLOCK_TIMEOUT: Duration = Duration::from_secs(120);
 

@@ -31,7 +31,8 @@ mod unavailable;
 mod view;
 mod wire;
 
-pub use clock::{CLOCK_TIMEOUT, RELEASE};
+pub use bellwether_core::store::RELEASE;
+pub use clock::CLOCK_TIMEOUT;
 pub use effect::{
     Batch, DirectoryIdentity, DiskSpace, Durable, Effect, FileDelay, FileProgress,
     ForwardedRequest, ForwardedResponse, Input, Level, LogRecord, PeerMessage, Produced,

@@ -9,13 +9,14 @@ use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_core::audit::changes;
-use bellwether_core::job::Feature;
 use bellwether_core::run::launch::node_name;
+use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{
-    Claim, DELETED_KEEP, DueTime, FinalState, FireTrigger, Job, Operation, Record, Servers,
+    Claim, DELETED_KEEP, FinalState, FireTrigger, Job, Member, Operation, Record, Servers,
 };
 
 use crate::cluster::voters::name_of;
+use crate::jobs::stored::stored_spec;
 use crate::runs::contact::unknown_since;
 use crate::runs::holders::{HIDDEN, job_of};
 use crate::types::{Consequence, ConsequenceKind as Kind, Effect};
@@ -23,8 +24,8 @@ use crate::{ApiView, ChangeRequest};
 
 /// Most jobs or nodes that one consequence names.
 const NAMED_MAX: usize = 10;
-/// Most jobs below a job that are examined.
-const DESCENDANTS_MAX: usize = 1_000;
+/// Most jobs that are examined for one consequence.
+const EXAMINED_MAX: usize = 1_000;
 
 /// What `change` would do.
 pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
@@ -201,20 +202,13 @@ impl Effect {
     /// The children of a job for all nodes no longer wait for a node that is removed.
     fn settle_parents(&mut self, view: &ApiView<'_>, node: NodeId) {
         let state = view.state;
-        let lacks_node = |due: DueTime<'_>| {
-            due.results().any(|(execution, ending)| execution.run.node == node && !ending.is_done())
-        };
         let mut parents = Vec::new();
         for job in state.jobs().filter(|job| job.facts.per_node && view.scope.contains(job)) {
-            if state.child_count(&job.name) > 0
-                && state.awaited_due_time(job).is_some_and(lacks_node)
-            {
+            if state.child_count(&job.name) > 0 && !state.settled_by_removal(job, node).is_empty() {
                 parents.push(job);
             }
         }
-        if state.supports(Feature::OwedWork)
-            && let Some(names) = followers(view, parents)
-        {
+        if let Some(names) = followers(view, parents) {
             self.add(Kind::Children, format!("{names} will no longer wait for it, and may start"));
         }
     }
@@ -234,6 +228,11 @@ impl Effect {
             job_names(view, children.filter(|it| it.runs_on_parent() && !it.facts.disabled));
         if !names.is_empty() {
             self.add(Kind::Children, format!("{names} will be missed there after an open run"));
+        }
+        if let Some(names) = state.member(node).and_then(|member| shared_jobs(view, member)) {
+            let text =
+                format!("{names} will run only on the other nodes, and not be caught up there");
+            self.add(Kind::Schedules, text);
         }
     }
 
@@ -262,6 +261,21 @@ impl Effect {
     }
 }
 
+/// Some of the jobs that run on `member` and on other nodes each time; `None` if none is found.
+fn shared_jobs(view: &ApiView<'_>, member: &Member) -> Option<String> {
+    let state = view.state;
+    let is_shared = |job: &&Job| {
+        let Ok(spec) = stored_spec(job) else { return false };
+        let is_other =
+            |it: &Member| it.id != member.id && !state.is_drained(it.id) && is_node_of(it, &spec);
+        is_node_of(member, &spec) && state.members().any(is_other)
+    };
+    let on_each = state.jobs().filter(|job| job.facts.per_node && !job.facts.disabled);
+    let examined = on_each.take(EXAMINED_MAX).filter(|job| !job.runs_on_parent());
+    let names = job_names(view, examined.filter(is_shared));
+    if names.is_empty() { None } else { Some(names) }
+}
+
 /// The jobs that the successes of `parents` start, and those after them; `None` if there are none.
 fn followers<'a>(view: &ApiView<'a>, mut parents: Vec<&'a Job>) -> Option<String> {
     let mut found = Vec::new();
@@ -269,7 +283,7 @@ fn followers<'a>(view: &ApiView<'a>, mut parents: Vec<&'a Job>) -> Option<String
     while let Some(parent) = parents.pop() {
         for child in view.state.children(&parent.name) {
             examined += 1;
-            if examined > DESCENDANTS_MAX {
+            if examined > EXAMINED_MAX {
                 return Some("many other jobs, if they are enabled".to_owned());
             }
             if !view.state.follows_parent(child, view.now.wall) {

@@ -4,7 +4,7 @@ use super::reruns::{fire, planned, rerun};
 use super::why::{at, define, hourly, pass, world};
 use super::*;
 use FinalState::{Failed, Missed, Succeeded};
-use bellwether_core::store::{Inputs, Operation};
+use bellwether_core::store::{Inputs, Operation, Reason};
 
 /// Two nodes, the hourly job `a` with these `keys`, and its child.
 fn family(keys: &str) -> World {
@@ -62,14 +62,44 @@ fn the_remedy_for_a_miss_is_one_that_works() {
 }
 
 #[test]
+fn a_miss_says_whether_it_will_be_caught_up() {
+    let promise = "It is caught up if n2 can work again by 2026-06-01 13:30";
+    for (keys, is_drained, minute, is_caught_up) in [
+        ("", false, 62, true),
+        ("", true, 62, true),
+        ("", false, 91, false),
+        (r#","catchup":"skip""#, false, 62, false),
+    ] {
+        let mut world = family(keys);
+        open_fire(&mut world);
+        let group = world.state.applied();
+        world.end(group.0, 1, Succeeded, b"");
+        let run = RunId { group, node: node(2), attempt: 1 };
+        let ending = Ending::decided(Missed, Reason::Unreachable, at(61));
+        world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        world.apply(Record::Operation(Operation::Drain(node(2), is_drained)));
+        pass(&mut world, minute);
+        let why = world.body("GET /v1/jobs/a/why?at=13:00", 200).to_string();
+        assert_eq!(why.contains(promise), is_caught_up, "{why}");
+        assert_eq!(why.contains("bellwether rerun"), !is_caught_up, "{why}");
+        assert_eq!(why.contains("node undrain n2"), is_drained, "{why}");
+    }
+}
+
+#[test]
 fn a_removal_names_the_children_that_have_waited_for_the_node() {
-    let mut world = family("");
-    fire(&mut world, 1, &[Succeeded, Missed]);
-    world.now.mono = Mono(60_000_000_000);
-    world.talk(&[(
-        "DELETE /v1/members/n2?dry-run=effect",
-        "200 | ~ child will no longer wait for it",
-    )]);
+    for (older, newer, is_named) in [
+        ([Succeeded, Succeeded], [Succeeded, Missed], true),
+        ([Succeeded, Missed], [Failed, Succeeded], true),
+        ([Succeeded, Succeeded], [Failed, Missed], false),
+    ] {
+        let mut world = family("");
+        fire(&mut world, 1, &older);
+        fire(&mut world, 2, &newer);
+        world.now.mono = Mono(60_000_000_000);
+        let effect = world.body("DELETE /v1/members/n2?dry-run=effect", 200).to_string();
+        assert_eq!(effect.contains("child will no longer wait for it"), is_named, "{effect}");
+    }
 }
 
 /// Lets the scheduler claim what follows a success, and lets all open runs succeed. Returns the
@@ -177,7 +207,7 @@ fn a_command_names_the_work_that_it_holds_back() {
         (
             "",
             "POST /v1/members/n2/drain?dry-run=effect",
-            "200 | ~ child will be missed there".into(),
+            "200 | ~ child will be missed there | ~ a will run only on the other nodes".into(),
         ),
     ] {
         let mut world = family(keys);

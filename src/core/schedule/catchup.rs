@@ -9,19 +9,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
-use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_base::time::{Mono, Now, Second, Wall};
 
-use super::targets::{NodeReach, is_node_of};
+use super::targets::{NODE_TAG, NodeReach, is_node_of};
 use super::{Budget, PastTimes, RERUNS_MAX, Repeated, Rerun, Scheduler, rerun_inputs, rules};
-use crate::job::{Catchup, Feature, Spec};
+use crate::job::{Feature, Spec};
 use crate::store::{
     Claim, DueTime, FireTrigger, InterruptionCause, Job, MemberState, Record, State, StateChange,
     Unapplied,
 };
 use misses::{Miss, is_node_miss, is_node_skip};
 
-/// After a catch-up of a job for all nodes, further nodes wait so long, and then share one fire.
-/// Each fire adds to the cost of reading its due time.
+/// After a catch-up of a job for several nodes, further nodes wait so long, and then share one
+/// fire. Each fire adds to the cost of reading its due time.
 const GATHER_FOR: Duration = Duration::from_secs(2);
 
 /// What the leader knows when it examines jobs.
@@ -35,10 +35,10 @@ pub struct CatchupView<'a> {
     pub scheduler: &'a Scheduler,
     /// Whether a node would start a run now.
     pub can_start: NodeReach<'a>,
+    /// A number that changes when `can_start` may have changed for any node.
+    pub node_changes: u64,
     /// Whether a process of a run was reported.
     pub has_started: &'a dyn Fn(RunId) -> bool,
-    /// A number that changes when that may have changed for any node.
-    pub node_changes: u64,
     /// The time.
     pub now: Now,
 }
@@ -135,12 +135,7 @@ impl NodeCatchups {
                 self.deferred.insert(id);
             } else if state.supports(Feature::OwedWork) && rules::nodes_catch_up() {
                 budget.read_state(view.scheduler, job);
-                let claims = self.examine(view, job);
-                if !claims.is_empty() && job.facts.per_node {
-                    self.gathering.insert(id);
-                    self.gather_until.push_back((view.now.mono + GATHER_FOR, id));
-                }
-                for claim in claims {
+                for claim in self.examine(view, job) {
                     budget.spend(CLAIM_UNITS);
                     runs += claim.targets.len();
                     records.push(Record::Claim(claim));
@@ -171,13 +166,11 @@ impl NodeCatchups {
     /// The reruns that `job` is to get now, oldest first.
     fn examine(&mut self, view: &CatchupView<'_>, job: &Job) -> Vec<Claim> {
         let Ok(spec) = Spec::from_bytes(&job.spec) else { return Vec::new() };
-        if spec.catchup == Catchup::Skip {
-            return Vec::new();
-        }
         let state = view.past.state;
         let mut room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
         let mut claims = Vec::new();
-        for (due, misses) in misses::owed(view, job, &spec) {
+        for (due, misses) in misses::owed(view.past, (job, &spec), view.has_started, view.now.wall)
+        {
             let mut ready = Vec::new();
             for miss in misses {
                 let Some(returned) = self.return_of(view, (job, &spec), miss.node) else {
@@ -209,6 +202,10 @@ impl NodeCatchups {
                 });
             }
         }
+        if !claims.is_empty() && job.facts.per_node && !spec.tags.contains_key(NODE_TAG) {
+            self.gathering.insert(job.id);
+            self.gather_until.push_back((view.now.mono + GATHER_FOR, job.id));
+        }
         claims
     }
 
@@ -220,13 +217,7 @@ impl NodeCatchups {
         (job, spec): (&Job, &Spec),
         node: Option<NodeId>,
     ) -> Option<Return> {
-        let state = view.past.state;
-        let members: Vec<_> = match node {
-            Some(node) => state.member(node).into_iter().collect(),
-            None => state.members().collect(),
-        };
-        let nodes: Vec<NodeId> =
-            members.into_iter().filter(|it| is_node_of(it, spec)).map(|it| it.id).collect();
+        let nodes = nodes_of_miss(view.past.state, spec, node);
         let working = nodes.iter().filter(|node| view.works(**node));
         if let Some(since) = working.map(|node| self.returned.get(node).copied()).min() {
             return Some(since.map_or(Return::Unknown, Return::At));
@@ -243,6 +234,54 @@ impl NodeCatchups {
         }
         None
     }
+}
+
+/// A catch-up that will follow when one of some nodes can work again.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AwaitedCatchup {
+    /// The nodes.
+    pub nodes: Vec<NodeId>,
+    /// The end of the catch-up window.
+    pub until: Second,
+}
+
+/// The catch-up of `due` that waits for nodes for which `works` is false, as things stand at `now`.
+pub fn awaited_catchup(
+    (past, scheduler): (PastTimes<'_>, &Scheduler),
+    (job, spec): (&Job, &Spec),
+    due: &DueTime<'_>,
+    works: NodeReach<'_>,
+    now: Wall,
+) -> Option<AwaitedCatchup> {
+    let until = due.at.plus(scheduler.catchup_window(job, spec, due.at)?);
+    if until < now.second() || is_suspended(past.state, job, now) {
+        return None;
+    }
+    let is_meant =
+        |it: &DueTime<'_>| it.at == due.at && job.original_of(it) == job.original_of(due);
+    let owed = misses::owed(past, (job, spec), &|_| true, now);
+    let (_, misses) = owed.into_iter().find(|(it, _)| is_meant(it))?;
+    let mut nodes = Vec::new();
+    for miss in misses {
+        let of_miss = nodes_of_miss(past.state, spec, miss.node);
+        if !of_miss.iter().any(|node| works(*node)) {
+            nodes.extend(of_miss);
+        }
+    }
+    if nodes.is_empty() { None } else { Some(AwaitedCatchup { nodes, until }) }
+}
+
+/// The nodes that may make up for a miss of `node`, or else of the cluster.
+fn nodes_of_miss(state: &State, spec: &Spec, node: Option<NodeId>) -> Vec<NodeId> {
+    let members: Vec<_> = match node {
+        Some(node) => state.member(node).into_iter().collect(),
+        None => state.members().collect(),
+    };
+    members.into_iter().filter(|it| is_node_of(it, spec)).map(|it| it.id).collect()
+}
+
+fn is_suspended(state: &State, job: &Job, now: Wall) -> bool {
+    state.paused().is_some() || !job.is_enabled_at(now.second())
 }
 
 /// What a claim costs the leader until it is ordered, in units of [`Budget`].
@@ -265,7 +304,7 @@ fn is_wanted(
 ) -> bool {
     let state = view.past.state;
     let now = view.now.wall;
-    if state.paused().is_some() || !job.is_enabled_at(now.second()) {
+    if is_suspended(state, job, now) {
         return false;
     }
     let known = miss.recorded.max(due.at.wall());

@@ -227,6 +227,14 @@ pub fn deadline_giver<'a>(state: &'a State, job: &'a Job) -> Option<&'a Job> {
     None
 }
 
+/// The job whose runs say whether `job` is late, with these runs.
+fn judged_job<'a>(state: &'a State, job: &'a Job, recent: &RecentRuns) -> (&'a Job, RecentRuns) {
+    match deadline_giver(state, job) {
+        Some(giver) => (giver, RecentRuns::of(giver)),
+        None => (job, *recent),
+    }
+}
+
 impl Scheduler {
     /// Like [`Scheduler::late_from`], but only for a job that is already expected to succeed: a due
     /// time has passed without a success, or the job itself says how often it must succeed.
@@ -237,12 +245,10 @@ impl Scheduler {
         recent: &RecentRuns,
         after: u32,
     ) -> Option<Second> {
-        if let Some(giver) = deadline_giver(state, job) {
-            return self.overdue_from(state, giver, &RecentRuns::of(giver), after);
-        }
+        let (job, recent) = judged_job(state, job, recent);
         let is_expected =
             recent.unsettled.is_some() || SpecReader::new(&job.spec).expect().get().is_some();
-        if is_expected { self.late_from(state, job, recent, after) } else { None }
+        if is_expected { self.own_late_from(job, &recent, after) } else { None }
     }
 
     /// The time from which a success of `job` is overdue. `None` for disabled jobs, and for those
@@ -255,9 +261,11 @@ impl Scheduler {
         recent: &RecentRuns,
         after: u32,
     ) -> Option<Second> {
-        if let Some(giver) = deadline_giver(state, job) {
-            return self.late_from(state, giver, &RecentRuns::of(giver), after);
-        }
+        let (job, recent) = judged_job(state, job, recent);
+        self.own_late_from(job, &recent, after)
+    }
+
+    fn own_late_from(&self, job: &Job, recent: &RecentRuns, after: u32) -> Option<Second> {
         if job.facts.disabled {
             return None;
         }

@@ -1,6 +1,6 @@
 //! Claims or skips the undecided due times of a job.
 
-use bellwether_base::ident::Index;
+use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::{Now, Second};
 
 use super::fire::{FireCause, NodeWait, Reach};
@@ -51,7 +51,8 @@ impl Scheduler {
         {
             let too_old = self.why_too_old(state, skipped.last);
             let reason = if reach.may_claim { too_old } else { SkipReason::Withdrawn };
-            records.push(skip_of(state, (job, &spec), skipped, reason));
+            let node = state.missing_node(job, &first_nodes(state, &spec), reason);
+            records.push(skip_of(state, job, skipped, reason, node));
             after = skipped.last;
         }
         let mut wait = None;
@@ -104,11 +105,12 @@ impl Scheduler {
 }
 
 /// The record that skips `range`, the first undecided due times of `job`.
-fn skip_of(
+pub(super) fn skip_of(
     state: &State,
-    (job, spec): (&Job, &Spec),
+    job: &Job,
     range: owed::Range,
     reason: SkipReason,
+    node: Option<NodeId>,
 ) -> Record {
     Record::Skip(Skip {
         job: job.id,
@@ -120,7 +122,7 @@ fn skip_of(
         more: range.more,
         reason,
         parent: None,
-        node: state.missing_node(job, &first_nodes(state, spec), reason),
+        node,
     })
 }
 

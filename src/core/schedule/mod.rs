@@ -33,11 +33,11 @@ use bellwether_base::timer::TimerQueue;
 
 use crate::cron::{self, JobTraits, Schedule, Zone, Zones};
 use crate::job::{Catchup, Spec};
-use crate::store::{Job, JobCursor, JobTiming, Record, Skip, SkipReason, State, Unapplied};
+use crate::store::{Job, JobCursor, JobTiming, Record, SkipReason, State, Unapplied};
 
 use backlog::{Backlog, runs_in};
 pub use budget::Budget;
-pub use catchup::{CatchupView, NodeCatchups};
+pub use catchup::{AwaitedCatchup, CatchupView, NodeCatchups, awaited_catchup};
 pub use deadlines::{
     RecentRuns, RunStarts, deadline_giver, earliest_start, replaced_in_a_row, usual_duration,
 };
@@ -358,19 +358,7 @@ impl Scheduler {
                 None if job.decided_until >= now || !job.timing.parent.is_empty() => None,
                 None => Some(owed::Range { first: now, last: now, count: 0, more: true }),
             };
-            let Some(owed::Range { first, last, count, more }) = range else { continue };
-            records.push(Record::Skip(Skip {
-                job: job.id,
-                clock_era: state.clock_era(),
-                after: job.decided_until,
-                until: last,
-                first,
-                count,
-                more,
-                reason,
-                parent: None,
-                node: None,
-            }));
+            records.extend(range.map(|range| decide::skip_of(state, job, range, reason, None)));
         }
         records
     }

@@ -12,7 +12,7 @@ use bellwether_base::time::{Now, Second, Wall};
 
 use super::{Scheduler, Timeline, rules, timeline};
 use crate::job::Feature;
-use crate::store::{ClockReturn, Job, Record, State};
+use crate::store::{ClockReturn, Job, RELEASE, Record, State};
 
 /// By how many seconds a job may be decided ahead of the clock without a reason. The clocks of two
 /// leaders may differ by almost as much.
@@ -81,7 +81,7 @@ impl Scheduler {
     ) -> Option<Record> {
         let first = timeline.next_after(job.decided_until)?;
         let now = state.owed_until(now);
-        let release = Wall::RELEASE.second();
+        let release = RELEASE.second();
         let until = if timeline.schedule.is_once() && job.has_run_before_step(first) {
             first
         } else if first >= self.live_since {

@@ -11,6 +11,9 @@ use super::record::{ClockReturn, SetBack};
 use super::{InterruptionCause, State, StateChange};
 use crate::job::Feature;
 
+/// A clock that shows an earlier time than 2026-01-01T00:00:00Z is wrong.
+pub const RELEASE: Wall = Wall(1_767_225_600_000);
+
 impl State {
     /// The latest time in the records, unless that is known to have been wrong.
     pub fn latest_known_wall(&self) -> Wall {
@@ -67,7 +70,7 @@ impl State {
     /// Lets a job that is created by an early clock remember that it did not exist before.
     pub(super) fn note_early_creation(&self, job: &mut Job) {
         let known = self.former_wall.second();
-        if known > job.decided_until && job.created >= Wall::RELEASE {
+        if known > job.decided_until && job.created >= RELEASE {
             job.remember_mark(Mark { decided_until: known, anchor: job.anchor });
         }
     }
@@ -77,6 +80,6 @@ impl State {
         let mut jumps = self.interruptions().filter(|it| {
             matches!(it.cause, InterruptionCause::ClockJump | InterruptionCause::NoLeader(_))
         });
-        at.wall() >= Wall::RELEASE && jumps.any(|it| it.from.second() <= at && at.wall() < it.until)
+        at.wall() >= RELEASE && jumps.any(|it| it.from.second() <= at && at.wall() < it.until)
     }
 }

@@ -29,6 +29,7 @@ pub use crate::job::node_files::SET_KEY;
 pub use crate::job::{Counts, Feature, Status};
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overridden};
 pub use audit::{AUDIT_MAX, AuditCounts};
+pub use clock::RELEASE;
 pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,

@@ -177,7 +177,6 @@ impl Leader {
         self.maintain_sessions(cx);
         self.respond_late(cx);
         self.claim_due_times(cx);
-        self.catch_up(cx);
         self.end_expired(cx);
     }
 
@@ -250,8 +249,8 @@ impl Leader {
         self.hand_over_for_zones(cx);
     }
 
-    /// Reruns what the nodes that can work again have missed.
-    fn catch_up(&mut self, cx: &mut Context<'_>) {
+    /// Reruns what the nodes that can work again have missed, as far as one step goes.
+    pub(crate) fn catch_up(&mut self, cx: &mut Context<'_>) {
         if self.catchup_timeout(cx.view()).is_none_or(|at| at > cx.now.mono) {
             return;
         }

@@ -165,6 +165,10 @@ impl Node {
         self.retry_waiting_changes();
         let Some((leader, mut cx)) = self.leading() else { return };
         leader.decide(&mut cx);
+        // One turn of the event loop may bring hundreds of messages, but has only one tick.
+        if is_tick {
+            leader.catch_up(&mut cx);
+        }
         // A restore replaces the jobs only when nothing is due.
         if leader.continue_restore(&mut cx, is_tick) {
             self.retry_waiting_changes();

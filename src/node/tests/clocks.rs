@@ -8,7 +8,7 @@ use bellwether_core::store::{Ending, FinalState, Finished, Reason, Record};
 use bellwether_http::Method;
 
 use super::disk::decode;
-use crate::clock::RELEASE;
+use crate::RELEASE;
 use crate::testing::{ask, every_second, get, node_after, node_id, records_of};
 use crate::{Durable, Effect, Input, Node};
 use Step::{Create, Run, Set};

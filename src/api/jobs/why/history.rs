@@ -10,7 +10,7 @@ use bellwether_core::cron::duration;
 use bellwether_core::job::{Catchup, Feature, Spec, Status};
 use bellwether_core::run::blocked::{advice, advice_if_lost};
 use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::schedule::is_node_of;
+use bellwether_core::schedule::{AwaitedCatchup, awaited_catchup, is_node_of};
 use bellwether_core::store::{
     DueTime, Ending, Execution, FinalState, FireTrigger, Hindrance, InterruptionCause, Job, Reason,
     Role, RunState, Skip, SkipReason, State,
@@ -20,6 +20,7 @@ use super::reply::with_cause;
 use super::{Explained, WhyQuestion};
 use crate::jobs::state;
 use crate::jobs::stored::stored_spec;
+use crate::listed;
 use crate::runs::contact::unknown_since;
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
 use crate::runs::reason::{self, Cause};
@@ -182,11 +183,53 @@ impl<'a> WhyQuestion<'a> {
         };
         let ids = due.runs.iter().map(|(run, _)| execution_id(self.view.state, run.id()));
         explained.executions = ids.collect();
-        if explained.advice.is_empty() {
+        if let Some(catchup) = self.awaited_catchup(due) {
+            self.add_catchup(&mut explained, &catchup);
+        } else if explained.advice.is_empty() {
             explained.advice = self.advice_after_miss(due);
         }
         explained.outcome = outcomes::object(self.view, self.job, due);
         explained
+    }
+
+    fn awaited_catchup(&self, due: &DueTime<'_>) -> Option<AwaitedCatchup> {
+        let view = self.view;
+        if due.is_open() || due.outcome() != Some(FinalState::Missed) {
+            return None;
+        }
+        let spec = stored_spec(self.job).ok()?;
+        let works = |node| {
+            !view.state.is_drained(node) && !view.impairment(node).is_some_and(|it| it.stops_runs())
+        };
+        awaited_catchup(
+            (view.past(), view.scheduler),
+            (self.job, &spec),
+            due,
+            &works,
+            view.now.wall,
+        )
+    }
+
+    /// A rerun would only be missed again, so the advice is about the node.
+    fn add_catchup(&self, explained: &mut Explained, catchup: &AwaitedCatchup) {
+        let state = self.view.state;
+        let mut names: Vec<&str> =
+            catchup.nodes.iter().filter_map(|it| state.last_name(*it)).collect();
+        names.sort_unstable();
+        let nodes = match names.as_slice() {
+            [name] => (*name).to_owned(),
+            _ if self.job.facts.per_node => format!("each of {}", listed(&names)),
+            _ => format!("one of {}", listed(&names)),
+        };
+        explained.text += &format!(
+            " It is caught up if {nodes} can work again by {}, unless a newer due time takes its \
+             place.",
+            self.show(catchup.until)
+        );
+        let drained = catchup.nodes.iter().find(|node| state.is_drained(**node));
+        if let Some(name) = drained.and_then(|node| state.last_name(*node)) {
+            explained.advice = format!("To end the drain: bellwether node undrain {name}");
+        }
     }
 
     /// How the work of `due` still gets done, if it was missed.

@@ -5,10 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bellwether_base::ident::{Index, NodeId};
+use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
-use super::CatchupView;
 use crate::job::{Catchup, Spec};
 use crate::schedule::PastTimes;
 use crate::store::{
@@ -70,19 +69,21 @@ struct Newer {
 
 /// The due times of `job` that are still owed, oldest first, each with its misses.
 pub(super) fn owed<'a>(
-    view: &CatchupView<'a>,
-    job: &'a Job,
-    spec: &Spec,
+    past: PastTimes<'a>,
+    (job, spec): (&'a Job, &Spec),
+    has_started: &dyn Fn(RunId) -> bool,
+    now: Wall,
 ) -> Vec<(DueTime<'a>, Vec<Miss>)> {
-    let past = view.past;
+    if spec.catchup == Catchup::Skip {
+        return Vec::new();
+    }
     let is_latest = spec.catchup == Catchup::Latest;
     let max = if is_latest { 1 } else { usize::try_from(spec.catchup_max).unwrap_or(usize::MAX) };
     let max = max.min(OWED_WAITING_MAX);
-    let is_unstarted =
-        |it: &Execution| it.run.state == RunState::Open && !(view.has_started)(it.id());
+    let is_unstarted = |it: &Execution| it.run.state == RunState::Open && !has_started(it.id());
     let mut places = BTreeMap::<Place, Newer>::new();
     let mut found = Vec::new();
-    for due in newest_first(past, job, max, view.now.wall.second()) {
+    for due in newest_first(past, job, max, now.second()) {
         let mut misses = Vec::new();
         for (place, runs) in by_place(past.state, job, &due) {
             let newer = places.entry(place).or_default();

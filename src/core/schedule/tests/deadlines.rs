@@ -4,6 +4,7 @@ use bellwether_base::ident::RunId;
 
 use super::*;
 use crate::schedule::{RecentRuns, earliest_start, usual_duration};
+use crate::store::Skip;
 use crate::store::{Ending, FinalState, Finished, Inputs, Reason};
 
 /// An event in the history of a job: a run, or a skipped due time.

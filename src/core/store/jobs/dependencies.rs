@@ -248,9 +248,7 @@ impl State {
     /// The newest one starts them. For the older ones they are missed, and a rerun can start them.
     pub(in crate::store) fn follow_removal(&mut self, node: NodeId, index: Index, wall: Wall) {
         for (parent, children) in self.chains.children.clone() {
-            let Some(parent) = self.job_named(&parent).filter(|it| it.facts.per_node) else {
-                continue;
-            };
+            let Some(parent) = self.job_named(&parent) else { continue };
             let settled = self.settled_by_removal(parent, node);
             for id in children {
                 let Some(job) = self.job(id).filter(|it| it.is_enabled_at(wall.second())) else {
@@ -259,12 +257,10 @@ impl State {
                 let created = Some(job.created);
                 let mut may_start = self.paused.is_none();
                 let mut dropped = 0;
-                for (end, _, sequel) in settled.iter().filter(|(_, ended, _)| *ended >= created) {
-                    let is_missed =
-                        sequel.origin.is_missed || !may_start || !self.may_catch_up(*end);
+                for (end, _, origin) in settled.iter().filter(|(_, ended, _)| *ended >= created) {
+                    let is_missed = origin.is_missed || !may_start || !self.may_catch_up(*end);
                     may_start &= is_missed;
-                    let origin =
-                        Origin { kind: FireKind::Rerun, is_missed, ..sequel.origin.clone() };
+                    let origin = Origin { kind: FireKind::Rerun, is_missed, ..origin.clone() };
                     dropped += u32::from(!self.add_pending(id, *end, &origin));
                 }
                 if dropped > 0 {

@@ -159,21 +159,29 @@ impl State {
         if sequel.origin.nodes.is_empty() { None } else { Some(sequel) }
     }
 
-    /// The due times of `parent` that have waited only for `node`, which is removed, newest first.
-    /// Each has the index of its first claim, and the time of its end.
-    pub(super) fn settled_by_removal(
+    /// The due times of `parent` that wait only for `node`, newest first, whether or not its
+    /// removal is applied. Each has the index of its first claim, and the time of its end.
+    pub fn settled_by_removal(
         &self,
         parent: &Job,
         node: NodeId,
-    ) -> Vec<(Index, Option<Wall>, Sequel)> {
+    ) -> Vec<(Index, Option<Wall>, Origin)> {
         let mut settled = Vec::new();
+        if !parent.facts.per_node || !self.supports(Feature::OwedWork) {
+            return settled;
+        }
+        let is_excused = |(on, ending): &(NodeId, Ending)| {
+            *on == node && !ending.is_done() && !is_waived(ending)
+        };
         for due in parent.ended_due_times() {
-            let mut results = due.results().filter(|(run, _)| run.run.node == node);
-            if results.any(|(_, ending)| !ending.is_done() && !is_waived(&ending))
-                && let Some(sequel) = self.sequel_of(parent, &due)
+            let results = due.results().map(|(execution, ending)| (execution.run.node, ending));
+            let others = results.clone().filter(|result| !is_excused(result));
+            let at = parent.parent_due_of(&due).unwrap_or(due.scheduled_for());
+            if results.clone().any(|result| is_excused(&result))
+                && let Some(sequel) = self.sequel_of_results(parent, at, others)
                 && let Some((first, _)) = due.runs.first()
             {
-                settled.push((first.group, due.finished(), sequel));
+                settled.push((first.group, due.finished(), sequel.origin));
             }
         }
         settled

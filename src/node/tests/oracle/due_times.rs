@@ -119,7 +119,7 @@ impl Oracle {
     /// Checks that only due times that the clock has passed before go without a claim or a skip.
     pub(super) fn returned(&self, returned: ClockReturn, job: &Job, wall: Wall) {
         let is_known = returned.until <= self.decided_before_step
-            || job.decided_until < Wall::RELEASE.second();
+            || job.decided_until < crate::RELEASE.second();
         assert!(is_known && returned.until <= wall.second(), "{}: {returned:?}", job.name);
     }
 
