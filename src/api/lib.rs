@@ -176,6 +176,8 @@ pub struct ApiView<'a> {
     pub former_servers: &'a [(NodeId, String)],
     /// How many runs have a process on this node.
     pub processes: usize,
+    /// How many runs this node has yet to finish, if it is a drained worker.
+    pub remaining_runs: Option<u32>,
     /// Whether the nodes encrypt their messages to each other.
     pub encrypted: bool,
     /// The reasons why this node is not ready, as codes. Empty if it is ready.

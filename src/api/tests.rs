@@ -196,6 +196,7 @@ impl World {
             live_servers: &self.live_servers,
             former_servers: &self.former_servers,
             processes: 0,
+            remaining_runs: None,
             encrypted: true,
             not_ready: self.not_ready.clone(),
             behind: Duration::from_millis(1_900),

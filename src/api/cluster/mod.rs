@@ -57,6 +57,7 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
         agent.jobs = jobs.to_string().into();
         agent.open_runs = total.to_string().into();
         agent.processes = here.to_string().into();
+        agent.remaining_runs = JsonStr::default();
         Ok(Outcome::Response(Response::json(200, status.to_json())))
     }))
 }
@@ -64,7 +65,9 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
 /// The state of this node, with the counts of all jobs and runs.
 fn node_status<'a>(view: &ApiView<'a>, role: Option<Role>) -> NodeStatus<'a> {
     let state = view.state;
+    let is_drained = view.remaining_runs.is_some() || state.is_drained(view.me);
     let agent = AgentStatus {
+        drained: is_drained.to_string().into(),
         epoch: state.epoch().to_string().into(),
         jobs: state.jobs_by_name().len().to_string().into(),
         journal_index: state.applied().to_string().into(),
@@ -74,6 +77,11 @@ fn node_status<'a>(view: &ApiView<'a>, role: Option<Role>) -> NodeStatus<'a> {
         open_runs: state.open_runs().len().to_string().into(),
         paused: state.paused().is_some().to_string().into(),
         processes: view.processes.to_string().into(),
+        remaining_runs: view
+            .remaining_runs
+            .map(|count| count.to_string())
+            .unwrap_or_default()
+            .into(),
         role: role.map_or("", Role::name).into(),
         servers: server_names(view).join(",").into(),
         tzdata: view.zones.version().unwrap_or_default().into(),

@@ -26,6 +26,8 @@ json_struct! {
 
     /// A node and the role of its caller.
     pub struct AgentStatus<'a> {
+        /// Whether this node is drained. A worker knows that only while it reaches the leader.
+        pub drained: JsonStr<'a>,
         /// How often a leader has been elected.
         pub epoch: JsonStr<'a>,
         /// The number of jobs.
@@ -44,6 +46,8 @@ json_struct! {
         pub paused: JsonStr<'a>,
         /// How many runs have a process on this node.
         pub processes: JsonStr<'a>,
+        /// On a drained worker, the runs that are open or will be retried there; otherwise empty.
+        pub remaining_runs: JsonStr<'a>,
         /// What the caller may do: read, audit, run, write or admin.
         pub role: JsonStr<'a>,
         /// The names of the servers that respond, separated by commas.

@@ -527,7 +527,7 @@ fn out_of_service(members: &[Member<'_>]) -> Vec<String> {
 
 /// The state of a worker, which knows neither the jobs nor the other workers.
 fn worker(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
-    let AgentStatus { name, leader, processes, servers, .. } =
+    let AgentStatus { name, drained, leader, processes, remaining_runs, servers, .. } =
         cx.client.get::<NodeStatus<'_>>("/v1")?.agent;
     let mut text =
         format!("{name} is a worker. For the jobs, run bellwether status on a server.\n");
@@ -540,6 +540,13 @@ fn worker(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
         "1" => "Running: 1 run on this node\n".to_owned(),
         _ => format!("Running: {processes} runs on this node\n"),
     };
+    if drained == "true" {
+        text += &match remaining_runs.raw() {
+            "" => "Drained: it gets no new runs\n".to_owned(),
+            "0" => "Drained: it gets no new runs, and has none left\n".to_owned(),
+            _ => format!("Drained: it gets no new runs, but has {remaining_runs} left to finish\n"),
+        };
+    }
     let servers = if servers.is_empty() {
         "none responds".into()
     } else {

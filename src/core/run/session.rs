@@ -81,6 +81,9 @@ pub enum SessionBody {
     Files(Box<NodeFiles>),
     /// To the node: these files are stored.
     FilesStored(FileReceipt),
+    /// To the node: how many runs it has yet to finish; `None` if it is no longer drained. Only
+    /// nodes that read schema 10 know this.
+    Drained(Option<u32>),
 }
 
 /// An order to start a run.

@@ -19,7 +19,7 @@ use super::session::{Order, RunReport, SessionBody, SessionMessage};
 use crate::store::{Impairment, Member};
 
 /// The kinds of the messages of a session.
-pub const KINDS: RangeInclusive<u8> = 16..=30;
+pub const KINDS: RangeInclusive<u8> = 16..=31;
 
 /// Most bytes of a registration, because gossip can't send more.
 pub const MEMBER_MAX_BYTES: usize = 544;
@@ -63,6 +63,7 @@ impl SessionMessage {
             | SessionBody::FilesStored(_)
             | SessionBody::Withdraw(_)
             | SessionBody::ConditionWanted
+            | SessionBody::Drained(_)
             | SessionBody::Condition(_)
             | SessionBody::Question(_)
             | SessionBody::Kill(_)
@@ -111,6 +112,7 @@ variants!(SessionBody "kind" {
     Condition = 28 (cause),
     Files = 29 (files),
     FilesStored = 30 (receipt),
+    Drained = 31 (remaining),
 });
 
 /// An order, whose epoch is that of the frame.

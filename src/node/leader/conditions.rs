@@ -108,6 +108,7 @@ impl Leader {
             }
         }
         self.ask_for_conditions(cx);
+        self.tell_drained_nodes(cx);
         self.record_conditions(cx);
         self.hand_over_if_impaired(cx);
     }

@@ -173,6 +173,7 @@ impl Requests {
             live_servers: view.peers.servers(),
             former_servers: view.peers.former_servers(),
             processes: view.runner.worker().processes(),
+            remaining_runs: view.runner.session().drained(),
             encrypted: settings.encrypted,
             not_ready: view.not_ready(),
             behind: view.behind(),

@@ -233,6 +233,12 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             5,
             "0600000000000000 0700000000000000 01 02",
         ),
+        (
+            said(SessionBody::Drained(Some(2))),
+            31,
+            5,
+            "0600000000000000 0700000000000000 01 02000000",
+        ),
         (said(SessionBody::Over(None)), 23, 5, "0600000000000000 0700000000000000 00"),
         (
             said(SessionBody::Over(Some("no".into()))),
@@ -719,8 +725,7 @@ fn only_listed_header_names_are_forwarded() {
     }
     for (at, byte, refused) in [
         (0, 15, WireError::Kind(15)),
-        (0, 31, WireError::Kind(31)),
-        (0, 31, WireError::Kind(31)),
+        (0, 67, WireError::Kind(67)),
         (0, 48, WireError::Kind(48)),
         (1, 2, WireError::Version(2)),
         (8, 1, WireError::Header(DecodeError::Invalid("epoch"))),

@@ -42,6 +42,8 @@ pub struct LeaderSession {
     refusals: u32,
     /// Whether any leader has asked for the condition of this node.
     is_condition_wanted: bool,
+    /// The last [`SessionBody::Drained`] of this session.
+    drained: Option<u32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,6 +71,7 @@ impl LeaderSession {
             beat: BEAT_MIN,
             refusals: 0,
             is_condition_wanted: false,
+            drained: None,
         }
     }
 
@@ -171,6 +174,11 @@ impl LeaderSession {
         self.is_condition_wanted
     }
 
+    /// How many runs this node has yet to finish, if the leader says that it is drained.
+    pub fn drained(&self) -> Option<u32> {
+        self.drained.filter(|_| self.is_open())
+    }
+
     /// The message that tells the leader what is wrong with this node. It has no number.
     pub fn condition(&self, cause: Option<Impairment>) -> Option<(NodeId, SessionMessage)> {
         let (leader, epoch) = self.leader?;
@@ -216,7 +224,9 @@ impl LeaderSession {
             SessionBody::Welcome(..) => {
                 self.phase = SessionPhase::Open(self.next_beat(now));
                 self.refusals = 0;
+                self.drained = None;
             }
+            SessionBody::Drained(remaining) => self.drained = remaining,
             SessionBody::Beat(..) if self.is_open() => self.phase = SessionPhase::Open(now),
             SessionBody::ConditionWanted => self.is_condition_wanted = true,
             _ => {}

@@ -44,6 +44,8 @@ struct WorkerSession {
     beat_at: Mono,
     /// Whether the node was asked for its condition.
     is_asked: bool,
+    /// What it was last told about its drain.
+    drained: Option<u32>,
 }
 
 impl Sessions {
@@ -131,6 +133,7 @@ impl Sessions {
                 received: now,
                 beat_at,
                 is_asked: false,
+                drained: None,
             };
             self.by_node.insert(from, session);
             self.ended.remove(&from);
@@ -173,6 +176,16 @@ impl Sessions {
         }
         session.is_asked = true;
         Some(session.message(self.epoch, SessionBody::ConditionWanted))
+    }
+
+    /// The [`SessionBody::Drained`] for `node`, unless it knows that already.
+    pub fn tell_drained(&mut self, node: NodeId, remaining: Option<u32>) -> Option<SessionMessage> {
+        let session = self.by_node.get_mut(&node)?;
+        if session.drained == remaining || session.wants.is_some() {
+            return None;
+        }
+        session.drained = remaining;
+        Some(session.message(self.epoch, SessionBody::Drained(remaining)))
     }
 
     /// Ends the session of `node`, and returns the message that informs the node. `why` is the
