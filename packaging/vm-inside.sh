@@ -248,6 +248,10 @@ first_boot() {
     job late '"schedule": "* * * * *", "command": "true", "run_on": "any"'
     check "run" bellwether api POST /v1/jobs/ends/run
     until_true 10 "it runs" has ends '"state":"running"'
+    mkdir -p /etc/systemd/system/bellwether.service.d
+    printf '%s\n' '[Service]' "ExecStopPost=+sh -c 'bellwether journal dump /var/lib/bellwether >/var/tmp/at-stop'" \
+        >/etc/systemd/system/bellwether.service.d/dump.conf
+    systemctl daemon-reload
     sleep 1
     # The machine is down until the next minute has begun.
     sleep $(((118 - 10#$(date +%S)) % 60))
@@ -259,6 +263,7 @@ second_boot() {
     step "after the reboot"
     until_true 20 "the agent is ready" bellwether status --quiet
     check "the job was ended in order, and its end is known" has ends '"state":"killed"'
+    check "it was recorded before the reboot" grep -q 'cleaned up' /var/tmp/at-stop
     check "its last words" has ends 'cleaned up'
     until_true 5 "the run that was due meanwhile is caught up" has late '"state":"succeeded"'
 

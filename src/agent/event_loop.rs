@@ -125,8 +125,7 @@ pub(super) struct Agent<'a> {
     publisher: Publisher,
     now: Now,
     manager: ServiceManager,
-    stop_by: Option<Mono>,
-    leave_timeout: Duration,
+    stop: signals::Stop,
     exit_by: Option<Mono>,
     failed: bool,
     dir: Dir,
@@ -237,7 +236,7 @@ impl Agent<'_> {
             self.input(Input::Launcher(event));
         }
         self.tend_peers();
-        if self.stop_by.is_some_and(|by| by <= self.now.mono) {
+        if self.stop.by.is_some_and(|by| by <= self.now.mono) {
             warn!("shutdown timed out");
             self.exit_by = Some(self.now.mono);
         }
@@ -515,7 +514,7 @@ impl Agent<'_> {
     }
 
     fn begin_exit(&mut self) {
-        self.exit_by = Some(self.now.mono + FLUSH_WAIT.min(self.leave_timeout));
+        self.exit_by = Some(self.now.mono + FLUSH_WAIT.min(self.stop.timeout));
         self.dirty.extend(self.conns.finish(self.now));
         if let Some(peers) = &mut self.peers {
             peers.mesh.leave(self.now);
@@ -549,7 +548,7 @@ impl Agent<'_> {
             self.accept_again_at,
             self.certificate.as_ref().and_then(|watch| watch.expiry.poll_timeout(self.now)),
             self.manager.poll_timeout(),
-            self.stop_by,
+            self.stop.by,
             self.exit_by,
             tell_left_out(self.now.mono),
         ];

@@ -47,6 +47,7 @@ pub use reload::ReloadReport;
 pub use secret_source::SecretGrant;
 pub use spool::SpoolLimits;
 pub use spool::directories::choose_spool;
+pub use table::STOP_GRACE_MAX;
 pub use unit::{decode_reply, supervise};
 pub use upgrade_state::UpgradeState;
 

@@ -329,8 +329,8 @@ impl Service {
                     log::info!(runs, alive; "state");
                 }
                 Signal::Hangup => self.renew(self.program.clone()),
-                // A terminal sends this signal, and the launcher ignores it.
-                Signal::Interrupt => {}
+                // These are meant for the agent.
+                Signal::Interrupt | Signal::Power => {}
             }
         }
         Ok(())

@@ -43,7 +43,7 @@ pub(super) const OUTPUT_WAIT: Duration = Duration::from_secs(2);
 /// The time between two attempts to kill the processes that have outlived the leader of a run.
 pub(super) const KILL_AGAIN: Duration = Duration::from_secs(2);
 
-pub(super) use stop::STOP_GRACE_MAX;
+pub use stop::STOP_GRACE_MAX;
 
 /// Something that the loop must do.
 #[derive(Debug, PartialEq, Eq)]

@@ -111,6 +111,8 @@ pub enum Input {
     Records(Vec<RawRecord>),
     /// Stop: start nothing new, wait until all batches are durable, then exit.
     Stop,
+    /// The host shuts down: end the jobs at once, report their ends, and stop.
+    Shutdown,
 }
 
 /// A disk completion.

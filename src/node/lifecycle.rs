@@ -24,6 +24,18 @@ const LEAVE_WAIT: Duration = Duration::from_secs(15);
 const GRACE: Duration = Duration::from_secs(10);
 /// How long this node has to record the ends of killed jobs.
 const RECORD_WAIT: Duration = Duration::from_secs(1);
+/// How long it waits at most for a leader to record the ends, when no process is left.
+const LEADER_WAIT: Duration = Duration::from_secs(15);
+
+/// When the jobs of a node that stops are ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum JobEnds {
+    Never,
+    /// As late as possible, so that the stop is complete after this time.
+    Within(Duration),
+    /// They are terminated at once, and the launcher kills them after their grace period.
+    AtOnce,
+}
 
 /// Whether this node hands over or stops.
 #[derive(Debug, Default)]
@@ -50,6 +62,8 @@ pub(crate) enum Stage {
     /// The node waits for the ends of its runs. At each of these times, it asks the launcher to end
     /// them.
     Jobs(Vec<Mono>),
+    /// No process is left. The node waits until the ends are recorded, at most until this time.
+    Records(Mono),
     /// The node stops as soon as all batches are durable, and the launcher has taken its orders.
     Stopping,
     /// The node has stopped.
@@ -95,6 +109,7 @@ impl Lifecycle {
             Stage::Registry { request: Some((_, late_at)), .. } => Some(*late_at),
             Stage::Registry { request: None, until } => Some(*until),
             Stage::Jobs(times) => times.first().copied(),
+            Stage::Records(until) => Some(*until),
             Stage::Running | Stage::Stopping | Stage::Gone => None,
         };
         let handover = self.handover.map(|handover| handover.until);
@@ -136,12 +151,21 @@ impl Lifecycle {
         Some(request)
     }
 
-    /// Gives the jobs some time to end, so that the stop is complete after `wait`: they are
-    /// terminated [`GRACE`] before they are killed, and killed [`RECORD_WAIT`] before the end.
-    pub(crate) fn wait_for_jobs(&mut self, wait: Duration, now: Mono) {
-        let kill_after = wait.saturating_sub(RECORD_WAIT);
-        let terminate_after = kill_after.saturating_sub(GRACE);
-        self.stage = Stage::Jobs(vec![now + terminate_after, now + kill_after]);
+    /// Plans the ends of the jobs. Those that get some time are terminated [`GRACE`] before they
+    /// are killed, and killed [`RECORD_WAIT`] before its end.
+    pub(crate) fn wait_for_jobs(&mut self, ends: JobEnds, now: Mono) {
+        self.stage = Stage::Jobs(match ends {
+            JobEnds::Never => Vec::new(),
+            JobEnds::AtOnce => vec![now],
+            JobEnds::Within(wait) => {
+                let kill_after = wait.saturating_sub(RECORD_WAIT);
+                vec![now + kill_after.saturating_sub(GRACE), now + kill_after]
+            }
+        });
+    }
+
+    pub(crate) fn wait_for_records(&mut self, now: Mono) {
+        self.stage = Stage::Records(now + LEADER_WAIT);
     }
 
     /// Ends the runs that have had their time.

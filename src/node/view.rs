@@ -189,10 +189,9 @@ impl<'a> View<'a> {
     /// Whether this node may greet its leader.
     pub(crate) fn may_greet(&self) -> bool {
         match self.lifecycle.stage() {
-            Stage::Running | Stage::Registry { .. } => true,
+            Stage::Running | Stage::Registry { .. } | Stage::Records(_) => true,
             // Without a session, it gets no new runs. It greets again to report the ends.
-            Stage::Jobs(_) => !self.runner.worker().has_processes(),
-            Stage::Stopping | Stage::Gone => false,
+            Stage::Jobs(_) | Stage::Stopping | Stage::Gone => false,
         }
     }
 

@@ -17,6 +17,8 @@ pub enum Signal {
     Hangup,
     /// SIGUSR1.
     User1,
+    /// SIGPWR.
+    Power,
     /// SIGCHLD; one signal may stand for several children.
     Child,
 }
@@ -99,8 +101,8 @@ impl AsFd for SignalPipe {
 }
 
 impl Signal {
-    const ALL: [Self; 5] =
-        [Self::Terminate, Self::Interrupt, Self::Hangup, Self::User1, Self::Child];
+    const ALL: [Self; 6] =
+        [Self::Terminate, Self::Interrupt, Self::Hangup, Self::User1, Self::Power, Self::Child];
 
     fn number(self) -> libc::c_int {
         match self {
@@ -108,6 +110,7 @@ impl Signal {
             Self::Interrupt => libc::SIGINT,
             Self::Hangup => libc::SIGHUP,
             Self::User1 => libc::SIGUSR1,
+            Self::Power => libc::SIGPWR,
             Self::Child => libc::SIGCHLD,
         }
     }

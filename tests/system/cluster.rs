@@ -2,6 +2,7 @@
 //! of them die. `SURVIVAL_SEED` repeats the same random moments.
 
 mod returns;
+mod stops;
 
 use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, Builder, DEADLINE, Net, Seed, make_key, pass, wait_until};

@@ -25,6 +25,7 @@ use bellwether_sys::{limits, process};
 use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
 use super::files::JobFiles;
+use super::signals::Stop;
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
 use crate::agent::disk::audit::AuditWriter;
 use crate::agent::disk::audit_copy::JournaldCopy;
@@ -116,8 +117,7 @@ impl<'a> Agent<'a> {
             publisher: Publisher::default(),
             now,
             manager: ServiceManager::of_environment(now.mono),
-            stop_by: None,
-            leave_timeout: settings.leave_timeout,
+            stop: Stop::within(settings.leave_timeout),
             exit_by: None,
             failed: false,
             dir: opened.dir,

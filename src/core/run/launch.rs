@@ -13,6 +13,7 @@ use bellwether_base::ident::{Index, Instance, JobId, NodeId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
 
+use super::rules;
 use crate::cron::civil;
 use crate::job::fields::exit_codes::ExitCodes;
 use crate::job::fields::http;
@@ -48,7 +49,21 @@ pub fn claimed_spec(fire: &Fire) -> Option<Spec> {
 /// a retry, and of a run that was queued, begins when it may start.
 pub fn run_time_left(fire: &Fire, run: &Run, spec: &Spec, now: Wall) -> Duration {
     let since = run.not_before.unwrap_or(fire.claimed);
-    wait_left(run, now) + left(since, spec.start_deadline, now)
+    wait_left(run, now) + left(since, start_within(fire, run, spec), now)
+}
+
+/// The start deadline of `run`. A retry after a shutdown waits for the reboot, as long as the run
+/// would have been awaited, unless it would keep a lock meanwhile.
+fn start_within(fire: &Fire, run: &Run, spec: &Spec) -> Duration {
+    if !run.is_retry() || !spec.lock.is_empty() {
+        return spec.start_deadline;
+    }
+    let before = RunId { attempt: run.attempt - 1, ..fire.run_id(run) };
+    if fire.run(before).and_then(Run::outcome).is_some_and(|ending| ending.is_interrupted()) {
+        spec.start_deadline.max(rules::lost_after(Some(spec)))
+    } else {
+        spec.start_deadline
+    }
 }
 
 /// How long after `now` a run of `fire` waits for its offset, or may wait for its lock or for the

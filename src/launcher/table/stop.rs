@@ -11,7 +11,7 @@ use super::super::slot::{Failure, RunSlot, SlotState};
 use super::{RUNS_MAX, Table};
 
 /// The longest grace period of a run when the launcher is stopped.
-pub(crate) const STOP_GRACE_MAX: Duration = Duration::from_secs(60);
+pub const STOP_GRACE_MAX: Duration = Duration::from_secs(60);
 
 impl Table {
     /// The table of a launcher that continues with these runs.

@@ -23,6 +23,7 @@ use crate::audit::Auditor;
 use crate::effect::{DiskSpace, Effects, Input, PeerMessage};
 use crate::file_sender::Channel;
 use crate::leader::{Context, Leader};
+use crate::lifecycle::JobEnds;
 use crate::requests::{ClientRequest, Requests, Responder};
 use crate::view::View;
 use crate::{BY_NODE, Node, rules};
@@ -93,7 +94,8 @@ impl Node {
                 self.replica.records_read(records);
                 self.poll_replica();
             }
-            Input::Stop => self.stop(),
+            Input::Stop => self.stop(self.job_ends()),
+            Input::Shutdown => self.stop(JobEnds::AtOnce),
         }
         self.do_due_work(is_tick, now);
     }

@@ -5,7 +5,7 @@ use bellwether_base::ident::RequestId;
 
 use crate::Node;
 use crate::effect::{Effect, Level};
-use crate::lifecycle::Stage;
+use crate::lifecycle::{JobEnds, Stage};
 
 impl Node {
     /// Ends the handover of a former leader when another node leads, or the time is up.
@@ -22,12 +22,12 @@ impl Node {
     }
 
     /// Begins to stop: hands over if this node leads, and does not become leader again.
-    pub(super) fn stop(&mut self) {
+    pub(super) fn stop(&mut self, ends: JobEnds) {
         if self.lifecycle.is_leaving() {
             return;
         }
         self.effects.log(Level::Info, "stopping", Vec::new());
-        self.end_jobs();
+        self.end_jobs(ends);
         self.replica.set_electable(false);
         if let Some((leader, mut cx)) = self.leading() {
             leader.try_handover(&mut cx);
@@ -56,7 +56,7 @@ impl Node {
             self.responder().reply(request, response);
         }
         self.effects.log(Level::Info, "left the cluster", Vec::new());
-        self.end_jobs();
+        self.end_jobs(self.job_ends());
     }
 
     /// Ends the process when all remaining work is done, or takes too long.
@@ -75,17 +75,20 @@ impl Node {
             if until <= now {
                 let message = "no leader has recorded that this node leaves";
                 self.effects.log(Level::Warn, message, Vec::new());
-                self.end_jobs();
+                self.end_jobs(self.job_ends());
             }
         }
         if matches!(self.lifecycle.stage(), Stage::Jobs(_)) {
-            // The ends of the runs are recorded, or they are on this disk and nobody leads who
-            // could record them.
-            let worker = self.runner.worker();
-            if worker.is_settled() || (!worker.has_processes() && !knows_leader) {
-                self.lifecycle.stop();
-            } else {
+            if self.runner.worker().has_processes() {
                 self.lifecycle.end_late_jobs(now, &mut self.effects);
+            } else {
+                self.lifecycle.wait_for_records(now);
+            }
+        }
+        if let Stage::Records(until) = *self.lifecycle.stage() {
+            // The ends of the runs are recorded, or they stay on this disk for the next start.
+            if self.runner.worker().is_settled() || !knows_leader || until <= now {
+                self.lifecycle.stop();
             }
         }
         // Clients whose changes are still being applied get their responses first.
@@ -102,16 +105,19 @@ impl Node {
         }
     }
 
-    /// Goes on stopping. If the jobs of this node end with it, they get some time for that first.
-    fn end_jobs(&mut self) {
-        match self.local.settings.stops_jobs {
-            Some(wait) if !self.runner.worker().is_settled() => {
-                self.effects.log(Level::Info, "waiting for the ends of all runs", Vec::new());
-                self.lifecycle.wait_for_jobs(wait, self.now.mono);
-                self.runner.retire();
-                self.runner.greet_again(self.now.mono);
-            }
-            Some(_) | None => self.lifecycle.stop(),
+    /// What the settings say about the jobs when this node stops.
+    pub(super) fn job_ends(&self) -> JobEnds {
+        self.local.settings.stops_jobs.map_or(JobEnds::Never, JobEnds::Within)
+    }
+
+    /// Goes on stopping. If the jobs of this node end with it, it first waits for that.
+    fn end_jobs(&mut self, ends: JobEnds) {
+        if ends == JobEnds::Never || self.runner.worker().is_settled() {
+            return self.lifecycle.stop();
         }
+        self.effects.log(Level::Info, "waiting for the ends of all runs", Vec::new());
+        self.lifecycle.wait_for_jobs(ends, self.now.mono);
+        self.runner.retire();
+        self.runner.greet_again(self.now.mono);
     }
 }
