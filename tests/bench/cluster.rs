@@ -4,7 +4,9 @@
 use super::lateness::{self, Tools, unix_time};
 use super::load::process_time;
 use super::numbers::{Sample, Spread};
-use crate::common::{Agent, DEADLINE, Net, Seed, leader_of, pass, raise_descriptors, wait_until};
+use crate::common::{
+    Agent, Builder, DEADLINE, Net, Seed, leader_of, pass, raise_descriptors, wait_until,
+};
 use bellwether::cron::civil::parse_rfc3339;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -83,7 +85,7 @@ pub(crate) fn failover() {
 /// Measures how late a job starts on the last of many nodes, and what their idle leader uses.
 pub(crate) fn workers(tools: &Tools, runs: usize) {
     let home = tempfile::tempdir().expect("a directory can be made");
-    let agents = fleet(home.path());
+    let agents = fleet(home.path(), |worker| worker);
     let leader = &agents[leader_of(&agents[..SERVERS])];
     let idle = (0..runs).map(|_| {
         let before = process_time(leader);
@@ -118,7 +120,7 @@ pub(crate) fn workers(tools: &Tools, runs: usize) {
 /// Measures how long after its offset each of many nodes starts a job with `spread`.
 pub(crate) fn spread(tools: &Tools, runs: usize) {
     let home = tempfile::tempdir().expect("a directory can be made");
-    let agents = fleet(home.path());
+    let agents = fleet(home.path(), |worker| worker);
     let leader = agents[leader_of(&agents[..SERVERS])].unix();
     let stamps = home.path().join("stamps");
     let job = json!({
@@ -150,14 +152,14 @@ pub(crate) fn spread(tools: &Tools, runs: usize) {
 }
 
 /// The servers and many workers, all ready.
-pub(crate) fn fleet(home: &Path) -> Vec<Agent> {
+pub(crate) fn fleet(home: &Path, adapt: impl Fn(Builder) -> Builder) -> Vec<Agent> {
     let count = number_in("BENCH_WORKERS", WORKERS);
     println!("\n{SERVERS} servers and {count} workers");
     raise_descriptors();
     let net = Net::draw();
     let mut agents = net.found(SERVERS, home, |agent| agent);
     for numbers in (SERVERS + 1..=SERVERS + count).collect::<Vec<_>>().chunks(STARTED_AT_ONCE) {
-        let worker = || Agent::builder().args(["--server=false", "--tag", "role=worker"]);
+        let worker = || adapt(Agent::builder().args(["--server=false", "--tag", "role=worker"]));
         let launch = |&number| net.node(worker(), number, &home.join("key")).launch();
         let mut started: Vec<Agent> = numbers.iter().map(launch).collect();
         started.iter_mut().for_each(Agent::wait_until_ready_on_socket);

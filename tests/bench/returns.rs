@@ -1,5 +1,8 @@
 //! How long the leader keeps a request waiting while many workers return from an outage, and it
 //! catches up what they have missed.
+//!
+//! Workers have hosts of their own. So that their 10,000 processes do not take the processor from
+//! the leader, the servers and the client get one core, and the workers all others.
 
 use super::cluster::{SERVERS, fleet};
 use super::lateness::unix_time;
@@ -11,6 +14,7 @@ use bellwether::time::Second;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::sync::mpsc::{self, TryRecvError};
 use std::time::{Duration, Instant};
 
@@ -53,9 +57,14 @@ pub(crate) fn measure(jobs: Jobs, runs: usize) {
 /// The longest waits in the [`PHASES`], and the seconds that the last one takes.
 fn outage(jobs: Jobs) -> ([Stall; 3], f64) {
     let home = tempfile::tempdir().expect("a directory can be made");
-    let mut agents = fleet(home.path());
+    let others = format!("1-{}", cores() - 1);
+    let script = format!("exec taskset -c {others} \"$@\"");
+    let mut agents = fleet(home.path(), |worker| worker.through(&script));
     let (servers, workers) = agents.split_at_mut(SERVERS);
     switch_off(&servers[0], workers);
+    for server in servers.iter() {
+        pin(&["--all-tasks", "0", &server.pid().to_string()]);
+    }
     let leads = leader_of(servers);
     let leader = &servers[leads];
 
@@ -97,6 +106,18 @@ fn outage(jobs: Jobs) -> ([Stall; 3], f64) {
     wanted.sort_unstable();
     assert!(found == wanted, "{} runs are not the {} that were owed", found.len(), wanted.len());
     ([missing, quiet, returning], seconds)
+}
+
+fn cores() -> usize {
+    let cores = std::thread::available_parallelism().expect("it is known").get();
+    assert!(cores > 1, "the servers need a core of their own");
+    cores
+}
+
+/// Restricts a process or a thread to some cores.
+fn pin(args: &[&str]) {
+    let done = Command::new("taskset").args(["--pid", "--cpu-list"]).args(args).output();
+    assert!(done.as_ref().is_ok_and(|done| done.status.success()), "taskset: {done:?}");
 }
 
 fn switch_off(server: &Agent, workers: &mut [Agent]) {
@@ -154,7 +175,14 @@ fn watch(leader: &Agent, work: impl FnOnce()) -> Stall {
         // A panic drops the sender too, and so ends the other thread.
         let (working, receiver) = mpsc::channel::<()>();
         let is_done = move || receiver.try_recv() == Err(TryRecvError::Disconnected);
-        let watcher = scope.spawn(|| poll_health(leader, is_done));
+        let (pinned, is_pinned) = mpsc::channel::<()>();
+        let watcher = scope.spawn(move || {
+            let thread = fs::read_link("/proc/thread-self").expect("/proc is mounted");
+            pin(&["0", &thread.file_name().expect("a number").to_string_lossy()]);
+            drop(pinned);
+            poll_health(leader, is_done)
+        });
+        is_pinned.recv().expect_err("nothing is sent");
         work();
         drop(working);
         watcher.join().expect("the leader responds")
