@@ -49,6 +49,10 @@ use workers::servers;
 const ANNOUNCED_AT_ONCE: usize = 25;
 const ANNOUNCE_EVERY: Duration = Duration::from_millis(100);
 
+/// No catch-up is claimed while so many runs wait for their commit, because one turn orders them
+/// all.
+const CATCHUPS_UNAPPLIED_MAX: usize = 128;
+
 /// Why the requests are refused that wait when this node stops leading.
 const NO_LONGER_LEADS: &str = "this node no longer leads; nothing was changed";
 
@@ -254,7 +258,7 @@ impl Leader {
         if self.catchup_timeout(cx.view()).is_none_or(|at| at > cx.now.mono) {
             return;
         }
-        let room = self.room(cx.view()).unwrap_or(0);
+        let room = self.catchup_room(cx.view());
         let view = CatchupView {
             past: PastTimes { state: cx.replica.state(), zones: &*cx.local.zones },
             unapplied: cx.replica.unapplied(),
@@ -271,8 +275,13 @@ impl Leader {
 
     fn catchup_timeout(&self, view: View<'_>) -> Option<Mono> {
         let at = self.catchups.poll_timeout(self.dispatch.node_changes(), view.now.mono)?;
-        let has_room = self.room(view).is_some_and(|room| room > 0);
+        let has_room = self.catchup_room(view) > 0;
         (has_room && view.may_claim() && !view.scheduler.is_behind()).then_some(at)
+    }
+
+    fn catchup_room(&self, view: View<'_>) -> usize {
+        let unapplied = view.replica.unapplied().due_runs();
+        self.room(view).unwrap_or(0).min(CATCHUPS_UNAPPLIED_MAX.saturating_sub(unapplied))
     }
 
     /// How many runs may be claimed now, because their nodes can soon start them. `None` if all due
