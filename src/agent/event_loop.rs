@@ -144,6 +144,7 @@ impl Agent<'_> {
         self.audit_access();
         self.apply_socket_roles();
         self.read_job_files(None);
+        self.show_sought();
         self.watch_certificate();
         self.watch_clock();
         while !self.is_over() {
@@ -236,6 +237,7 @@ impl Agent<'_> {
             self.input(Input::Launcher(event));
         }
         self.tend_peers();
+        self.follow_voters();
         if self.stop.by.is_some_and(|by| by <= self.now.mono) {
             warn!("shutdown timed out");
             self.exit_by = Some(self.now.mono);

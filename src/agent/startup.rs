@@ -239,7 +239,9 @@ pub(super) fn peers(
     let mesh = Mesh::new(me, randoms, now)
         .map_err(|error| format!("cannot announce this node: its description {error}"))?;
     let sockets = PeerSockets::new(port, mesh, node, peers, registry);
-    sockets.map(Some).map_err(|error| StartupError::of("wait for other nodes", &error))
+    let mut sockets = sockets.map_err(|error| StartupError::of("wait for other nodes", &error))?;
+    sockets.set_voters(&datadir::voters::last(&opened.dir, &opened.files.hard), now.mono);
+    Ok(Some(sockets))
 }
 
 fn randoms() -> io::Result<Randoms> {

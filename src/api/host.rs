@@ -17,6 +17,8 @@ pub const NOT_REGISTERED: &str = "not_registered";
 pub struct HostStatus {
     /// The users whose jobs the role `write` may change, from the policy of the launcher.
     pub any_writer: Vec<String>,
+    /// The names and addresses at which this node looks for its cluster.
+    pub sought: Vec<String>,
     /// `None` without a launcher, and with one that is too old to report it.
     policy: Option<PolicyStatus>,
     /// No list is empty.

@@ -97,6 +97,8 @@ pub enum Input {
     Superseded(core::net::SocketAddr),
     /// A server refuses to communicate with this node, for this reason.
     TurnedAway(String),
+    /// The names and addresses at which this node looks for its cluster.
+    Sought(Vec<String>),
     /// The connection to this node has closed. Its agent may still run, and connect again.
     PeerDisconnected(NodeId),
     /// The part of a snapshot that [`Effect::ReadSnapshot`] has requested for this node.

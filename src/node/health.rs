@@ -89,6 +89,10 @@ impl Health {
         self.host.any_writer = users;
     }
 
+    pub(crate) fn set_sought(&mut self, addresses: Vec<String>) {
+        self.host.sought = addresses;
+    }
+
     /// Forgets what the launcher has reported.
     pub(crate) fn launcher_gone(&mut self) {
         self.host.any_writer.clear();

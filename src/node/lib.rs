@@ -42,9 +42,10 @@ pub use local::NodeSettings;
 pub use recovery::Recovery;
 pub use wire::{CHUNK_BYTES, FrameContent, PART_BYTES};
 
+use core::net::SocketAddr;
 use std::time::Duration;
 
-use bellwether_base::ident::Index;
+use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::Now;
 use bellwether_core::cron::Zones;
 use bellwether_core::store::State;
@@ -146,6 +147,20 @@ impl Node {
     /// Whether this node leads: the first record of its epoch is committed and applied.
     pub fn leads(&self) -> bool {
         self.leader.is_some()
+    }
+
+    /// The addresses of the voters, while this node knows that they are current.
+    pub fn voter_addresses(&self) -> Option<&[SocketAddr]> {
+        match &self.leader {
+            Some(leader) => leader.voter_addresses(),
+            None => Some(&self.runner.session().briefing()?.voters),
+        }
+    }
+
+    /// The newest address of `node` in the journal. After a start, its record may wait for a
+    /// leader.
+    pub fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
+        self.replica.registered(node)?.address.parse().ok()
     }
 
     /// What the launcher has reported, and the problems of the configuration.

@@ -116,7 +116,7 @@ impl FrameContent {
                 | SessionBody::Kill(_)
                 | SessionBody::Withdraw(_)
                 | SessionBody::ConditionWanted
-                | SessionBody::Drained(_)
+                | SessionBody::Briefing(_)
                 | SessionBody::Publish(..)
                 | SessionBody::Settle(_)
                 | SessionBody::Over(_) => false,

@@ -1,6 +1,7 @@
 //! Tests several real agents: they found a cluster, run each due time once, and continue when some
 //! of them die. `SURVIVAL_SEED` repeats the same random moments.
 
+mod addresses;
 mod returns;
 mod stops;
 

@@ -5,6 +5,7 @@ mod budget;
 mod init;
 pub(in crate::agent) mod lone;
 pub(in crate::agent) mod name;
+pub(in crate::agent) mod voters;
 
 use std::fmt;
 use std::fs::File;

@@ -19,6 +19,7 @@ pub(super) mod space;
 pub(super) mod storage;
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -61,6 +62,7 @@ pub(super) enum DiskTask {
     Snapshot(Index, SnapshotWork),
     Read(Read),
     CompactRuns(Vec<RunsRecord>),
+    StoreVoters(Vec<SocketAddr>),
 }
 
 /// What the disk thread reports: input for the node, or why the disk has failed. Nothing more
@@ -257,6 +259,7 @@ impl Thread {
             Some(DiskTask::CompactRuns(live)) => self.compact_runs(&live)?,
             Some(DiskTask::Snapshot(index, work)) => self.snapshot_work(index, work)?,
             Some(DiskTask::Read(read)) => self.read(read),
+            Some(DiskTask::StoreVoters(addresses)) => self.store_voters(&addresses),
         }
         self.step_snapshot()
     }
@@ -314,6 +317,13 @@ impl Thread {
             // The old file stays in use; the node asks again when it has grown.
             Ok(()) | Err(WriteError::NoSpace) => Ok(()),
             Err(error) => Err(error),
+        }
+    }
+
+    fn store_voters(&self, addresses: &[SocketAddr]) {
+        let Files { storage, hard, .. } = &self.files;
+        if let Err(why) = datadir::voters::store(storage.top(), hard, addresses) {
+            warn!(why:%; "cannot store the addresses of the voters; a restart may need join");
         }
     }
 
@@ -411,7 +421,8 @@ impl Thread {
                 DiskTask::Read(read) => self.read(read),
                 other @ (DiskTask::Commit(_)
                 | DiskTask::Snapshot(..)
-                | DiskTask::CompactRuns(_)) => {
+                | DiskTask::CompactRuns(_)
+                | DiskTask::StoreVoters(_)) => {
                     pulled.push_back(other);
                 }
             }
@@ -463,7 +474,10 @@ fn next_group(pulled: &mut VecDeque<DiskTask>) -> Vec<Batch> {
     while let Some(work) = pulled.pop_front() {
         match work {
             DiskTask::Commit(batch) => group.push(batch),
-            other @ (DiskTask::Snapshot(..) | DiskTask::Read(_) | DiskTask::CompactRuns(_)) => {
+            other @ (DiskTask::Snapshot(..)
+            | DiskTask::Read(_)
+            | DiskTask::CompactRuns(_)
+            | DiskTask::StoreVoters(_)) => {
                 pulled.push_front(other);
                 break;
             }

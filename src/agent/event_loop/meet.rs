@@ -9,7 +9,7 @@ use bellwether_consensus::mesh::{Lane, MeshAction, MeshLogEvent, ProvenRole};
 use bellwether_node::{Input, PeerMessage};
 
 use super::Agent;
-use crate::agent::disk::datadir;
+use crate::agent::disk::{DiskTask, datadir};
 
 impl Agent<'_> {
     /// Carries out all pending actions of the mesh.
@@ -41,6 +41,23 @@ impl Agent<'_> {
         }
     }
 
+    /// Remembers the addresses of the voters, if they have changed.
+    pub(super) fn follow_voters(&mut self) {
+        let Some((peers, voters)) = self.peers.as_mut().zip(self.node.voter_addresses()) else {
+            return;
+        };
+        if let Some(others) = peers.set_voters(voters, self.now.mono) {
+            self.disk.push(DiskTask::StoreVoters(others));
+            self.show_sought();
+        }
+    }
+
+    pub(super) fn show_sought(&mut self) {
+        if let Some(peers) = &self.peers {
+            self.input(Input::Sought(peers.sought()));
+        }
+    }
+
     fn receive(&mut self, peer: &NodeIdentity, role: &ProvenRole, frame: &[u8]) {
         let from = peer.node;
         let content = match PeerMessage::read(frame) {
@@ -66,7 +83,7 @@ impl Agent<'_> {
         let Some(peers) = &mut self.peers else { return };
         let member = self.node.state().member(to);
         let whom = message.is_for(member);
-        let known = member.and_then(|member| member.address.parse().ok());
+        let known = self.node.address_of(to);
         let lane = match message {
             PeerMessage::SnapshotPart(_)
             | PeerMessage::OutputPart(..)
@@ -86,7 +103,7 @@ fn refuse_message(from: NodeId, why: &str) {
 }
 
 /// Logs a message of the mesh. `join` are the nodes through which this node joins a cluster.
-fn log_mesh_event(event: MeshLogEvent, join: &str) {
+fn log_mesh_event(event: MeshLogEvent, join: &[String]) {
     match event {
         MeshLogEvent::Member(node, name, status) => {
             let (level, message) = match status {
@@ -109,7 +126,7 @@ fn log_mesh_event(event: MeshLogEvent, join: &str) {
         MeshLogEvent::CannotRefute => {
             error!("another process sends messages in the name of this node; restart it");
         }
-        MeshLogEvent::Seeks => info!(by = join; "looks for a cluster to join"),
+        MeshLogEvent::Seeks => info!(by = join.join(", "); "looks for a cluster to join"),
         MeshLogEvent::Waits(seen, expected, missing) => {
             let message = "waits for servers to found a cluster with";
             match missing.as_slice() {

@@ -18,7 +18,7 @@ use bellwether_consensus::mesh::seal::{DATAGRAM_MAX_BYTES, RANDOM_BYTES};
 use bellwether_consensus::mesh::{Beginning, LinkId, Mesh};
 use bellwether_sys::{random, tcp};
 
-use super::dns::NameLookup;
+use super::dns::{self, NameLookup};
 use crate::agent::Peers;
 use crate::agent::secrets::KeyFiles;
 
@@ -49,8 +49,12 @@ pub(in crate::agent) struct PeerSockets {
     /// This node, and the source of its keys.
     pub(in crate::agent) me: NodeId,
     pub(in crate::agent) keys: KeyFiles,
-    /// The nodes to join, for the log.
-    pub(in crate::agent) join: String,
+    /// The nodes to join, as the settings name them, and their addresses.
+    pub(in crate::agent) join: Vec<String>,
+    join_addresses: Vec<SocketAddr>,
+    /// The addresses of the other voters, and of this node.
+    voters: Vec<SocketAddr>,
+    own: SocketAddr,
     /// Looks up the names of the nodes to join, if there are any.
     pub(in crate::agent) names: Option<NameLookup>,
     /// Whether the other nodes know that this node is leaving.
@@ -132,7 +136,10 @@ impl PeerSockets {
             mesh,
             me,
             keys: settings.keys.clone(),
-            join: settings.join.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+            join: settings.join.iter().map(ToString::to_string).collect(),
+            join_addresses: dns::exact(&settings.join),
+            voters: Vec::new(),
+            own: settings.address(),
             names: None,
             has_left: false,
             beginning: None,
@@ -170,7 +177,8 @@ impl PeerSockets {
     /// must carry out the actions of the mesh.
     pub(in crate::agent) fn turn(&mut self, registry: &Registry, now: Now) {
         if let Some(addresses) = self.names.as_ref().and_then(NameLookup::poll) {
-            self.mesh.set_join(addresses, now.mono);
+            self.join_addresses = addresses;
+            self.seek(now.mono);
         }
         // New streams displace unfinished handshakes, which must have had their turn before.
         if self.readable.round.is_empty() {
@@ -183,6 +191,37 @@ impl PeerSockets {
         if self.mesh.poll_timeout().is_some_and(|at| at <= now.mono) {
             self.mesh.tick(now);
         }
+    }
+
+    /// Replaces the addresses of the voters. Returns those of the other ones, if they have changed.
+    pub(in crate::agent) fn set_voters(
+        &mut self,
+        voters: &[SocketAddr],
+        now: Mono,
+    ) -> Option<Vec<SocketAddr>> {
+        let others = voters.iter().copied().filter(|address| *address != self.own);
+        if others.clone().eq(self.voters.iter().copied()) {
+            return None;
+        }
+        self.voters = others.collect();
+        self.seek(now);
+        Some(self.voters.clone())
+    }
+
+    /// The names and addresses at which this node looks for its cluster.
+    pub(in crate::agent) fn sought(&self) -> Vec<String> {
+        let mut all: Vec<String> = self.voters.iter().map(SocketAddr::to_string).collect();
+        for node in &self.join {
+            if !all.contains(node) && *node != self.own.to_string() {
+                all.push(node.clone());
+            }
+        }
+        all
+    }
+
+    fn seek(&mut self, now: Mono) {
+        let others = self.join_addresses.iter().filter(|address| !self.voters.contains(address));
+        self.mesh.set_join(self.voters.iter().chain(others).copied().collect(), now);
     }
 
     /// Sends a datagram. Drops it if the socket's buffer is full: datagrams can get lost on the

@@ -23,7 +23,7 @@ use bellwether_http::Response;
 
 use super::auth::caller::CallerOrigin;
 use super::error::{ApiError, ErrorCode};
-use super::host::DEFINITION_UNREADABLE;
+use super::host::{DEFINITION_UNREADABLE, ProblemKind};
 use super::index::job_lists::ListQuery;
 use super::response::incremental::{self, Outcome};
 use super::response::paging::{JobQuery, Page};
@@ -272,6 +272,16 @@ fn problems<'a>(view: &ApiView<'a>, role: Option<Role>) -> Vec<Problem<'a>> {
     if view.not_ready.contains(&DEFINITION_UNREADABLE) {
         let message = "a job does not run, because its definition cannot be read; see the log";
         add(DEFINITION_UNREADABLE, message);
+    }
+    let no_leader = ProblemKind::NoMajority.code();
+    if view.not_ready.contains(&no_leader) && role.is_some() && !view.host.sought.is_empty() {
+        let is_explained = view.host.problem(ProblemKind::NoMajority).is_some();
+        let message = format!(
+            "{}it tries {}; if the servers have other addresses, add one to join and restart",
+            if is_explained { "" } else { "it reaches no leader; " },
+            view.host.sought.join(", ")
+        );
+        problems.push(Problem { code: no_leader.into(), message: message.into() });
     }
     if let Some(latest) = clock_behind(view.state, view.now.wall) {
         let now = format_utc(view.now.wall.second().wall());

@@ -55,6 +55,14 @@ impl Mesh {
             }
             _ => format!("{what} is {error}"),
         };
+        // A server must not be told to give up its journal because of one stranger.
+        let is_worker = self.gossip.me().meta.is_some_and(|meta| !meta.server);
+        if matches!(error, SealError::Foreign(_)) && is_worker && self.gossip.seeks_at(from) {
+            self.actions.push_back(MeshAction::TurnedAway(format!(
+                "{from} belongs to another cluster; to join that, stop the agent, and run \
+                 bellwether reset --rejoin DIR"
+            )));
+        }
         self.refused(from, why, now);
     }
 

@@ -8,6 +8,7 @@
 mod leader_session;
 mod sessions;
 
+use core::net::SocketAddr;
 use std::time::Duration;
 
 use bellwether_base::exec::order::SpawnOrder;
@@ -81,9 +82,18 @@ pub enum SessionBody {
     Files(Box<NodeFiles>),
     /// To the node: these files are stored.
     FilesStored(FileReceipt),
-    /// To the node: how many runs it has yet to finish; `None` if it is no longer drained. Only
-    /// nodes that read schema 10 know this.
-    Drained(Option<u32>),
+    /// To the node, in each session and after each change. Only nodes that read schema 10 know
+    /// this.
+    Briefing(Box<Briefing>),
+}
+
+/// What a node must know of the state, although it may have no journal.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Briefing {
+    /// How many runs it has yet to finish, if it is a drained worker.
+    pub remaining_runs: Option<u32>,
+    /// The addresses of the voters.
+    pub voters: Vec<SocketAddr>,
 }
 
 /// An order to start a run.

@@ -4,18 +4,20 @@
 //! module reads and writes the rest. The input is untrusted: everything that no correct node sends
 //! is refused.
 
+use core::net::SocketAddr;
 use std::ops::RangeInclusive;
 
-use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, variants};
+use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use bellwether_base::exec::order::{
     INPUT_MAX_BYTES, Program, SpawnOrder, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
 };
 use bellwether_base::exec::output::LABEL_MAX_BYTES;
 use bellwether_base::exec::secret::SECRETS_MAX;
 use bellwether_base::ident::{Epoch, check_name};
+use bellwether_consensus::cluster::VOTERS_MAX;
 
 use super::reported_end;
-use super::session::{Order, RunReport, SessionBody, SessionMessage};
+use super::session::{Briefing, Order, RunReport, SessionBody, SessionMessage};
 use crate::store::{Impairment, Member};
 
 /// The kinds of the messages of a session.
@@ -58,12 +60,15 @@ impl SessionMessage {
             }
             SessionBody::Condition(Some(Impairment::NoResponse)) => Err("reported condition"),
             SessionBody::Files(files) if !files.is_valid() => Err("list of files"),
+            SessionBody::Briefing(briefing) if briefing.voters.len() > VOTERS_MAX => {
+                Err("list of voters")
+            }
             SessionBody::Report(..)
             | SessionBody::Files(_)
             | SessionBody::FilesStored(_)
             | SessionBody::Withdraw(_)
             | SessionBody::ConditionWanted
-            | SessionBody::Drained(_)
+            | SessionBody::Briefing(_)
             | SessionBody::Condition(_)
             | SessionBody::Question(_)
             | SessionBody::Kill(_)
@@ -112,8 +117,24 @@ variants!(SessionBody "kind" {
     Condition = 28 (cause),
     Files = 29 (files),
     FilesStored = 30 (receipt),
-    Drained = 31 (remaining),
+    Briefing = 31 (briefing),
 });
+
+fields!(Briefing { remaining_runs, voters: Addresses });
+
+/// Addresses as texts, as in a registration.
+enum Addresses {}
+
+impl Addresses {
+    fn encode(addresses: &[SocketAddr], out: &mut Encoder) {
+        out.put(&Vec::from_iter(addresses.iter().map(SocketAddr::to_string)));
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Vec<SocketAddr>> {
+        let texts: Vec<String> = input.get()?;
+        texts.iter().map(|text| text.parse().map_err(|_| DecodeError::Invalid("address"))).collect()
+    }
+}
 
 /// An order, whose epoch is that of the frame.
 enum WithoutEpoch {}

@@ -178,7 +178,7 @@ impl Worker {
             | SessionBody::Report(..)
             | SessionBody::Beat(..)
             | SessionBody::ConditionWanted
-            | SessionBody::Drained(_)
+            | SessionBody::Briefing(_)
             | SessionBody::Files(_)
             | SessionBody::FilesStored(_)
             | SessionBody::Condition(_)

@@ -210,8 +210,8 @@ settings! {
         .up_to(ADDRESSES_MAX)
         .help(
         "Joins the cluster of the node at this address, which may also be the name of a host. One \
-         reachable node is enough. The agent tries until it succeeds, and again if it loses \
-         contact with all other nodes. It looks up names every 15 seconds. The list may include \
+         reachable node is enough. The agent tries until it succeeds, and from then on also \
+         remembers the addresses of the voters. It looks up names every 15 seconds. The list may include \
          this node, so that all nodes can use the same list. A single node that has never had a \
          job gives up its own cluster to join, unless it is in the list and bootstrap-expect is \
          not set.",

@@ -108,7 +108,7 @@ impl Leader {
             }
         }
         self.ask_for_conditions(cx);
-        self.tell_drained_nodes(cx);
+        self.brief_nodes(cx);
         self.record_conditions(cx);
         self.hand_over_if_impaired(cx);
     }

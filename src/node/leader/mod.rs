@@ -16,6 +16,7 @@ mod workers;
 
 pub(crate) use context::Context;
 
+use core::net::SocketAddr;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -76,6 +77,8 @@ pub(crate) struct Leader {
     announce_at: Mono,
     /// The registered nodes that can store the journal.
     servers: Vec<NodeId>,
+    /// What the nodes were last told; `None` at first.
+    voter_addresses: Option<Vec<SocketAddr>>,
     /// The last checkpoint that this leader has appended.
     checkpoint: Index,
     changes: Changes,
@@ -114,6 +117,7 @@ impl Leader {
             unaware: others.map(|member| member.id).collect(),
             announce_at: now.mono,
             servers: servers(cx.view()),
+            voter_addresses: None,
             checkpoint: Index(0),
             changes: Changes::default(),
             files: FileDeliveries::default(),

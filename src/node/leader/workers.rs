@@ -2,13 +2,14 @@
 //!
 //! The leader's own node needs no session: it may run jobs once its registration is committed.
 
+use core::net::SocketAddr;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
 use bellwether_consensus::journal::CHUNK_MAX_BYTES;
 use bellwether_consensus::mesh::seal::NodeIdentity;
-use bellwether_core::run::session::{SESSIONS_MAX, SessionBody, SessionMessage};
+use bellwether_core::run::session::{Briefing, SESSIONS_MAX, SessionBody, SessionMessage};
 use bellwether_core::run::wire::MEMBER_MAX_BYTES;
 use bellwether_core::store::{Feature, Member, MemberState, Reason, Record};
 
@@ -46,20 +47,28 @@ impl Leader {
         self.dispatch.tick(cx.replica.state(), cx.now);
     }
 
-    /// Tells each worker whether it is drained, and what is left to do. It has no journal.
-    pub(super) fn tell_drained_nodes(&mut self, cx: &mut Context<'_>) {
+    /// Sends each node its [`Briefing`], if that has changed.
+    pub(super) fn brief_nodes(&mut self, cx: &mut Context<'_>) {
         let state = cx.replica.state();
-        let drained = state.members().filter(|member| state.is_drained(member.id));
+        let drained = state.members().filter(|it| !it.server && state.is_drained(it.id));
         let mut remaining: BTreeMap<NodeId, u32> = drained.map(|member| (member.id, 0)).collect();
         if !remaining.is_empty() {
             for (run, _) in state.open_runs().chain(state.owed_retries()) {
                 remaining.entry(run.node).and_modify(|count| *count += 1);
             }
         }
-        for member in state.members().filter(|it| !it.server && it.supports(Feature::OwedWork)) {
-            let message = self.sessions.tell_drained(member.id, remaining.get(&member.id).copied());
-            cx.effects.send_session(member.id, message);
+        let voters = state.servers().voters.iter().filter_map(|voter| state.member(*voter));
+        let voters = voters.filter_map(|voter| voter.address.parse().ok()).collect();
+        let mut briefing = Briefing { remaining_runs: None, voters };
+        for member in state.members().filter(|member| member.supports(Feature::OwedWork)) {
+            briefing.remaining_runs = remaining.get(&member.id).copied();
+            cx.effects.send_session(member.id, self.sessions.brief(member.id, &briefing));
         }
+        self.voter_addresses = Some(briefing.voters);
+    }
+
+    pub(crate) fn voter_addresses(&self) -> Option<&[SocketAddr]> {
+        self.voter_addresses.as_deref()
     }
 
     /// Ends the session of a node whose connection has closed. An order that is sent to a dead node

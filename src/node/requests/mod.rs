@@ -173,7 +173,7 @@ impl Requests {
             live_servers: view.peers.servers(),
             former_servers: view.peers.former_servers(),
             processes: view.runner.worker().processes(),
-            remaining_runs: view.runner.session().drained(),
+            remaining_runs: view.runner.session().briefing().and_then(|it| it.remaining_runs),
             encrypted: settings.encrypted,
             not_ready: view.not_ready(),
             behind: view.behind(),

@@ -82,6 +82,7 @@ impl Node {
                 self.runner.retire();
             }
             Input::TurnedAway(why) => self.health.turned_away(&why, self.now.mono),
+            Input::Sought(addresses) => self.health.set_sought(addresses),
             Input::PeerGone(node) => self.peer_gone(node),
             Input::PeerDisconnected(node) => {
                 self.disconnected(node);

@@ -31,6 +31,7 @@ use super::requests::sent_caller;
 use super::*;
 use crate::testing::{every_second, node_after, records_of, sync};
 use crate::{Effect, ForwardedRequest, Input, Node};
+use bellwether_core::run::session::Briefing;
 
 fn node(id: u32) -> NodeId {
     NodeId::new(id).unwrap()
@@ -234,10 +235,13 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             "0600000000000000 0700000000000000 01 02",
         ),
         (
-            said(SessionBody::Drained(Some(2))),
+            said(SessionBody::Briefing(Box::new(Briefing {
+                remaining_runs: Some(2),
+                voters: vec![([1, 2, 3, 4], 5).into()],
+            }))),
             31,
             5,
-            "0600000000000000 0700000000000000 01 02000000",
+            "0600000000000000 0700000000000000 01 02000000 01000000 09000000 312e322e332e343a35",
         ),
         (said(SessionBody::Over(None)), 23, 5, "0600000000000000 0700000000000000 00"),
         (

@@ -213,6 +213,11 @@ impl Gossip {
         self.arm_timers(now);
     }
 
+    /// Whether `address` is one of those.
+    pub(super) fn seeks_at(&self, address: SocketAddr) -> bool {
+        self.join.contains(&address)
+    }
+
     /// Announces to a few members that this node leaves, and then reports
     /// [`MembershipEvent::LeaveAnnounced`]. The caller must continue to call [`Gossip::tick`] until
     /// then.

@@ -11,7 +11,8 @@ use bellwether_base::rng::Rng;
 use bellwether_base::time::Mono;
 
 use super::{
-    BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, RunReport, SessionBody, SessionMessage,
+    BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, Briefing, RunReport, SessionBody,
+    SessionMessage,
 };
 use crate::job::node_files::NodeFiles;
 use crate::run::rules;
@@ -42,8 +43,8 @@ pub struct LeaderSession {
     refusals: u32,
     /// Whether any leader has asked for the condition of this node.
     is_condition_wanted: bool,
-    /// The last [`SessionBody::Drained`] of this session.
-    drained: Option<u32>,
+    /// The last one of this session.
+    briefing: Option<Briefing>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -71,7 +72,7 @@ impl LeaderSession {
             beat: BEAT_MIN,
             refusals: 0,
             is_condition_wanted: false,
-            drained: None,
+            briefing: None,
         }
     }
 
@@ -174,9 +175,9 @@ impl LeaderSession {
         self.is_condition_wanted
     }
 
-    /// How many runs this node has yet to finish, if the leader says that it is drained.
-    pub fn drained(&self) -> Option<u32> {
-        self.drained.filter(|_| self.is_open())
+    /// What the leader has said in the open session.
+    pub fn briefing(&self) -> Option<&Briefing> {
+        self.briefing.as_ref().filter(|_| self.is_open())
     }
 
     /// The message that tells the leader what is wrong with this node. It has no number.
@@ -224,9 +225,9 @@ impl LeaderSession {
             SessionBody::Welcome(..) => {
                 self.phase = SessionPhase::Open(self.next_beat(now));
                 self.refusals = 0;
-                self.drained = None;
+                self.briefing = None;
             }
-            SessionBody::Drained(remaining) => self.drained = remaining,
+            SessionBody::Briefing(ref briefing) => self.briefing = Some((**briefing).clone()),
             SessionBody::Beat(..) if self.is_open() => self.phase = SessionPhase::Open(now),
             SessionBody::ConditionWanted => self.is_condition_wanted = true,
             _ => {}

@@ -6,7 +6,9 @@ use std::time::Duration;
 use bellwether_base::ident::{Epoch, NodeId};
 use bellwether_base::time::Mono;
 
-use super::{BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, SessionBody, SessionMessage};
+use super::{
+    BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, Briefing, SessionBody, SessionMessage,
+};
 use crate::run::rules;
 use crate::store::Member;
 
@@ -44,8 +46,8 @@ struct WorkerSession {
     beat_at: Mono,
     /// Whether the node was asked for its condition.
     is_asked: bool,
-    /// What it was last told about its drain.
-    drained: Option<u32>,
+    /// The last one that it was sent.
+    briefing: Option<Briefing>,
 }
 
 impl Sessions {
@@ -133,7 +135,7 @@ impl Sessions {
                 received: now,
                 beat_at,
                 is_asked: false,
-                drained: None,
+                briefing: None,
             };
             self.by_node.insert(from, session);
             self.ended.remove(&from);
@@ -178,14 +180,14 @@ impl Sessions {
         Some(session.message(self.epoch, SessionBody::ConditionWanted))
     }
 
-    /// The [`SessionBody::Drained`] for `node`, unless it knows that already.
-    pub fn tell_drained(&mut self, node: NodeId, remaining: Option<u32>) -> Option<SessionMessage> {
+    /// The message with `briefing`, unless `node` has got the same in its open session.
+    pub fn brief(&mut self, node: NodeId, briefing: &Briefing) -> Option<SessionMessage> {
         let session = self.by_node.get_mut(&node)?;
-        if session.drained == remaining || session.wants.is_some() {
+        if session.briefing.as_ref() == Some(briefing) || session.wants.is_some() {
             return None;
         }
-        session.drained = remaining;
-        Some(session.message(self.epoch, SessionBody::Drained(remaining)))
+        session.briefing = Some(briefing.clone());
+        Some(session.message(self.epoch, SessionBody::Briefing(Box::new(briefing.clone()))))
     }
 
     /// Ends the session of `node`, and returns the message that informs the node. `why` is the

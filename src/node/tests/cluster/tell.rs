@@ -137,7 +137,7 @@ impl World {
             SessionBody::Greeting(_)
             | SessionBody::Beat(..)
             | SessionBody::ConditionWanted
-            | SessionBody::Drained(_)
+            | SessionBody::Briefing(_)
             | SessionBody::Files(_)
             | SessionBody::FilesStored(_)
             | SessionBody::Condition(_)
