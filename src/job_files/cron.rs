@@ -70,7 +70,7 @@ pub(super) fn sections(
         for (key, value) in job.keys {
             found.errors.extend(add(&mut keys, &key, value).err().map(|why| (job.line, why)));
         }
-        sections.push(FileJob { keys, line: job.line, places: Vec::new(), warnings: Vec::new() });
+        sections.push(FileJob { keys, line: job.line, ..FileJob::default() });
     }
     sections
 }

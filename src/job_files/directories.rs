@@ -54,6 +54,8 @@ pub(crate) struct Reading {
     pub(crate) ignored: Vec<FileProblem>,
     /// What is valid, but probably not meant.
     pub(crate) warnings: Vec<FileProblem>,
+    /// What is valid, but certainly not meant.
+    pub(crate) traps: Vec<FileProblem>,
 }
 
 /// What is wrong with a file or a directory. It is displayed as `PATH:LINE: MESSAGE`.
@@ -164,6 +166,7 @@ impl Reading {
             self.jobs.push(checked.jobs);
         }
         self.warnings.extend(checked.warnings.into_iter().map(|it| FileProblem::at(path, it)));
+        self.traps.extend(checked.traps.into_iter().map(|it| FileProblem::at(path, it)));
         for (line, message) in checked.errors {
             self.keep(path, Some(line), message);
         }

@@ -8,11 +8,15 @@ pub(crate) mod directories;
 #[cfg(test)]
 mod tests;
 
+use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::Zones;
 use bellwether_core::job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_core::job::node_files::{Source, check_together};
-use bellwether_core::job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJob};
+use bellwether_core::job::shell_words::command_words;
+use bellwether_core::job::{
+    Context, DefinitionError, Draft, Executor, Mode, RunOn, Shell, Spec, ValidJob,
+};
 use serde_json::{Map, Value};
 
 use crate::crontab::ImportRules;
@@ -40,6 +44,9 @@ pub struct CheckedFile {
     pub errors: Vec<FileError>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<FileError>,
+    /// What is certainly not meant. It fails `job check`, but released versions have read such a
+    /// file, so its jobs are stored.
+    pub traps: Vec<FileError>,
 }
 
 /// What a check needs on a host with these `zones`, apart from any cluster.
@@ -85,7 +92,9 @@ pub fn check(
             errors.retain(|(line, _)| *line != job.line);
         }
         checked.warnings.extend(job.warnings.iter().cloned());
+        checked.traps.extend(job.traps.iter().cloned());
         if let Some(valid) = valid {
+            checked.traps.extend(dropped_redirection(valid.spec()).map(|it| located(&job, &it)));
             // The reader of crontabs has its own words for these.
             if errors.is_empty() && !matches!(kind, FileKind::Cron(_)) {
                 checked.warnings.extend(valid.warnings.iter().map(|it| located_warning(&job, it)));
@@ -100,8 +109,21 @@ pub fn check(
     }
     checked.errors.sort();
     checked.errors.dedup();
+    checked.warnings.retain(|(line, _)| checked.traps.iter().all(|(trap, _)| trap != line));
     checked.warnings.sort();
+    checked.traps.sort();
     checked
+}
+
+/// Each run of such a job would succeed without the file.
+fn dropped_redirection(spec: &Spec) -> Option<DefinitionError> {
+    if spec.executor != Executor::Shell || spec.shell != Shell::None {
+        return None;
+    }
+    let file = quoted(command_words(&spec.command).ok()?.redirected_file()?);
+    let why =
+        format!("no shell reads it, so the redirection to {file} is left out; add shell = true");
+    Some(DefinitionError::new("command", why))
 }
 
 /// `error` with the line of its key in `job`.

@@ -58,6 +58,39 @@ fn every_error_is_found_at_once_and_none_that_only_follows_from_another() {
 }
 
 #[test]
+fn a_trap_is_found_with_its_line_and_leaves_the_job() {
+    let block = "shell = true|command <<END|echo one";
+    let next = "[b]|schedule = @daily|shell = true|command <<END|echo two|END";
+    for (entries, traps, warnings) in [
+        (&*format!("{block}|END|{next}"), "", ""),
+        (&format!("{block}|END |{next}"), "6", ""),
+        (&format!("{block}|\tEND|{next}"), "6", ""),
+        (&format!("{block}|{next}"), "9", ""),
+        (&format!("{block}|cat << EOF|END of it|EOF|END"), "", ""),
+        ("command = dump > /srv/a.sql", "3", ""),
+        ("command = dump 2>&1 >>log", "3", ""),
+        ("command = dump >/dev/null 2>err", "3", ""),
+        ("command = dump >& log", "3", ""),
+        ("command = load < a.sql", "3", ""),
+        ("command = dump > 2", "3", ""),
+        ("command = dump > /dev/null 2>&1 <&-", "", "3"),
+        ("command = dump '>' a", "", ""),
+        ("command = dump > a  # why|shell = true", "", ""),
+        ("command = x|env.TARGET = /srv/backup  # the big disk", "", "4"),
+        ("command = x|note = see ticket #5|env.COLOR = # 1", "", ""),
+        ("command = x|note <<END|a # b|END", "", ""),
+    ] {
+        let found = checked(&format!("[a]|schedule = @daily|{entries}"), FileKind::Jobs);
+        let lines = |all: &[FileError]| Vec::from_iter(all.iter().map(|it| it.0.to_string()));
+        assert_eq!(lines(&found.traps).join(" "), traps, "{entries}: {found:#?}");
+        assert_eq!(lines(&found.warnings).join(" "), warnings, "{entries}: {found:#?}");
+        assert!(found.errors.is_empty() && !found.jobs.is_empty(), "{entries}: {found:#?}");
+    }
+    let errors = checked("[a]|user = ann", FileKind::Jobs).errors;
+    assert!(errors[0].1.contains("run_as_user"), "{errors:?}");
+}
+
+#[test]
 fn a_line_keeps_its_name_unless_it_runs_something_else() {
     let rules = debian();
     let last_name = |text: &str| {

@@ -175,6 +175,10 @@ fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
     etc.run(None, "rm jobs.d/x*", 0, &[]);
     let quoted = r#"echo 'note = "a"' >>jobs.d/a.conf; reload"#;
     etc.run(Some(&agent), quoted, 0, &["a.conf:4: note: the quotes are part of the value"]);
+    let trap = ["a.conf:3: command: no shell reads it"];
+    etc.run(Some(&agent), "sed -i 's/= true/= true >x/' jobs.d/a.conf; reload", 0, &trap);
+    etc.run(None, "bellwether job check jobs.d", 1, &trap);
+    assert_eq!(names(&agent), "a.n b.b.n taken.n");
     etc.run(Some(&agent), "mv jobs.d/a.conf jobs.d/a.old; reload", 0, &["a.old: not read"]);
     assert_eq!(names(&agent), "b.b.n taken.n");
 }

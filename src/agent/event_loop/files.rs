@@ -67,8 +67,9 @@ impl Agent<'_> {
             report.errors.extend(reading.errors.iter().map(ToString::to_string));
             report.warnings.extend(self.outside_cluster());
             report.warnings.extend(self.refused_jobs());
-            let Reading { ignored, warnings, .. } = &self.files.reading;
-            report.warnings.extend(ignored.iter().chain(warnings).map(ToString::to_string));
+            let Reading { ignored, warnings, traps, .. } = &self.files.reading;
+            let all = ignored.iter().chain(traps).chain(warnings);
+            report.warnings.extend(all.map(ToString::to_string));
         }
         self.files.report = report;
         self.show_file_errors(Vec::new());

@@ -129,7 +129,7 @@ impl<'a> Checker<'a> {
         };
         let guess = if is_crontab(&bytes) { FileKind::Cron(self.cron) } else { FileKind::Applied };
         let source = Source { node: self.node.into(), path: path.to_string_lossy().into_owned() };
-        let checked = check(&bytes, &source, kind.unwrap_or(guess), &self.context);
+        let mut checked = check(&bytes, &source, kind.unwrap_or(guess), &self.context);
         for warning in checked.warnings {
             log::warn!("{}", FileProblem::at(path, warning));
         }
@@ -142,6 +142,8 @@ impl<'a> Checker<'a> {
         if checked.errors.is_empty() {
             self.jobs.extend(checked.jobs.into_iter().map(|(job, spec)| (path.into(), job, spec)));
         }
+        checked.errors.append(&mut checked.traps);
+        checked.errors.sort();
         self.errors.extend(checked.errors.into_iter().map(|error| FileProblem::at(path, error)));
     }
 

@@ -44,6 +44,24 @@ impl CommandWords {
         self.words[self.end..].iter().map(|word| &*word.text).collect()
     }
 
+    /// The first file in these redirections whose content matters.
+    pub fn redirected_file(&self) -> Option<&str> {
+        let is_descriptor = |file: &str| file == "-" || file.bytes().all(|it| it.is_ascii_digit());
+        let mut words = self.words[self.end..].iter();
+        while let Some(word) = words.next() {
+            let file = match redirection(word)? {
+                "" => &words.next()?.text,
+                file => file,
+            };
+            let is_copy = word.text.contains(">&") || word.text.contains("<&");
+            let is_device = ["/dev/null", "/dev/stdout", "/dev/stderr"].contains(&file);
+            if !(is_device || is_copy && is_descriptor(file)) {
+                return Some(file);
+            }
+        }
+        None
+    }
+
     /// The first word of the program that means something else to a shell, and its position.
     pub fn shell_syntax(&self) -> Option<(usize, &str)> {
         let is_syntax = |(at, word): &(usize, &CommandWord)| {

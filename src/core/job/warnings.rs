@@ -295,7 +295,7 @@ fn unexpanded(text: &str, spec: &Spec) -> Option<String> {
 }
 
 /// The key of a job for what other schedulers call `key`.
-fn same_meaning(key: &str) -> Option<&'static str> {
+pub(super) fn same_meaning(key: &str) -> Option<&'static str> {
     let mut key = key.to_ascii_lowercase();
     key.retain(|c| c.is_ascii_alphanumeric());
     OTHER_KEYS.iter().find(|(others, _)| others.contains(&&*key)).map(|(_, own)| *own)

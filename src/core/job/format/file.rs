@@ -16,6 +16,7 @@ use bellwether_base::text::{nearest, quoted, shown_name};
 
 use super::request::ZONE;
 use crate::job::dkron::is_default_zone;
+use crate::job::warnings::same_meaning;
 use crate::job::{Context, Draft, FIELDS, JobField, Mode, RunOn, RunTotals, Spec, render};
 use crate::{cron, json};
 
@@ -28,7 +29,7 @@ pub const ERRORS_MAX: usize = 100;
 pub type FileError = (usize, String);
 
 /// A job in a file.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct FileJob {
     /// The keys as JSON, as the API takes them.
     pub keys: Map<String, Value>,
@@ -38,6 +39,8 @@ pub struct FileJob {
     pub places: Vec<(String, usize)>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<FileError>,
+    /// What is valid, but certainly not meant: lines of a block that were to end it.
+    pub traps: Vec<FileError>,
 }
 
 impl FileJob {
@@ -51,6 +54,37 @@ impl FileJob {
         let place =
             exact.or_else(|| self.places.iter().find(|(known, _)| key(known) == key(&field)));
         place.map_or(self.line, |(_, line)| *line)
+    }
+
+    /// Notes what is suspicious about the entry that begins with `line`, which has this `number`.
+    fn examine_entry(&mut self, line: &str, number: usize, value: &str) {
+        let Ok((key, kind)) = split(line) else { return };
+        let shown = shown_name(key);
+        match kind {
+            EntryValue::Plain(_) if is_quoted(value) => {
+                self.warnings.push((number, format!("{shown}: {QUOTES}")));
+            }
+            EntryValue::Plain(_) if has_comment(key, value) => {
+                self.warnings.push((number, format!("{shown}: {COMMENT}")));
+            }
+            EntryValue::Plain(_) => {}
+            EntryValue::Until(end) => {
+                let mut lines = value.split('\n').zip(number + 1..);
+                let Some((inner, at)) = lines.find(|(inner, _)| last_word(inner) == end) else {
+                    return;
+                };
+                let end = quoted(end);
+                let why = if inner.contains("<<") {
+                    format!(
+                        "a line {end} is missing before; if not, end the value with another word"
+                    )
+                } else {
+                    format!("remove the blanks around {end}, or end the value with another word")
+                };
+                self.traps
+                    .push((at, format!("{shown}: the value of line {number} goes on; {why}")));
+            }
+        }
     }
 }
 
@@ -85,6 +119,8 @@ pub fn parse_one(text: &str) -> Result<FileJob, FileError> {
 
 const NO_NAME: &str = "a job begins with its name, as in [backup]";
 const QUOTES: &str = "the quotes are part of the value; remove them, or write it after <<END";
+const COMMENT: &str = "the # and the rest are part of the value; give a comment a line of its own, \
+                       or write the value after <<END";
 
 /// Reads at most `jobs_max` jobs, and adds what is wrong to `mistakes`.
 fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<FileJob> {
@@ -119,15 +155,12 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<Fil
             }
             Some(Some(name)) => {
                 let keys = [("name".to_owned(), name.trim().into())].into_iter().collect();
-                jobs.push(FileJob { keys, line: number, places: Vec::new(), warnings: Vec::new() });
+                jobs.push(FileJob { keys, line: number, ..FileJob::default() });
                 Ok(())
             }
             None => entry_at(line, &mut lines).and_then(|(key, value)| {
                 let job = jobs.last_mut().ok_or(NO_NAME)?;
-                if matches!(split(line), Ok((_, EntryValue::Plain(value))) if is_quoted(value)) {
-                    let warning = format!("{}: {QUOTES}", shown_name(key));
-                    job.warnings.push((number, warning));
-                }
+                job.examine_entry(line, number, &value);
                 add(&mut job.keys, key, value)?;
                 job.places.push((key.to_owned(), number));
                 Ok(())
@@ -167,6 +200,16 @@ fn is_quoted(value: &str) -> bool {
         let inner = value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote));
         inner.is_some_and(|inner| !inner.contains(quote))
     })
+}
+
+/// Whether `value` seems to end in a comment. A shell would take it for one.
+fn has_comment(key: &str, value: &str) -> bool {
+    key != "command" && value.split_whitespace().skip(1).any(|word| word == "#")
+}
+
+/// The word with which `line` would end a block without its blanks, or with which it begins one.
+fn last_word(line: &str) -> &str {
+    line.rsplit("<<").next().unwrap_or(line).trim()
 }
 
 /// A value, as the first line of an entry has it.
@@ -213,7 +256,8 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
     }
     let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
     let Some(field) = FIELDS.iter().find(|field| field.key == own) else {
-        let suggestion = did_you_mean(nearest(own, FIELDS.iter().map(|field| field.key)));
+        let similar = nearest(own, FIELDS.iter().map(|field| field.key));
+        let suggestion = did_you_mean(similar.or_else(|| same_meaning(own)));
         return Err(format!("{} is not a key of a job{suggestion}", quoted(own)));
     };
     let is_twice = match part {
@@ -413,12 +457,13 @@ fn is_plain(key: &str, (part, value): (&String, &Value)) -> bool {
 /// Writes one entry.
 pub fn entry(out: &mut String, key: &str, value: &Value) {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    if text.trim() == text && !text.contains('\n') && !is_quoted(&text) {
+    if text.trim() == text && !text.contains('\n') && !is_quoted(&text) && !has_comment(key, &text)
+    {
         let _ = writeln!(out, "{key} = {text}");
         return;
     }
     // The word that ends the value is longer than any such line in it.
-    let rests = text.split('\n').filter_map(|line| line.strip_prefix("END"));
+    let rests = text.split('\n').filter_map(|line| last_word(line).strip_prefix("END"));
     let taken = rests.filter(|rest| rest.bytes().all(|byte| byte == b'_')).map(str::len).max();
     let end = format!("END{}", "_".repeat(taken.map_or(0, |longest| longest + 1)));
     let _ = writeln!(out, "{key} <<{end}\n{text}\n{end}");
