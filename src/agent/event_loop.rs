@@ -229,6 +229,7 @@ impl Agent<'_> {
             self.input(Input::Tick);
         }
         self.watch_certificate();
+        self.watch_job_files();
         self.accept();
         self.dirty.extend(self.conns.handle_timeouts(self.now));
         self.shake_hands();
@@ -546,6 +547,7 @@ impl Agent<'_> {
             self.link.poll_timeout(),
             self.watches.poll_timeout(),
             self.meter.poll_timeout(),
+            self.files.poll_timeout(),
             self.peers.as_ref().and_then(PeerSockets::poll_timeout),
             self.accept_again_at,
             self.certificate.as_ref().and_then(|watch| watch.expiry.poll_timeout(self.now)),

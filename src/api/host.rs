@@ -52,6 +52,7 @@ pub enum ProblemKind {
     AuditLog,
     JobFileInvalid,
     JobFilesPending,
+    JobFilesChanged,
     TimerActive,
 }
 
@@ -176,6 +177,7 @@ impl ProblemKind {
             Self::AuditLog => "audit_log",
             Self::JobFileInvalid => "job_file_invalid",
             Self::JobFilesPending => "job_files_pending",
+            Self::JobFilesChanged => "job_files_changed",
             Self::TimerActive => "timer_active",
         }
     }
@@ -208,6 +210,7 @@ impl ProblemKind {
             Self::AuditLog => "the audit log of this node is not complete",
             Self::JobFileInvalid => "a file in jobs-dir or cron-dir has an error",
             Self::JobFilesPending => "the files in jobs-dir and cron-dir are not stored yet",
+            Self::JobFilesChanged => "the files in jobs-dir and cron-dir differ from what was read",
             Self::TimerActive => "a timer of systemd also starts the unit of a job",
         }
     }

@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::fs::{self, File, Metadata};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Read};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -22,6 +23,7 @@ use bellwether_core::settings::Settings;
 use bellwether_core::store::JOBS_MAX;
 use bellwether_sys::user;
 
+use super::watch::Fingerprint;
 use super::{CheckedFile, FileKind, check, located, rules_of_host};
 use crate::crontab::CrontabKind;
 use crate::crontab::files::ignored_name;
@@ -89,6 +91,24 @@ impl JobDirs {
         self.jobs.is_some() || self.cron.is_some()
     }
 
+    /// What the files are like now. It reads none of them.
+    pub(crate) fn fingerprint(&self) -> Fingerprint {
+        let mut hasher = DefaultHasher::new();
+        for dir in [&self.jobs, &self.cron].into_iter().flatten() {
+            fs::metadata(dir).ok().map(|found| (found.mode(), found.uid())).hash(&mut hasher);
+            for path in entries(dir, ENTRIES_MAX).unwrap_or_default() {
+                if is_hidden(&path) {
+                    continue;
+                }
+                path.hash(&mut hasher);
+                // Unlike the time of modification, no tool keeps this one.
+                let stamp = |it: Metadata| (it.ino(), it.len(), it.ctime(), it.ctime_nsec());
+                fs::metadata(&path).ok().filter(Metadata::is_file).map(stamp).hash(&mut hasher);
+            }
+        }
+        Fingerprint(hasher.finish())
+    }
+
     /// Reads all files, for the node with the name `node`.
     pub(crate) fn read(&self, node: &str, context: &Context<'_>) -> Reading {
         let mut reading = Reading::default();
@@ -124,14 +144,23 @@ impl Reading {
         }
     }
 
+    /// The first file that has other jobs than in `other`, or an error in only one of the two.
+    pub(crate) fn first_difference<'a>(&'a self, other: &'a Self) -> Option<&'a str> {
+        let only_in = |one: &'a NodeFiles, other: &'a NodeFiles| {
+            let changed = one.files.iter().find(|file| !other.files.contains(file));
+            let kept = || one.kept.iter().find(|path| !other.kept.contains(path));
+            changed.map(|file| &file.path).or_else(kept).map(String::as_str)
+        };
+        only_in(&self.files, &other.files).or_else(|| only_in(&other.files, &self.files))
+    }
+
     /// Each job with the path of its file and its line.
     pub(crate) fn jobs(&self) -> impl Iterator<Item = (&str, usize, &Spec)> {
         self.jobs.iter().flatten().map(|(job, spec)| (&*spec.source_file, job.line, spec))
     }
 
     fn add_directory(&mut self, dir: &Path, kind: FileKind<'_>, node: &str, context: &Context<'_>) {
-        let is_safe = fs::metadata(dir).and_then(|found| check_writers(&found));
-        let listing = match is_safe.and_then(|()| list(dir, kind)) {
+        let listing = match check_directory(dir).and_then(|()| list(dir, kind)) {
             Ok(listing) => listing,
             Err(error) => return self.keep(dir, None, unreadable(&error)),
         };
@@ -219,22 +248,13 @@ impl fmt::Display for FileProblem {
 /// If the list may not be complete.
 pub(crate) fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
     let entries_max = if kind == FileKind::Applied { APPLIED_ENTRIES_MAX } else { ENTRIES_MAX };
-    let mut paths = Vec::new();
-    for entry in fs::read_dir(dir)? {
-        if paths.len() == entries_max {
-            return Err(io::Error::other(format!("it has more than {entries_max} entries")));
-        }
-        paths.push(entry?.path());
-    }
-    paths.sort();
     let mut listing = Listing::default();
-    for path in paths {
+    for path in entries(dir, entries_max)? {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let why_not = match kind {
             // With `--prune`, to pass over one of these would delete its jobs.
             FileKind::Applied if is_job_file(&path) => None,
-            // Editors and configuration management write such files before they rename them.
-            _ if name.starts_with('.') => continue,
+            _ if is_hidden(&path) => continue,
             _ if path.is_dir() => Some("it is a directory"),
             FileKind::Cron(rules) => ignored_name(&name, CrontabKind::System, rules.dialect),
             FileKind::Jobs if is_job_file(&path) => None,
@@ -246,6 +266,35 @@ pub(crate) fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
         }
     }
     Ok(listing)
+}
+
+/// The sorted paths of all entries in `dir`, if they are at most `max`.
+fn entries(dir: &Path, max: usize) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        if paths.len() == max {
+            return Err(io::Error::other(format!("it has more than {max} entries")));
+        }
+        paths.push(entry?.path());
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+/// Editors and configuration management write such files before they rename them.
+fn is_hidden(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
+}
+
+/// The directory of a Kubernetes volume has the mode 0777, but the one with its files does not.
+fn check_directory(dir: &Path) -> io::Result<()> {
+    let checked = check_writers(&fs::metadata(dir)?);
+    let data = dir.join("..data");
+    if checked.is_err() && data.is_dir() {
+        let why = format!("others may write to it; for a ConfigMap, name {}", data.display());
+        return Err(io::Error::other(escape_control(&why)));
+    }
+    checked
 }
 
 fn path_text(path: &Path) -> io::Result<String> {

@@ -7,6 +7,7 @@ mod cron;
 pub(crate) mod directories;
 #[cfg(test)]
 mod tests;
+pub(crate) mod watch;
 
 use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 use tempfile::TempDir;
 
 const MANUAL: &str = include_str!("../../docs/files.md");
@@ -181,6 +182,45 @@ fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
     assert_eq!(names(&agent), "a.n b.b.n taken.n");
     etc.run(Some(&agent), "mv jobs.d/a.conf jobs.d/a.old; reload", 0, &["a.old: not read"]);
     assert_eq!(names(&agent), "b.b.n taken.n");
+}
+
+/// The volume has the layout that Kubernetes gives a ConfigMap, and is updated in the same way.
+#[test]
+fn changed_files_take_effect_by_themselves_or_are_reported() {
+    let etc = Etc::new();
+    let publish = |version: u32, name: &str| {
+        etc.run(None, &format!("mkdir -m 755 volume/..{version}"), 0, &[]);
+        let job = format!("[{name}]\nschedule = @daily\ncommand = true\n");
+        etc.write(&format!("volume/..{version}/a.conf"), &job);
+        etc.run(None, &format!("cd volume; ln -s ..{version} ..new; mv -T ..new ..data"), 0, &[]);
+    };
+    let start = |dir: &str, watches: bool| {
+        let agent = Agent::builder().flag("--node-name", "n");
+        let agent = agent.flag("--jobs-dir", &etc.path().join(dir).display().to_string());
+        agent.args([&*format!("--watch-files={watches}")]).start()
+    };
+    etc.run(None, "mkdir -m 777 volume; ln -s ..data/a.conf volume/a.conf", 0, &[]);
+    publish(1, "old");
+    etc.run(Some(&start("volume", true)), "bellwether status", 1, &["volume/..data"]);
+    etc.write("jobs.d/same.conf", "[same]\nschedule = @daily\ncommand = true\n");
+    let untouched = start("jobs.d", false);
+    let lazy = start("volume/..data", false);
+    let watching = start("volume/..data", true);
+    wait_for_names(&watching, "old.n");
+
+    publish(2, "new");
+    etc.run(None, "touch jobs.d/same.conf", 0, &[]);
+    let within = Duration::from_secs(70) + DEADLINE;
+    wait_until(within, "the change is read", || (names(&watching) == "new.n").then_some(()));
+    let warnings = |agent: &Agent| agent.get("/ready").json()["warnings"].clone();
+    wait_until(DEADLINE, "the change is noticed", || {
+        (warnings(&lazy) == json!(["job_files_changed"])).then_some(())
+    });
+    assert_eq!([warnings(&watching), warnings(&untouched)], [json!([]), json!([])]);
+    assert_eq!(names(&lazy), "old.n");
+    etc.run(Some(&lazy), "bellwether status", 0, &["a.conf differs from what was read"]);
+    etc.run(Some(&lazy), "reload", 0, &[]);
+    assert_eq!((names(&lazy), warnings(&lazy)), ("new.n".to_owned(), json!([])));
 }
 
 #[test]

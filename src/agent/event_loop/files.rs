@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use log::{error, warn};
+use log::{error, info, warn};
 
 use bellwether_api::host::ProblemKind;
+use bellwether_base::time::Mono;
 use bellwether_launcher::ReloadReport;
 use bellwether_node::{FileDelay, FileProgress, Input};
 
@@ -14,6 +15,7 @@ use super::Agent;
 use crate::agent::AgentSettings;
 use crate::job_files::directories::{FileProblem, JobDirs, Reading};
 use crate::job_files::local_context;
+use crate::job_files::watch::{FileWatch, Look};
 
 /// Most errors in files that `/ready` shows.
 const SHOWN_MAX: usize = 16;
@@ -23,6 +25,10 @@ pub(super) struct JobFiles {
     dirs: JobDirs,
     node: String,
     reading: Reading,
+    /// `None` without a directory.
+    watch: Option<FileWatch>,
+    /// Whether changed files are read without a reload.
+    follows_changes: bool,
     /// Whether the leader may have to change a job for that reading.
     is_awaited: bool,
     /// The report of a reload that waits for that.
@@ -37,6 +43,8 @@ impl JobFiles {
             dirs: JobDirs::of(&settings.values),
             node: settings.node_name.clone(),
             reading: Reading::default(),
+            watch: None,
+            follows_changes: settings.values.watches_files,
             is_awaited: false,
             report: None,
             invalid: 0,
@@ -47,12 +55,48 @@ impl JobFiles {
     pub(super) fn invalid(&self) -> Option<usize> {
         self.dirs.has_any().then_some(self.invalid)
     }
+
+    /// When [`Agent::watch_job_files`] must be called at the latest.
+    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+        // The report of a reload is sent within seconds, and belongs to that reading.
+        self.watch.as_ref().filter(|_| self.report.is_none()).map(FileWatch::next_look)
+    }
 }
 
 impl Agent<'_> {
+    /// Looks whether the files have changed, if that is due.
+    pub(super) fn watch_job_files(&mut self) {
+        if self.files.poll_timeout().is_none_or(|at| at > self.now.mono) {
+            return;
+        }
+        let JobFiles { dirs, node, reading, watch, follows_changes, .. } = &mut self.files;
+        let Some(watch) = watch else { return };
+        let problem = match watch.look(dirs.fingerprint(), self.now.mono) {
+            Look::Nothing => return,
+            Look::Changed if *follows_changes => {
+                info!("the files that define jobs have changed");
+                return self.read_job_files(None);
+            }
+            Look::Changed => {
+                let found = dirs.read(node, &local_context(&*self.zones, self.now.wall));
+                found.first_difference(reading).map(|path| {
+                    format!("{path} differs from what was read; reload, or set watch-files")
+                })
+            }
+            Look::Restless => Some(
+                "a file in jobs-dir or cron-dir keeps changing, so none is read without a reload"
+                    .to_owned(),
+            ),
+        };
+        self.report(ProblemKind::JobFilesChanged, Vec::from_iter(problem));
+    }
+
     /// Reads the files, and gives them to the node. A `report` is sent now or later.
     pub(super) fn read_job_files(&mut self, mut report: Option<ReloadReport>) {
-        let JobFiles { dirs, node, reading, is_awaited, .. } = &mut self.files;
+        self.report(ProblemKind::JobFilesChanged, Vec::new());
+        let JobFiles { dirs, node, reading, is_awaited, watch, .. } = &mut self.files;
+        // First, so that a change during the reading is noticed later.
+        *watch = dirs.has_any().then(|| FileWatch::new(dirs.fingerprint(), self.now.mono));
         let mut new = dirs.read(node, &local_context(&*self.zones, self.now.wall));
         new.files.number = reading.files.number + 1;
         *is_awaited |= !new.files.is_empty() || !reading.files.is_empty();

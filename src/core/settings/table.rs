@@ -122,6 +122,12 @@ settings! {
     path("cron-dir", "DIR").help(
         "Like jobs-dir, for files in the format of /etc/cron.d. Cron must not read DIR too.",
     ) => cron_dir: Option<PathBuf>;
+    flag("watch-files").or("false").help(
+        "Whether changes in jobs-dir and cron-dir take effect without a reload. The agent looks \
+         once a minute, and reads the files when they have not changed for five seconds. With \
+         false, it reports files that differ from what it has read. New installations of the \
+         packages set it to true.",
+    ) => watches_files: bool = false;
     path("socket", "PATH").help(
         "Serves the API at the Unix socket PATH, too. Every user can connect to it, and has the \
          role that socket-role gives. The directory must exist.",
@@ -211,10 +217,10 @@ settings! {
         .help(
         "Joins the cluster of the node at this address, which may also be the name of a host. One \
          reachable node is enough. The agent tries until it succeeds, and from then on also \
-         remembers the addresses of the voters. It looks up names every 15 seconds. The list may include \
-         this node, so that all nodes can use the same list. A single node that has never had a \
-         job gives up its own cluster to join, unless it is in the list and bootstrap-expect is \
-         not set.",
+         remembers the addresses of the voters. It looks up names every 15 seconds. The list may \
+         include this node, so that all nodes can use the same list. A single node that has never \
+         had a job gives up its own cluster to join, unless it is in the list and bootstrap-expect \
+         is not set.",
     );
     text("retry-join", "ADDRESS:PORT", ValueKind::PeerOrName(PEERS_PORT))
         .up_to(ADDRESSES_MAX)
