@@ -224,6 +224,52 @@ fn changed_files_take_effect_by_themselves_or_are_reported() {
 }
 
 #[test]
+fn a_job_that_returns_is_still_disabled_and_silenced() {
+    let etc = Etc::new();
+    let line = "0 1 * * * root /bin/true purge\n";
+    etc.write("jobs.d/a.conf", "[a]\nschedule = @daily\ncommand = true\n");
+    etc.write("cron.d/b", line);
+    let mut agent = etc.agent(Agent::builder()).flag("--node-name", "n").start();
+    let each = "for job in $(bellwether jobs -o name); do bellwether";
+    let hold = format!(
+        "{each} job disable $job --reason corrupts; bellwether silence $job --for 1h; done"
+    );
+    etc.run(Some(&agent), &format!("reload; {hold}"), 0, &[]);
+    // For each job, in order of schedule: whether it is disabled with its reason, and silenced.
+    let held = |agent: &Agent| {
+        let mut jobs = agent.get("/v1/jobs").json().as_array().expect("a list").clone();
+        jobs.sort_by_key(|job| job["schedule"].to_string());
+        let is_disabled =
+            |job: &Value| job["disabled"] == true && job["disabled_reason"] == "corrupts";
+        Vec::from_iter(jobs.iter().map(|job| (is_disabled(job), job["silence"].is_object())))
+    };
+    let both = (true, true);
+    let neither = (false, false);
+    assert_eq!(held(&agent), [both, both]);
+
+    etc.run(Some(&agent), "mv jobs.d/a.conf cron.d/b .; reload", 0, &[]);
+    assert_eq!(held(&agent), []);
+    agent.stop();
+    agent.restart();
+    etc.run(Some(&agent), "mv a.conf jobs.d; mv b cron.d; reload", 0, &[]);
+    assert_eq!(held(&agent), [both, both]);
+
+    etc.write("cron.d/b", &format!("{line}0 13 * * * root /bin/true purge\n0 1 * * * root x\n"));
+    etc.run(Some(&agent), "reload", 0, &[]);
+    let mut found = held(&agent);
+    found.sort_unstable();
+    assert_eq!(found, [neither, neither, both, both]);
+    etc.write("cron.d/b", line);
+    etc.run(Some(&agent), "reload", 0, &[]);
+    assert_eq!(held(&agent), [both, both]);
+
+    let free = format!("{each} job enable $job; bellwether unsilence $job; done");
+    let away = "mv jobs.d/a.conf cron.d/b .; reload; mv a.conf jobs.d; mv b cron.d; reload";
+    etc.run(Some(&agent), &format!("{free}; {away}"), 0, &[]);
+    assert_eq!(held(&agent), [neither, neither]);
+}
+
+#[test]
 fn the_largest_files_of_a_worker_arrive_and_one_job_more_changes_nothing() {
     let etc = Etc::new();
     let net = Net::draw();

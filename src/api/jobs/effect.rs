@@ -247,10 +247,7 @@ impl Effect {
         let jobs = view.state.jobs_of_files(name).count();
         if jobs > 0 && !has_successor {
             let jobs = counted(jobs, "job");
-            self.add(
-                Kind::History,
-                format!("{jobs} of its files will be deleted, with any suspension"),
-            );
+            self.add(Kind::History, format!("{jobs} of its files will be deleted"));
         }
     }
 

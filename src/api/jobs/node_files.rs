@@ -14,7 +14,7 @@ use bellwether_core::job::node_files::{
 };
 use bellwether_core::job::{Context, DefinitionError, Draft, Spec, ValidJob};
 use bellwether_core::schedule::fits;
-use bellwether_core::store::{ACTOR_MAX_BYTES, JOBS_MAX, Job, Record};
+use bellwether_core::store::{ACTOR_MAX_BYTES, JOBS_MAX, Job, NewFileJob, Record};
 
 use super::definition::context;
 use super::edit::times;
@@ -87,8 +87,8 @@ pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan
         return refusal(FileFault::of_all(format!("there would be more than {JOBS_MAX} jobs")));
     }
     // A job that gets another name must never exist under both.
-    let (mut changes, last) = deletions(view, removed);
-    changes.extend(definitions(view, node, wanted, &stored));
+    let (mut changes, last) = deletions(view, removed.clone());
+    changes.extend(definitions(view, node, wanted, &stored, &removed));
     changes.extend(last);
     FilePlan { changes, faults: selection.faults }
 }
@@ -270,6 +270,7 @@ fn definitions(
     node: &str,
     wanted: WantedJobs,
     stored: &StoredJobs<'_>,
+    removed: &[&StoredJob<'_>],
 ) -> Vec<FileChange> {
     let mut ordered: Vec<&ValidJob> = wanted.values().collect();
     let parent = |job: &&ValidJob| wanted.get(&job.spec().parent_job);
@@ -278,7 +279,8 @@ fn definitions(
     for job in ordered {
         let old = stored.get(&*job.spec().name);
         let old_spec = old.and_then(|old| old.spec.as_ref());
-        let job = match old_spec {
+        let former = if old.is_none() { former_spec(view, job, removed) } else { None };
+        let job = match old_spec.or(former.as_ref()) {
             Some(old) => job.clone().keeping_suspension(old),
             None => job.clone(),
         };
@@ -293,6 +295,17 @@ fn definitions(
         }
     }
     changes
+}
+
+/// The definition of the job that the new `job` continues, unless its suspension has ended. That
+/// one is deleted, or among the `removed` ones.
+fn former_spec(view: &ApiView<'_>, job: &ValidJob, removed: &[&StoredJob<'_>]) -> Option<Spec> {
+    let Spec { name, schedule, .. } = job.spec();
+    let new = NewFileJob { name, schedule, spec: job.canonical() };
+    let renamed = removed.iter().map(|old| old.job).find(|old| new.continues(old));
+    let former = renamed.or_else(|| view.state.former_file_job(new, view.now.wall))?;
+    let has_ended = former.disabled_until().is_some_and(|until| until <= view.now.wall.second());
+    if has_ended { None } else { Spec::from_bytes(&former.spec).ok() }
 }
 
 /// The changes that delete the jobs in `removed`, each after its child jobs. If a child job must
@@ -321,7 +334,7 @@ fn deletions(
             first.push(deletion);
             continue;
         }
-        if let Some(spec) = spec.as_ref().filter(|spec| !spec.source_disabled) {
+        if let Some(spec) = spec.as_ref().filter(|spec| !spec.disabled) {
             let times = Times { mark: None, anchor: None };
             first.push(change(Record::JobPut(put_of(view, &ValidJob::retired(spec), times))));
         }

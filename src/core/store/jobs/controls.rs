@@ -185,7 +185,7 @@ impl State {
         self.set_silences(id, silences)
     }
 
-    fn set_silences(&mut self, id: JobId, silences: Silences) -> StateChange {
+    pub(super) fn set_silences(&mut self, id: JobId, silences: Silences) -> StateChange {
         self.save_before(id);
         let Some(job) = self.jobs.get_mut(&id) else { return StateChange::Void(None) };
         self.expiries.remove(job);

@@ -13,6 +13,7 @@ pub(super) mod facts;
 pub(super) mod marks;
 pub(super) mod origins;
 pub(super) mod restore;
+pub(super) mod returns;
 pub(super) mod revisions;
 pub(super) mod sets;
 pub(super) mod silences;
@@ -431,7 +432,11 @@ impl State {
             return StateChange::Void(self.names.get(put.name.as_str()).copied());
         }
         let (name, definition) = self.timings.define(put);
-        StateChange::JobPut(self.put_job_as(JobId(index.0), name, definition, index, wall))
+        let id = self.put_job_as(JobId(index.0), name, definition, index, wall);
+        if id == JobId(index.0) {
+            self.continue_silences(id, wall);
+        }
+        StateChange::JobPut(id)
     }
 
     /// Replaces the job called `name`, or creates it with the id `id`. Returns the job's id.
