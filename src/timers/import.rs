@@ -86,8 +86,12 @@ impl<'a> Import<'a> {
             let what = "is not beside the timer; it must have neither RemainAfterExit nor Restart";
             timer.remarks.push(format!("{} {what}", timer.service));
         }
-        let jobs = match service.map_or(Ok(()), check_service).and_then(|()| self.jobs(&mut timer))
-        {
+        let action =
+            match service.map_or(Ok(()), check_service).and_then(|()| timer.handover(service)) {
+                Ok(action) => action,
+                Err(why) => return self.leave_out(&unit.name, &why),
+            };
+        let jobs = match self.jobs(&mut timer) {
             Ok(jobs) => jobs,
             Err(why) => return self.leave_out(&unit.name, &why),
         };
@@ -113,9 +117,6 @@ impl<'a> Import<'a> {
             self.sections += &(job.text() + "\n");
             self.names.insert(job.name);
         }
-        // A mask would take the place of a file in /etc.
-        let is_local = unit.files.first().is_some_and(|it| it.starts_with("/etc/systemd/system/"));
-        let action = if timer.can_be_disabled() || is_local { "disable" } else { "mask" };
         self.timers.push((action, unit.name.clone()));
         self.services.insert(timer.service);
     }
@@ -190,7 +191,7 @@ impl<'a> Import<'a> {
             Rhythm::Interval(seconds) => {
                 let mut job = self.begin(timer, &jobs);
                 job.set("schedule", format!("@every {}", span::format(seconds)));
-                job.set("catchup", "skip");
+                job.catch_up();
                 jobs.push(job);
             }
             Rhythm::Calendars(calendars) => {
@@ -248,7 +249,7 @@ impl<'a> Import<'a> {
             Some(node) => job.set("tags.node", node),
             None => job.set("run_on", "any"),
         }
-        job.set("concurrency", "forbid");
+        job.set("concurrency", if timer.makes_up_overlap() { "queue" } else { "forbid" });
         job
     }
 
@@ -329,6 +330,10 @@ impl Job {
         if !is_persistent {
             return self.set("catchup", "skip");
         }
+        self.catch_up();
+    }
+
+    fn catch_up(&mut self) {
         self.set("catchup", "latest");
         self.set("catchup_window", "365d");
     }

@@ -12,12 +12,17 @@ const NOW: Wall = Wall(1_800_000_000_000);
 
 /// The output and the remarks for the timer `name` on a host in Paris.
 fn import(name: &str, timer: &str, service: &str) -> (String, String) {
+    import_from("t", name, timer, service)
+}
+
+/// The same for a timer in the file `path`.
+fn import_from(path: &str, name: &str, timer: &str, service: &str) -> (String, String) {
     let zones = FileZones::system();
     let zone = zones.zone("Europe/Paris").unwrap();
     let mut import =
         Import::new(Host { context: local_context(&zones, NOW), zone: &zone, node: None });
     let mut unit = Unit::new(UnitName::parse(name).unwrap());
-    unit.add("t", timer.as_bytes());
+    unit.add(path, timer.as_bytes());
     match Timer::of(&unit) {
         Ok(timer) => {
             let mut unit = Unit::new(timer.service.clone());
@@ -131,14 +136,14 @@ fn a_calendar_that_no_job_can_have_is_left_out_with_the_reason() {
 }
 
 #[test]
-fn only_a_persistent_timer_is_caught_up() {
+fn a_persistent_timer_and_an_interval_are_caught_up() {
     for (lines, values, remark) in [
         ("OnCalendar=daily", "skip", ""),
         ("OnCalendar=daily\nPersistent=yes\nPersistent=off", "skip", ""),
         ("OnCalendar=daily\nPersistent=yes\nPersistent=", "latest; 365d", "t:4: Persistent="),
         ("OnCalendar=9..17:00\nPersistent=1", "latest; 365d", ""),
         ("OnCalendar=weekly\nPersistent=True\nRandomizedDelaySec=1h", "latest; 365d", "caught up"),
-        ("OnUnitActiveSec=1h\nPersistent=true", "skip", "intervals count"),
+        ("OnBootSec=15min\nOnUnitActiveSec=1d", "latest; 365d", "intervals count"),
     ] {
         check(lines, &["catchup", "catchup_window", "start_deadline"], values, remark);
     }
@@ -187,7 +192,7 @@ fn lines_are_read_as_systemd_reads_them() {
         ("X-A=b\\\\\nOnCalendar=4:00", "0 4 * * *", ""),
         ("OnCalendar=bad\nOnBootSec=1\nOnCalendar=\nOnCalendar=4:00", "0 4 * * *", ""),
         ("OnCalendar=4:00\nOnBootSec=", "", "no OnCalendar"),
-        ("OnCalendar=4:00 # comment", "", "left out"),
+        ("OnCalendar=4:00 # comment", "", "reads no comment after a value"),
         ("OnCalendar=4:00\n[X-Own]\nOnCalendar=5:00", "0 4 * * *", ""),
         ("OnCalendar=4:00\n[timer]\nOnCalendar=5:00", "0 4 * * *", "t:3: systemd ignores the unkn"),
         ("OnCalendar=4:00\nPersistent", "0 4 * * *", "t:3: systemd ignores a line without"),
@@ -232,6 +237,43 @@ fn a_service_that_a_job_cannot_start_is_left_out() {
         let (text, remarks) = import("a.timer", "[Timer]\nOnCalendar=daily", service);
         assert!(remarks.contains(why), "{service}: {remarks}");
         assert_eq!(text.is_empty(), !why.is_empty(), "{service}");
+    }
+}
+
+#[test]
+fn the_handover_stops_just_that_timer_for_good_or_the_timer_is_left_out() {
+    let local = "/etc/systemd/system/a.timer";
+    for (path, install, service, action, remark) in [
+        ("t", "", "After=a.timer\nWants=b.timer", "disable", ""),
+        ("t", "", "Wants=network.target a.timer", "mask", "s:2: Wants="),
+        ("t", "", "Wants=%N.timer", "mask", "would start the timer again"),
+        (local, "", "Wants=a.timer", "", "left out: s:2: Wants=a.timer"),
+        ("t", "", "Requires=a.timer", "", "left out: s:2: Requires=a.timer"),
+        ("t", "", "BindsTo=a.timer", "", "needs its timer"),
+        ("t", "", "PartOf=a.timer", "disable", "between two runs"),
+        ("t", "Also=b.timer", "", "mask", "t:5: Also=b.timer"),
+        (local, "Also=b.timer", "", "", "left out: /etc/systemd/system/a.timer:5: Also="),
+        (local, "Also=a.service", "", "disable", ""),
+    ] {
+        let timer =
+            format!("[Timer]\nOnCalendar=daily\n[Install]\nWantedBy=timers.target\n{install}");
+        let (text, remarks) = import_from(path, "a.timer", &timer, &format!("[Unit]\n{service}"));
+        let step = text.lines().find_map(|line| line.strip_suffix(" --now a.timer"));
+        let found = step.and_then(|step| step.rsplit(' ').next()).unwrap_or_default();
+        assert_eq!(found, action, "{install}{service}: {remarks}");
+        assert!(remarks.contains(remark) && remarks.is_empty() == remark.is_empty(), "{remarks}");
+    }
+}
+
+#[test]
+fn a_time_during_a_run_is_made_up_as_by_systemd() {
+    for (lines, concurrency, remark) in [
+        ("OnCalendar=daily", "queue", ""),
+        ("OnCalendar=daily\nDeferReactivation=yes", "forbid", ""),
+        ("OnBootSec=1\nOnUnitActiveSec=1h", "queue", "intervals count"),
+        ("OnBootSec=1\nOnUnitInactiveSec=1h", "forbid", "intervals count"),
+    ] {
+        check(lines, &["concurrency"], concurrency, remark);
     }
 }
 

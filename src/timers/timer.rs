@@ -29,6 +29,7 @@ const LOST: [(&str, &str); 3] = [
 ];
 const SWITCHES: [&str; 4] =
     ["Persistent", "FixedRandomDelay", "RemainAfterElapse", "DeferReactivation"];
+const REMOVE: &str = "remove the timer from that line, and import again";
 /// Names of zones that systemd reads in another way on a host whose clock has this abbreviation.
 const ABBREVIATIONS: [&str; 8] = ["CET", "EET", "EST", "GMT", "HST", "MET", "MST", "WET"];
 
@@ -191,10 +192,62 @@ impl<'a> Timer<'a> {
         self.unit.last("Timer", "Persistent", boolean) == Some(true)
     }
 
-    /// Whether `systemctl disable` can keep the timer from starting at the next boot.
-    pub(super) fn can_be_disabled(&self) -> bool {
-        self.unit.section("Install").any(|entry| entry.key.ends_with("By"))
+    /// Whether systemd starts the service again at once if a time has passed during its run.
+    pub(super) fn makes_up_overlap(&self) -> bool {
+        let is_deferred = self.unit.last("Timer", "DeferReactivation", boolean) == Some(true);
+        !is_deferred && self.triggers.iter().all(|entry| entry.key != "OnUnitInactiveSec")
     }
+
+    /// The action of systemctl that stops the timer for good, and no other one.
+    ///
+    /// # Errors
+    /// The line because of which there is none.
+    pub(super) fn handover(&mut self, service: Option<&Unit>) -> Result<&'static str, String> {
+        let timer = self.unit;
+        let mut why_mask = None;
+        for entry in service.into_iter().flat_map(|service| service.section("Unit")) {
+            let Some(service) = service.filter(|it| units_in(it, entry).contains(&timer.name))
+            else {
+                continue;
+            };
+            let cited = service.cite(entry);
+            match entry.key.as_str() {
+                "Wants" | "OnSuccess" | "OnFailure" => {
+                    why_mask = Some(format!("{cited}: each run would start the timer again"));
+                }
+                "Requires" | "Requisite" | "BindsTo" | "Upholds" => {
+                    return Err(format!("{cited}: the service needs its timer; {REMOVE}"));
+                }
+                "PartOf" | "StopPropagatedFrom" => {
+                    self.remarks.push(format!("{cited}: stop the timer only between two runs"));
+                }
+                _ => {}
+            }
+        }
+        for entry in timer.section("Install").filter(|entry| entry.key == "Also") {
+            if units_in(timer, entry).iter().any(|it| it.kind() == "timer" && *it != timer.name) {
+                why_mask = Some(format!("{}: disable would stop that too", timer.cite(entry)));
+            }
+        }
+        // A mask would take the place of a file in /etc.
+        let is_local = timer.files.first().is_some_and(|it| it.starts_with("/etc/systemd/system/"));
+        let is_enabled_by_link = timer.section("Install").any(|entry| entry.key.ends_with("By"));
+        match why_mask {
+            Some(why) if is_local => Err(format!("{why}; {REMOVE}")),
+            Some(why) => {
+                self.remarks.push(format!("{why}, so the timer must be masked"));
+                Ok("mask")
+            }
+            None if is_local || is_enabled_by_link => Ok("disable"),
+            None => Ok("mask"),
+        }
+    }
+}
+
+/// The units that `entry` of `unit` lists.
+fn units_in(unit: &Unit, entry: &Entry) -> Vec<UnitName> {
+    let parse = |word| UnitName::parse(&unit.name.expand(word).ok()?).ok();
+    entry.value.split_whitespace().filter_map(parse).map(|it| it.used_by(&unit.name)).collect()
 }
 
 /// # Errors
@@ -256,6 +309,9 @@ fn requirements(unit: &Unit) -> Vec<&Entry> {
 }
 
 fn read_calendar(text: &str, zones: &dyn Zones, local: &Zone) -> Result<Calendar, String> {
+    if text.contains('#') {
+        return Err("systemd reads no comment after a value, and ignores this line".into());
+    }
     let calendar = Calendar::parse(text)?;
     let Some(zone) = calendar.zone.as_deref().filter(|zone| *zone != "UTC") else {
         return Ok(calendar);
