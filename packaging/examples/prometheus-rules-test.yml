@@ -127,3 +127,15 @@ tests:
     exp_alerts:
     - {exp_labels: {severity: critical, job: east}, exp_annotations: {summary: "Nothing is being started: no leader, or what is due is not decided"}}
     - {exp_labels: {severity: critical, job: west}, exp_annotations: {summary: "Nothing is being started: no leader, or what is due is not decided"}}
+# A dependent job fails twice, and then succeeds. It has no time at which a success is due.
+- interval: 15s
+  input_series:
+  - {series: 'bellwether_job_failures_in_a_row{instance="a",job_name="upload"}', values: '0x3 1x3 2x3 0x8'}
+  - {series: 'bellwether_job_failures_in_a_row{instance="a",job_name="known"}', values: '5x20'}
+  - {series: 'bellwether_job_silenced_until_timestamp_seconds{instance="a",job_name="known"}', values: '9000x20'}
+  alert_rule_test:
+  - {eval_time: 30s, alertname: BellwetherJobFailing}
+  - eval_time: 2m30s
+    alertname: BellwetherJobFailing
+    exp_alerts: [{exp_labels: {severity: warning, job_name: upload}, exp_annotations: {summary: "upload has failed; failures in a row: 2"}}]
+  - {eval_time: 4m, alertname: BellwetherJobFailing}

@@ -18,6 +18,13 @@ groups:
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.job_name }} has not succeeded in time, {{ $value | humanizeDuration }} late"}
+  # Also for a job that is never late, because it has no schedule.
+  - alert: BellwetherJobFailing
+    expr: >-
+      max by (job, job_name) (bellwether_job_failures_in_a_row) > 0
+      unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
+    labels: {severity: warning}
+    annotations: {summary: "{{ $labels.job_name }} has failed; failures in a row: {{ $value }}"}
   - alert: BellwetherJobRunningLong
     expr: >-
       max by (job, job_name) (time() - bellwether_job_end_due_timestamp_seconds) > 0

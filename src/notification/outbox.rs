@@ -16,7 +16,9 @@ use bellwether_base::ident::{Index, Instance, NodeId, NotificationId, RecipientI
 use bellwether_base::time::{Mono, Wall};
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::fields::recipient::{Recipient, recipients};
-use bellwether_core::store::{AddressChange, Notification, SettledNotifications, State};
+use bellwether_core::store::{
+    AddressChange, Notification, NotifiedAlert, SettledNotifications, State,
+};
 
 use super::batch::{capacity, compatible};
 use super::context::MessageContext;
@@ -366,8 +368,8 @@ impl Outbox {
             && starts.any(|(_, start)| start.run == notification.run)
     }
 
-    /// The ends of alerts in a message to a program that was given up. They must wait again,
-    /// because the program keeps the alerts open.
+    /// The notifications in a message that was given up which must wait again: the alerts that
+    /// last, and for a program also the ends of alerts, because it keeps them open.
     pub fn repeated(
         &self,
         state: &State,
@@ -375,17 +377,28 @@ impl Outbox {
         now: Wall,
     ) -> Vec<Notification> {
         let message = self.mailboxes.get(&settled.recipient).and_then(|one| one.message.as_ref());
-        let message = message.filter(|message| {
-            let is_mail = matches!(message.recipient, Recipient::Mail(_));
-            !settled.delivered && !is_mail && message.packing == Packing::Gathered
-        });
-        let is_current = |one: &&Notification| {
-            let is_raised =
-                state.notifications().notified(one.job).any(|(to, _)| to == one.recipient);
-            one.kind.ends_alert() && !is_raised && between(one.at, now) < END_TIMEOUT
-        };
-        let all = message.into_iter().flat_map(|message| message.content(state).0);
-        all.map(|(_, one)| one).filter(is_current).cloned().collect()
+        let is_given_up = |it: &&OpenMessage| !settled.delivered && it.packing == Packing::Gathered;
+        let Some(message) = message.filter(is_given_up) else { return Vec::new() };
+        let known = state.notifications();
+        let is_mail = matches!(message.recipient, Recipient::Mail(_));
+        let mut repeated = Vec::new();
+        for (id, one) in message.content(state).0 {
+            let alert = known.notified(one.job).find(|(to, _)| *to == one.recipient);
+            let is_current = if one.kind.ends_alert() {
+                !is_mail && alert.is_none() && between(one.at, now) < END_TIMEOUT
+            } else {
+                let misses = known.notified_misses(one.job).map(|((_, to), it)| (to, it));
+                let is_begun_by_it = |(to, it): (RecipientId, &NotifiedAlert)| {
+                    to == settled.recipient && it.first == id && it.kind == one.kind
+                };
+                let is_silenced = state.job(one.job).is_some_and(|it| it.silence_at(now).is_some());
+                alert.into_iter().chain(misses).any(is_begun_by_it) && !is_silenced
+            };
+            if is_current {
+                repeated.push(one.clone());
+            }
+        }
+        repeated
     }
 
     /// The change by which a delivered mail waits again for its deferred addresses, if it has any.

@@ -3,7 +3,8 @@
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
 use bellwether_core::job::fields::recipient::{
-    OWNER, Recipient, mails_only_output, names_owner, program_label, recipients,
+    OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, program_label,
+    recipients,
 };
 use bellwether_core::job::shell_words::command_words;
 use bellwether_core::job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
@@ -79,7 +80,9 @@ pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     if spec.notify.iter().any(|rule| names_owner(&rule.mail)) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
     }
-    if mails_only_output(&spec.notify) && view.notification_rules.iter().any(|rule| !rule.each_run)
+    if mails_only_output(&spec.notify)
+        && !is_marked_like_cron(&spec.metadata)
+        && view.notification_rules.iter().any(|rule| !rule.each_run)
     {
         warnings.push(
             "notify: has only the event output, so a failure without output reaches nobody, and no \

@@ -266,6 +266,11 @@ impl Leader {
             repeated.extend(self.notifier.outbox.repeated(cx.replica.state(), &message, now.wall));
             changes.settled.push(message);
         }
+        // An alert that this record ends does not last.
+        let decided = changes.decided.iter().filter(|one| one.kind.ends_alert());
+        let decided = decided.map(|one| (one.job, one.recipient));
+        let ended: BTreeSet<_> = decided.chain(changes.forgotten.iter().copied()).collect();
+        repeated.retain(|one| one.kind.ends_alert() || !ended.contains(&(one.job, one.recipient)));
         // An alert that begins now must follow the end of the one before.
         changes.decided.splice(..0, repeated);
         changes.addresses.extend(deferred);

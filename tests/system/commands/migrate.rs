@@ -116,6 +116,23 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
 }
 
 #[test]
+fn a_moved_line_that_fails_without_output_alerts_the_recipients_in_the_settings() {
+    let agent = Agent::builder().flag("--node-name", "n1");
+    let dir = tempfile::tempdir().expect("a directory");
+    let told = dir.path().join("told");
+    let agent = agent.flag("--notify-command", &format!("touch {}", told.display())).start();
+    let host = Host { agent };
+    write_program(&host.file("crontab"), CRONTAB_PROGRAM);
+    fs::write(host.file("table"), "0 3 1 1 * false\n").expect("room");
+    let output = host.migrate(&[]).output().expect("it starts");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && !said.contains("reaches nobody"), "{said}");
+    let name = host.jobs()[0]["name"].as_str().expect("a name").to_owned();
+    host.agent.unix().post(&format!("/v1/jobs/{name}/run"), "").expect(200);
+    wait_until(DEADLINE, "the alert", || told.exists().then_some(()));
+}
+
+#[test]
 fn a_line_that_a_job_of_the_host_runs_too_is_not_moved() {
     let host = Host::new();
     fs::write(host.file("table"), CRONTAB).expect("room");

@@ -13,6 +13,7 @@ use bellwether_api::types::{Member, RestoredJob};
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::Feature;
+use bellwether_core::job::fields::recipient::LIKE_CRON;
 use bellwether_core::job::node_files::{NODE_TAG, SourceKeys};
 use bellwether_core::job::spec::split_tag;
 use bellwether_sys::signal::{self, Blocked};
@@ -167,6 +168,7 @@ impl<'a, 'b> RealSite<'a, 'b> {
                 (format!("tags.{NODE_TAG}"), self.host.node.clone()),
                 (format!("metadata.{CRONTAB_KEY}"), self.origin()),
                 (format!("metadata.{LINE_KEY}"), fingerprint.clone()),
+                (format!("metadata.{}", LIKE_CRON.0), LIKE_CRON.1.into()),
                 ("disabled".into(), "true".into()),
                 ("disabled_reason".into(), STAGED.into()),
             ]);

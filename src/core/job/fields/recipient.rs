@@ -7,7 +7,7 @@ use bellwether_base::rng::stable_hash;
 
 use super::mailbox::mailboxes;
 use super::url::server;
-use super::value::MASK;
+use super::value::{MASK, Texts};
 use crate::job::{NotificationKind, NotificationRule, SpecReader};
 
 /// A recipient of notifications.
@@ -71,14 +71,19 @@ pub fn program_label(word: &str) -> String {
 /// The address in the rules of the agent that stands for the `owner_email` of a job.
 pub const OWNER: &str = "owner_email";
 
+/// The entry of `metadata` with which `migrate cron` marks a job that is like one of `cron-dir`.
+pub const LIKE_CRON: (&str, &str) = ("crontab_alerts", "settings");
+
 /// The rules of a job with the stored definition `spec`: its own, or else `defaults`. Those for
-/// Dkron's webhooks apply to every job, because programs keep their records by them. The job of a
-/// node's file that only mails its output, as cron does, has the `defaults` too.
+/// Dkron's webhooks apply to every job, because programs keep their records by them. A job that
+/// only mails its output, as cron does, has the `defaults` too if it is from a file or
+/// [`LIKE_CRON`].
 pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [NotificationRule]> {
+    let is_marked = || is_marked_like_cron(&SpecReader::new(spec).metadata().get());
     let mut spec = SpecReader::new(spec);
     let owner = spec.owner_email();
     let own = spec.notify().get();
-    let is_like_cron = mails_only_output(&own) && !spec.source_file().is_default();
+    let is_like_cron = mails_only_output(&own) && (!spec.source_file().is_default() || is_marked());
     match own {
         mut rules if is_like_cron => {
             let owner = owner.get();
@@ -103,6 +108,12 @@ pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [Noti
         }
         _ => Cow::Borrowed(defaults),
     }
+}
+
+/// Whether `metadata` has [`LIKE_CRON`].
+pub fn is_marked_like_cron(metadata: &Texts) -> bool {
+    let (key, value) = LIKE_CRON;
+    metadata.get(key).is_some_and(|own| own == value)
 }
 
 /// Whether there are `rules`, and they have no other event than the output of a run.

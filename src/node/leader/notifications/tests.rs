@@ -345,16 +345,29 @@ fn a_message_is_tried_again_for_an_hour() {
         assert!(office.sent.iter().all(|sent| sent.text == office.sent[0].text));
         assert!(office.table.is_empty(), "the launcher may forget them");
     }
-    let mut office = Office::new(&[job("a")]);
-    office.accepts = |_| false;
-    office.run("a", FinalState::Failed);
-    office.wait(3_700);
-    assert_eq!(office.events().len(), 5 + 3_600 / 60);
-    office.wait(3_600);
-    assert_eq!(office.events(), [""; 0], "it was given up");
-    office.accepts = |_| true;
-    office.run("a", FinalState::Succeeded);
-    assert_eq!(office.events(), ["failure", "recovery"], "it still failed when the run began");
+}
+
+#[test]
+fn an_alert_that_was_given_up_is_tried_again_while_its_problem_lasts() {
+    for (end, is_over, wanted) in [
+        (FinalState::Failed, false, &["failure"][..]),
+        (FinalState::Missed, false, &["missed"]),
+        (FinalState::Failed, true, &["recovery"]),
+    ] {
+        let mut office = Office::new(&[job("a")]);
+        office.accepts = |_| false;
+        office.run("a", end);
+        office.wait(3_600);
+        assert_eq!(office.events().len(), 4 + 3_600 / 60);
+        if is_over {
+            office.run("a", FinalState::Succeeded);
+        }
+        office.wait(7_500);
+        assert!(office.events().len() >= 7_500 / 60);
+        office.accepts = |_| true;
+        office.wait(7_500);
+        assert_eq!(office.events(), wanted, "{end:?}");
+    }
 }
 
 /// The agent may be restarted after any record. Before the record of the decision, nothing was

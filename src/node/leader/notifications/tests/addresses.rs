@@ -178,9 +178,12 @@ fn a_deferred_address_is_only_logged_while_a_server_is_older() {
 #[test]
 fn a_notification_that_was_given_up_is_shown_until_a_delivery_or_for_a_day() {
     for works_again in [false, true] {
-        let mut office = Office::new(&[job("a"), job("b")]);
+        let mut ending = job("a");
+        ending.notify[0].on = vec![NotificationKind::Failure];
+        let mut office = Office::new(&[ending, job("b")]);
         office.accepts = |_| false;
         office.run("a", Failed);
+        office.run("a", Succeeded);
         office.second += 3_600;
         office.wait(2);
         assert_eq!(office.node.state().notifications().recipients().count(), 0);
