@@ -85,7 +85,7 @@ struct Audit<'a> {
     wrong: &'a mut Vec<String>,
 }
 
-impl Audit<'_> {
+impl<'a> Audit<'a> {
     fn run(mut self, seen: &Seen) {
         let lines = self.lines();
         self.check_ends();
@@ -148,10 +148,10 @@ impl Audit<'_> {
     }
 
     /// Every second between creation and disabling is decided exactly once, and no second that
-    /// has a line says that nothing was started.
+    /// has a line says that nothing was started, unless it was caught up.
     fn check_seconds(&mut self, lines: &[(i64, String)]) {
-        let mut decided: BTreeMap<i64, &Value> = BTreeMap::new();
-        for item in self.found.values() {
+        let mut decided: BTreeMap<i64, &'a Value> = BTreeMap::new();
+        for item in self.found.values().filter(|item| item["trigger"] != "rerun") {
             let last = second(text(item, "scheduled_for"));
             let first = item["skipped_from"].as_str().map_or(last, second);
             let count = item["skipped_count"].as_i64().unwrap_or(1);
@@ -176,6 +176,7 @@ impl Audit<'_> {
         if !outside.is_empty() {
             self.say(format!("{outside:?} are decided, but not due"));
         }
+        self.add_catchups(&mut decided);
         let mut with_line = BTreeSet::new();
         for (due, id) in lines {
             if !with_line.insert(due) {
@@ -187,6 +188,21 @@ impl Audit<'_> {
                 }
                 Some(_) => {}
                 None => self.say(format!("second {due} has a line of {id}, and is not decided")),
+            }
+        }
+    }
+
+    /// Lets each rerun take the place of the miss that it catches up. Nobody asks for one, so it is
+    /// wrong after anything else, also after another rerun that was not missed.
+    fn add_catchups(&mut self, decided: &mut BTreeMap<i64, &'a Value>) {
+        let mut reruns: Vec<&Value> =
+            self.found.values().filter(|item| item["trigger"] == "rerun").collect();
+        reruns.sort_by_key(|item| item["group"].as_u64());
+        for item in reruns {
+            let before = decided.insert(second(text(item, "scheduled_for")), item);
+            let is_missed = before.is_some_and(|before| before["state"] == "missed");
+            if !is_missed || self.shown["catchup"] == "skip" {
+                self.say(format!("{item} repeats {before:?}"));
             }
         }
     }
