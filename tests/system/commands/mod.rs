@@ -464,7 +464,7 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
     agents[1].kill9();
     let is_alone = || (agents[2].get("/ready").status == 503).then_some(());
     wait_until(DEADLINE, "the server has noticed it", is_alone);
-    let why = "This node is not ready: it reaches no leader\n";
+    let why = "This node is not ready: it reaches no leader; it tries 127.";
     check(&agents[2], &["status", "--quiet"], 1, &[why], &[]);
     check(&agents[2], &["status"], 1, &[why, "need attention:\n", "no leader"], &[]);
     check(&agents[2], &["run", "ok"], 3, &[], &["leader"]);

@@ -60,6 +60,7 @@ pub(crate) fn timer_import(bytes: &[u8]) {
     assert_eq!(checked.jobs.is_empty(), import.remarks.iter().any(|it| it.starts_with(&left_out)));
     for (job, _) in &checked.jobs {
         assert!(job.keys.keys().all(|key| KEYS.contains(&key.as_str())), "{text}");
-        assert_eq!(job.keys["concurrency"], "forbid");
+        let concurrency = &job.keys["concurrency"];
+        assert!(concurrency == "queue" || concurrency == "forbid", "runs must not overlap: {text}");
     }
 }
