@@ -191,7 +191,8 @@ impl<'a> View<'a> {
         match self.lifecycle.stage() {
             Stage::Running | Stage::Registry { .. } | Stage::Records(_) => true,
             // Without a session, it gets no new runs. It greets again to report the ends.
-            Stage::Jobs(_) | Stage::Stopping | Stage::Gone => false,
+            Stage::Jobs(_) => self.runner.session().is_open(),
+            Stage::Stopping | Stage::Gone => false,
         }
     }
 

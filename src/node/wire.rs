@@ -1,7 +1,7 @@
 //! The bytes of all messages between nodes.
 //!
 //! [`bellwether_consensus::cluster::wire`] defines the frames, and the messages of the consensus,
-//! which have the kinds 1–9. The messages of sessions have the kinds 16–31, see
+//! which have the kinds 1–9. The messages of sessions have the kinds 15–31, see
 //! [`bellwether_core::run::wire`]. The other messages are defined here. A message that another node
 //! would refuse is never sent.
 
@@ -108,6 +108,7 @@ impl FrameContent {
                 SessionBody::Report(..)
                 | SessionBody::Beat(..)
                 | SessionBody::Condition(_)
+                | SessionBody::Retired
                 | SessionBody::Files(_) => true,
                 SessionBody::Welcome(..)
                 | SessionBody::FilesStored(_)

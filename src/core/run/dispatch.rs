@@ -142,6 +142,8 @@ pub struct Dispatch {
     lost: BTreeSet<RunId>,
     /// The nodes that can be reached.
     sessions: BTreeSet<NodeId>,
+    /// Those of them that are stopping. They get no orders in this session.
+    retired: BTreeSet<NodeId>,
     /// What is wrong with the nodes.
     conditions: BTreeMap<NodeId, Condition>,
     /// The nodes whose removal is not applied yet. They get no orders.
@@ -266,6 +268,7 @@ impl Dispatch {
 
     /// Handles the end of the session of `node`.
     pub fn session_ended(&mut self, node: NodeId, now: Now) {
+        self.retired.remove(&node);
         if self.sessions.remove(&node) {
             self.away.insert(node, now.mono);
             self.moves.want_search();
@@ -498,8 +501,13 @@ impl Dispatch {
             return;
         }
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
-        tracked.is_ordered = true;
         let deadline = tracked.deadline;
+        if self.retired.contains(&run.node) {
+            self.note(run, RunContact::Unsent);
+            self.checks.arm(deadline, run);
+            return;
+        }
+        tracked.is_ordered = true;
         self.note(run, RunContact::Ordered);
         match spec.and_then(|spec| launch::spawn_order(state, job, run, spec)) {
             Some(spawn) if !launch::can_be_read(state, &spawn) => {

@@ -85,6 +85,8 @@ pub enum SessionBody {
     /// To the node, in each session and after each change. Only nodes that read schema 10 know
     /// this.
     Briefing(Box<Briefing>),
+    /// To the leader, if that has sent a briefing: the node is stopping, and starts no further run.
+    Retired,
 }
 
 /// What a node must know of the state, although it may have no journal.

@@ -21,7 +21,7 @@ use super::session::{Briefing, Order, RunReport, SessionBody, SessionMessage};
 use crate::store::{Impairment, Member};
 
 /// The kinds of the messages of a session.
-pub const KINDS: RangeInclusive<u8> = 16..=31;
+pub const KINDS: RangeInclusive<u8> = 15..=31;
 
 /// Most bytes of a registration, because gossip can't send more.
 pub const MEMBER_MAX_BYTES: usize = 544;
@@ -69,6 +69,7 @@ impl SessionMessage {
             | SessionBody::Withdraw(_)
             | SessionBody::ConditionWanted
             | SessionBody::Briefing(_)
+            | SessionBody::Retired
             | SessionBody::Condition(_)
             | SessionBody::Question(_)
             | SessionBody::Kill(_)
@@ -102,6 +103,7 @@ impl SessionMessage {
 }
 
 variants!(SessionBody "kind" {
+    Retired = 15,
     Greeting = 16 (member),
     Report = 17 (run, report),
     Beat = 18 (sent, beat),

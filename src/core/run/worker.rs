@@ -179,6 +179,7 @@ impl Worker {
             | SessionBody::Beat(..)
             | SessionBody::ConditionWanted
             | SessionBody::Briefing(_)
+            | SessionBody::Retired
             | SessionBody::Files(_)
             | SessionBody::FilesStored(_)
             | SessionBody::Condition(_)
@@ -341,6 +342,11 @@ impl Worker {
     /// Whether the leader has settled the ends of all runs.
     pub fn is_settled(&self) -> bool {
         self.runs.iter().all(|(_, held)| matches!(held.phase, RunPhase::Orphaned(..)))
+    }
+
+    /// Whether an order waits to be accepted.
+    pub fn has_waiting_orders(&self) -> bool {
+        self.waiting.next_deadline().is_some()
     }
 
     /// The launcher that is connected.

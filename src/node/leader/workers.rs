@@ -11,7 +11,7 @@ use bellwether_consensus::journal::CHUNK_MAX_BYTES;
 use bellwether_consensus::mesh::seal::NodeIdentity;
 use bellwether_core::run::session::{Briefing, SESSIONS_MAX, SessionBody, SessionMessage};
 use bellwether_core::run::wire::MEMBER_MAX_BYTES;
-use bellwether_core::store::{Feature, Member, MemberState, Reason, Record};
+use bellwether_core::store::{Feature, Member, MemberState, Reason, Record, State};
 
 use super::{Context, Leader};
 use crate::BY_NODE;
@@ -50,16 +50,8 @@ impl Leader {
     /// Sends each node its [`Briefing`], if that has changed.
     pub(super) fn brief_nodes(&mut self, cx: &mut Context<'_>) {
         let state = cx.replica.state();
-        let drained = state.members().filter(|it| !it.server && state.is_drained(it.id));
-        let mut remaining: BTreeMap<NodeId, u32> = drained.map(|member| (member.id, 0)).collect();
-        if !remaining.is_empty() {
-            for (run, _) in state.open_runs().chain(state.owed_retries()) {
-                remaining.entry(run.node).and_modify(|count| *count += 1);
-            }
-        }
-        let voters = state.servers().voters.iter().filter_map(|voter| state.member(*voter));
-        let voters = voters.filter_map(|voter| voter.address.parse().ok()).collect();
-        let mut briefing = Briefing { remaining_runs: None, voters };
+        let remaining = remaining_runs(state);
+        let mut briefing = briefing(state, &remaining, cx.local.me());
         for member in state.members().filter(|member| member.supports(Feature::OwedWork)) {
             briefing.remaining_runs = remaining.get(&member.id).copied();
             cx.effects.send_session(member.id, self.sessions.brief(member.id, &briefing));
@@ -134,6 +126,7 @@ impl Leader {
                 self.dispatch.report(cx.replica.state(), run, report, now);
             }
             Some(SessionBody::Files(files)) => self.receive_files(cx.view(), from, files),
+            Some(SessionBody::Retired) => self.dispatch.node_retired(cx.replica.state(), from),
             Some(SessionBody::Over(_)) => self.end_session(cx, from, None),
             Some(_) | None => {}
         }
@@ -240,6 +233,14 @@ impl Leader {
         };
         let Some(message) = self.sessions.welcome(node, cx.now.mono) else { return };
         cx.effects.send_session(node, message);
+        // At once, because a node that is stopping must know before its runs are settled.
+        if cx.replica.state().member(node).is_some_and(|it| it.supports(Feature::OwedWork)) {
+            let state = cx.replica.state();
+            let remaining =
+                if state.is_drained(node) { remaining_runs(state) } else { BTreeMap::new() };
+            let briefing = briefing(state, &remaining, node);
+            cx.effects.send_session(node, self.sessions.brief(node, &briefing));
+        }
         // A node that has left waits only for this response.
         if state == MemberState::Registered {
             self.dispatch.session_began(cx.replica.state(), node, cx.now);
@@ -251,6 +252,24 @@ impl Leader {
         cx.effects.send_session(node, self.sessions.end(node, why));
         self.dispatch.session_ended(node, cx.now);
     }
+}
+
+/// How many runs each drained worker has yet to finish.
+fn remaining_runs(state: &State) -> BTreeMap<NodeId, u32> {
+    let drained = state.members().filter(|it| !it.server && state.is_drained(it.id));
+    let mut remaining: BTreeMap<NodeId, u32> = drained.map(|member| (member.id, 0)).collect();
+    if !remaining.is_empty() {
+        for (run, _) in state.open_runs().chain(state.owed_retries()) {
+            remaining.entry(run.node).and_modify(|count| *count += 1);
+        }
+    }
+    remaining
+}
+
+fn briefing(state: &State, remaining: &BTreeMap<NodeId, u32>, node: NodeId) -> Briefing {
+    let voters = state.servers().voters.iter().filter_map(|voter| state.member(*voter));
+    let voters = voters.filter_map(|voter| voter.address.parse().ok()).collect();
+    Briefing { remaining_runs: remaining.get(&node).copied(), voters }
 }
 
 /// The registered nodes that can store the journal.

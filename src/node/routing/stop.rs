@@ -78,6 +78,9 @@ impl Node {
                 self.end_jobs(self.job_ends());
             }
         }
+        if matches!(self.lifecycle.stage(), Stage::Jobs(_) | Stage::Records(_)) {
+            self.runner.announce_retirement(&mut self.effects);
+        }
         if matches!(self.lifecycle.stage(), Stage::Jobs(_)) {
             if self.runner.worker().has_processes() {
                 self.lifecycle.end_late_jobs(now, &mut self.effects);
@@ -87,7 +90,7 @@ impl Node {
         }
         if let Stage::Records(until) = *self.lifecycle.stage() {
             // The ends of the runs are recorded, or they stay on this disk for the next start.
-            if self.runner.worker().is_settled() || !knows_leader || until <= now {
+            if self.runner.has_reported_all() || !knows_leader || until <= now {
                 self.lifecycle.stop();
             }
         }
@@ -98,6 +101,7 @@ impl Node {
         // The launcher drops its waiting orders with the connection. After a reboot, nobody could
         // tell that they never started.
         self.runner.retire();
+        self.runner.announce_retirement(&mut self.effects);
         if !self.runner.worker().awaits_launcher() {
             self.lifecycle.finish();
             self.responder().leave_followers();
@@ -118,6 +122,9 @@ impl Node {
         self.effects.log(Level::Info, "waiting for the ends of all runs", Vec::new());
         self.lifecycle.wait_for_jobs(ends, self.now.mono);
         self.runner.retire();
-        self.runner.greet_again(self.now.mono);
+        // A leader of an older version stops giving orders only when the session is silent.
+        if self.runner.session().briefing().is_none() {
+            self.runner.greet_again(self.now.mono);
+        }
     }
 }

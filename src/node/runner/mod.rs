@@ -107,6 +107,20 @@ impl Runner {
         self.worker.retire();
     }
 
+    /// Lets the leader take back the orders that this node will not carry out.
+    pub(crate) fn announce_retirement(&mut self, effects: &mut Effects) {
+        if let Some((leader, message)) = self.session.retire() {
+            effects.send_session(leader, message);
+        }
+    }
+
+    /// Whether the leader has nothing more to learn from this node, which is stopping.
+    pub(crate) fn has_reported_all(&self) -> bool {
+        let gives_orders_back =
+            self.session.briefing().is_some() && self.worker.has_waiting_orders();
+        self.worker.is_settled() && !gives_orders_back
+    }
+
     /// Takes orders from this node itself, which leads in `epoch`.
     pub(crate) fn follow_own_node(&mut self, epoch: Epoch, now: Mono) {
         self.session.leader_is(None, now);

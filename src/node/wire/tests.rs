@@ -243,6 +243,7 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             5,
             "0600000000000000 0700000000000000 01 02000000 01000000 09000000 312e322e332e343a35",
         ),
+        (said(SessionBody::Retired), 15, 5, "0600000000000000 0700000000000000"),
         (said(SessionBody::Over(None)), 23, 5, "0600000000000000 0700000000000000 00"),
         (
             said(SessionBody::Over(Some("no".into()))),
@@ -728,7 +729,7 @@ fn only_listed_header_names_are_forwarded() {
         assert_eq!(PeerMessage::read(&bad), Err(refused), "{byte} at {at}");
     }
     for (at, byte, refused) in [
-        (0, 15, WireError::Kind(15)),
+        (0, 14, WireError::Kind(14)),
         (0, 67, WireError::Kind(67)),
         (0, 48, WireError::Kind(48)),
         (1, 2, WireError::Version(2)),

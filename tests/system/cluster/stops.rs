@@ -59,6 +59,7 @@ fn a_worker_reports_the_runs_that_a_shutdown_ends() {
     // As the packaged unit does.
     worker.signal(libc::SIGPWR);
     worker.signal(libc::SIGTERM);
+    start(server, "meanwhile", "true", &json!({}));
     assert!(worker.wait().success());
     for (name, _, while_off, _) in &rows {
         assert_eq!(states(server, name)[0], while_off[0], "{name}");
@@ -70,6 +71,8 @@ fn a_worker_reports_the_runs_that_a_shutdown_ends() {
     for (name, _, while_off, _) in &rows {
         wait_for_states(server, name, while_off);
     }
+    // The cluster knows that it has not started, so it holds nothing back.
+    wait_for_states(server, "meanwhile", &["missed"]);
     worker.relaunch();
     for (name, _, _, in_the_end) in &rows {
         wait_for_states(server, name, in_the_end);

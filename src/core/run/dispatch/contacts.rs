@@ -153,6 +153,7 @@ impl Dispatch {
     /// Whether `node` would start a run now.
     pub fn can_start(&self, node: NodeId) -> bool {
         self.sessions.contains(&node)
+            && !self.retired.contains(&node)
             && self.condition(node).is_none_or(|condition| !condition.cause.stops_runs())
     }
 

@@ -81,6 +81,24 @@ impl Dispatch {
         self.moves.is_search_wanted = false;
     }
 
+    /// Takes back all orders of `node`, which is stopping. Afterwards, nobody could tell that they
+    /// have started nothing.
+    pub fn node_retired(&mut self, state: &State, node: NodeId) {
+        if !self.sessions.contains(&node) || !self.retired.insert(node) {
+            return;
+        }
+        self.moves.want_search();
+        for run in self.runs_of(node).into_iter().filter(|run| state.open_run(*run).is_some()) {
+            if let Some(tracked) = self.runs.get_mut(&(node, run))
+                && tracked.may_start_later()
+                && !tracked.is_withdrawing
+            {
+                tracked.is_withdrawing = true;
+                self.send(run, SessionBody::Withdraw);
+            }
+        }
+    }
+
     /// Moves `run`, which has no order, if it should and can. Returns whether it is moving.
     pub(super) fn try_move(&mut self, state: &State, job: JobId, run: RunId, now: Now) -> bool {
         if self.must_leave(state, run, now)

@@ -45,6 +45,8 @@ pub struct LeaderSession {
     is_condition_wanted: bool,
     /// The last one of this session.
     briefing: Option<Briefing>,
+    /// Whether [`SessionBody::Retired`] was sent in this session.
+    has_retired: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -73,6 +75,7 @@ impl LeaderSession {
             refusals: 0,
             is_condition_wanted: false,
             briefing: None,
+            has_retired: false,
         }
     }
 
@@ -175,6 +178,15 @@ impl LeaderSession {
         self.is_condition_wanted
     }
 
+    /// The message that asks for no further orders, once in each session whose leader reads it.
+    pub fn retire(&mut self) -> Option<(NodeId, SessionMessage)> {
+        if self.has_retired || self.briefing().is_none() {
+            return None;
+        }
+        self.has_retired = true;
+        self.message(SessionBody::Retired)
+    }
+
     /// What the leader has said in the open session.
     pub fn briefing(&self) -> Option<&Briefing> {
         self.briefing.as_ref().filter(|_| self.is_open())
@@ -226,6 +238,7 @@ impl LeaderSession {
                 self.phase = SessionPhase::Open(self.next_beat(now));
                 self.refusals = 0;
                 self.briefing = None;
+                self.has_retired = false;
             }
             SessionBody::Briefing(ref briefing) => self.briefing = Some((**briefing).clone()),
             SessionBody::Beat(..) if self.is_open() => self.phase = SessionPhase::Open(now),

@@ -150,7 +150,7 @@ impl Sessions {
         session.received = now;
         // Only the node that a run belongs to may report it.
         let is_own = matches!(body, SessionBody::Report(run, _) if run.node == from);
-        (is_own || matches!(body, SessionBody::Files(_))).then_some(body)
+        (is_own || matches!(body, SessionBody::Files(_) | SessionBody::Retired)).then_some(body)
     }
 
     /// Opens the session of `node`, whose registration is committed, and returns the message that

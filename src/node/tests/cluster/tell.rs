@@ -138,6 +138,7 @@ impl World {
             | SessionBody::Beat(..)
             | SessionBody::ConditionWanted
             | SessionBody::Briefing(_)
+            | SessionBody::Retired
             | SessionBody::Files(_)
             | SessionBody::FilesStored(_)
             | SessionBody::Condition(_)
