@@ -9,6 +9,7 @@ use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_core::audit::changes;
+use bellwether_core::job::Feature;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{
@@ -204,7 +205,12 @@ impl Effect {
         let state = view.state;
         let mut parents = Vec::new();
         for job in state.jobs().filter(|job| job.facts.per_node && view.scope.contains(job)) {
-            if state.child_count(&job.name) > 0 && !state.settled_by_removal(job, node).is_empty() {
+            // The removal ends an open run, and so perhaps its due time.
+            let is_open =
+                || job.open_runs().any(|run| run.node == node) && state.supports(Feature::OwedWork);
+            if state.child_count(&job.name) > 0
+                && (is_open() || !state.settled_by_removal(job, node).is_empty())
+            {
                 parents.push(job);
             }
         }
@@ -229,9 +235,41 @@ impl Effect {
         if !names.is_empty() {
             self.add(Kind::Children, format!("{names} will be missed there after an open run"));
         }
-        if let Some(names) = state.member(node).and_then(|member| shared_jobs(view, member)) {
-            let text =
-                format!("{names} will run only on the other nodes, and not be caught up there");
+        if let Some(member) = state.member(node) {
+            self.leave_jobs(view, member);
+        }
+    }
+
+    /// Names the jobs that no other node does in the place of `member`.
+    fn leave_jobs(&mut self, view: &ApiView<'_>, member: &Member) {
+        let state = view.state;
+        let mut only: Vec<&Job> = state.jobs_of_files(&member.name).collect();
+        let mut shared = Vec::new();
+        for job in state.jobs().take(EXAMINED_MAX).filter(|job| job.source().is_none()) {
+            let Ok(spec) = stored_spec(job) else { continue };
+            if !is_node_of(member, &spec) || job.runs_on_parent() {
+                continue;
+            }
+            let is_other = |it: &Member| {
+                it.id != member.id && !state.is_drained(it.id) && is_node_of(it, &spec)
+            };
+            if !state.members().any(is_other) {
+                only.push(job);
+            } else if job.facts.per_node {
+                shared.push(job);
+            }
+        }
+        for (jobs, fate) in [
+            (only, "will be missed until the drain ends"),
+            (shared, "will run only on the other nodes, and not be caught up there"),
+        ] {
+            let names = job_names(view, jobs.into_iter().filter(|job| !job.facts.disabled));
+            if !names.is_empty() {
+                self.add(Kind::Schedules, format!("{names} {fate}"));
+            }
+        }
+        if state.jobs().len() > EXAMINED_MAX {
+            let text = format!("apart from its files, only {EXAMINED_MAX} jobs were examined");
             self.add(Kind::Schedules, text);
         }
     }
@@ -256,21 +294,6 @@ impl Effect {
             self.add(Kind::OpenRuns, format!("{} {fate}", counted(count, noun)));
         }
     }
-}
-
-/// Some of the jobs that run on `member` and on other nodes each time; `None` if none is found.
-fn shared_jobs(view: &ApiView<'_>, member: &Member) -> Option<String> {
-    let state = view.state;
-    let is_shared = |job: &&Job| {
-        let Ok(spec) = stored_spec(job) else { return false };
-        let is_other =
-            |it: &Member| it.id != member.id && !state.is_drained(it.id) && is_node_of(it, &spec);
-        is_node_of(member, &spec) && state.members().any(is_other)
-    };
-    let on_each = state.jobs().filter(|job| job.facts.per_node && !job.facts.disabled);
-    let examined = on_each.take(EXAMINED_MAX).filter(|job| !job.runs_on_parent());
-    let names = job_names(view, examined.filter(is_shared));
-    if names.is_empty() { None } else { Some(names) }
 }
 
 /// The jobs that the successes of `parents` start, and those after them; `None` if there are none.

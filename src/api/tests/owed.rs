@@ -102,6 +102,30 @@ fn a_removal_names_the_children_that_have_waited_for_the_node() {
     }
 }
 
+#[test]
+fn a_removal_names_the_children_of_an_open_run_on_the_node() {
+    let mut world = family("");
+    open_fire(&mut world);
+    world.end(world.state.applied().0, 1, Succeeded, b"");
+    world.now.mono = Mono(60_000_000_000);
+    world.talk(&[("DELETE /v1/members/n2?dry-run=effect", "200 | ~ child will no longer wait")]);
+}
+
+#[test]
+fn a_child_that_has_followed_a_removal_does_not_run_again_when_the_node_is_back() {
+    for (run_on, wanted) in [("parent", &[2][..]), ("any", &[])] {
+        let mut world = family("");
+        world.talk(&[(&format!("PATCH /v1/jobs/child\n\n{{\"run_on\":\"{run_on}\"}}"), "201")]);
+        fire(&mut world, 1, &[Succeeded, Missed]);
+        let second = world.state.member(node(2)).unwrap().clone();
+        world.apply(Record::Operation(Operation::Remove(node(2))));
+        assert_eq!(settle(&mut world), [1], "{run_on}");
+        world.apply(Record::Node(second));
+        world.talk(&[("POST /v1/jobs/a/rerun?at=13:00", "200")]);
+        assert_eq!(settle(&mut world), wanted, "{run_on}");
+    }
+}
+
 /// Lets the scheduler claim what follows a success, and lets all open runs succeed. Returns the
 /// nodes on which `child` has run.
 fn settle(world: &mut World) -> Vec<u32> {
@@ -197,6 +221,11 @@ fn a_child_is_late_while_its_parent_is() {
 fn a_command_names_the_work_that_it_holds_back() {
     let cancels = "~ cancels 2 runs that spread has not started yet: a on n1";
     for (keys, request, wanted) in [
+        (
+            r#","tags":{"node":"n2"}"#,
+            "POST /v1/members/n2/drain?dry-run=effect",
+            "200 | ~ a will be missed until the drain ends".into(),
+        ),
         ("", "POST /v1/pause", "200 | ~ a success within the pause does not start child".into()),
         (r#","spread":"30m""#, "POST /v1/pause", format!("200 | {cancels}")),
         (

@@ -49,6 +49,9 @@ pub(in crate::store) struct Sequel {
     pub(in crate::store) is_addition: bool,
     /// The nodes for which the children were recorded as missed, because the others had waived it.
     pub(in crate::store) missed_on: Vec<NodeId>,
+    /// Its first claim, if a rerun has given a node its first success. The children may have
+    /// followed since then, while that node was removed.
+    completed_since: Option<Index>,
 }
 
 impl Sequel {
@@ -62,6 +65,17 @@ impl Sequel {
         {
             is_addition = true;
             origin.nodes.retain(|node| !self.missed_on.contains(node));
+        }
+        let has_followed = |due: &DueTime<'_>| {
+            due.runs.first().is_some_and(|(first, _)| Some(first.group) > self.completed_since)
+                && child.parent_due_of(due) == Some(self.origin.due)
+                && (due.is_open() || due.is_done())
+        };
+        if self.completed_since.is_some()
+            && let Some(due) = child.due_times().find(has_followed)
+        {
+            is_addition = true;
+            origin.nodes.retain(|node| due.runs.iter().all(|(it, _)| it.run.node != *node));
         }
         let has_work = !is_addition || child.runs_on_parent() && !origin.nodes.is_empty();
         has_work.then_some(origin)
@@ -144,7 +158,15 @@ impl State {
             return Some(sequel);
         }
         sequel.origin.kind = FireKind::Rerun;
-        let Some(before) = self.sequel_of(job, &due.without_fire(job, fire.group)) else {
+        let earlier = due.without_fire(job, fire.group);
+        let Some(before) = self.sequel_of(job, &earlier) else {
+            let has_succeeded = |node| {
+                let mut ends = earlier.runs.iter().filter(|(it, _)| it.run.node == node);
+                ends.any(|(it, _)| it.run.outcome().is_some_and(|it| it.is_done()))
+            };
+            if job.facts.per_node && !fire.results().any(|(node, _)| has_succeeded(node)) {
+                sequel.completed_since = earlier.runs.first().map(|(first, _)| first.group);
+            }
             return Some(sequel);
         };
         if before.origin.is_missed {
@@ -226,7 +248,13 @@ impl State {
         }
         origin.nodes.sort_unstable();
         origin.nodes.dedup();
-        Some(Sequel { origin, is_success, is_addition: false, missed_on: Vec::new() })
+        Some(Sequel {
+            origin,
+            is_success,
+            is_addition: false,
+            missed_on: Vec::new(),
+            completed_since: None,
+        })
     }
 
     /// Whether `node` was removed, and no other node does its part of the work of `job`.
