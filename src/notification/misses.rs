@@ -11,7 +11,8 @@ use bellwether_base::time::Wall;
 use bellwether_core::job::fields::recipient::recipients;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::store::{
-    Execution, FinalState, FireTrigger, Job, Notification, Reason, Role, Skip, SkipReason, State,
+    Ending, Execution, FinalState, FireTrigger, Job, Notification, Reason, Role, Skip, SkipReason,
+    State,
 };
 
 /// Most due times of one job that are searched for its last success on all nodes.
@@ -69,7 +70,7 @@ pub(super) fn notify_misses(
         // Whoever hears of missed due times need not hear that a success is overdue.
         new.retain(|notification| notification.kind != NotificationKind::Late);
     }
-    for event in merge_misses(events) {
+    for event in merge_misses(state.job(id), events) {
         for notification in notifications_of(id, rules, event, new) {
             if is_new_to_recipient(state, rules, (&notification, event), new, forgotten) {
                 new.push(notification);
@@ -102,12 +103,19 @@ pub(super) fn missed_in_silence(job: &Job, since: Wall) -> Vec<MissEvent> {
     events
 }
 
-/// `events` with one for all due times that the job has missed.
-fn merge_misses(events: Vec<MissEvent>) -> Vec<MissEvent> {
+/// `events` with one for all due times that `job` has missed. It names a node that has just begun
+/// to miss, if there is one: the recipient may know of the others.
+fn merge_misses(job: Option<&Job>, events: Vec<MissEvent>) -> Vec<MissEvent> {
+    let job = job.filter(|job| job.facts.per_node);
+    let is_first =
+        |run: Option<RunId>| job.zip(run).is_some_and(|(job, run)| is_first_miss(job, run));
     let mut merged: Vec<MissEvent> = Vec::new();
     for event in events {
         match merged.iter_mut().find(|first| !event.is_lost() && !first.is_lost()) {
             Some(first) => {
+                if !is_first(first.run) && is_first(event.run) {
+                    first.run = event.run;
+                }
                 first.count = first.count.saturating_add(event.count);
                 first.was_silenced |= event.was_silenced;
                 first.shared_from = first.shared_from.into_iter().chain(event.shared_from).min();
@@ -116,6 +124,21 @@ fn merge_misses(events: Vec<MissEvent>) -> Vec<MissEvent> {
         }
     }
     merged
+}
+
+/// Whether the node of the missed `run` has not missed the due time before it.
+fn is_first_miss(job: &Job, run: RunId) -> bool {
+    let earlier =
+        job.newest_executions().filter(|it| it.run.node == run.node && it.group < run.group);
+    let mut ends =
+        earlier.filter(|it| it.trigger != FireTrigger::Rerun).filter_map(|it| it.run.outcome());
+    let last = ends.find(|ending| ending.end == FinalState::Missed || shows_working_node(ending));
+    last.is_none_or(|ending| ending.end != FinalState::Missed)
+}
+
+/// A lost run has the same cause as the misses around it.
+fn shows_working_node(ending: &Ending) -> bool {
+    ending.was_tried() && ending.end != FinalState::Lost
 }
 
 /// Whether `notification` tells its recipient something new, or a reminder is due. The old alert
@@ -164,6 +187,13 @@ fn has_begun_to_miss(job: &Job, event: MissEvent, since: Wall) -> bool {
     if !job.facts.per_node || job.execution(run).is_some_and(|it| it.trigger.is_requested()) {
         return false;
     }
+    // The earlier misses of a job with one node are entries without runs.
+    let mut own = job.newest_executions().filter(|it| it.run.node == run.node);
+    let worked = own.find(|it| it.run.outcome().is_some_and(|it| shows_working_node(&it)));
+    let worked = worked.map(|execution| execution.group);
+    if job.skips().any(|(index, _, skip)| skip.node == Some(run.node) && Some(*index) > worked) {
+        return false;
+    }
     // For each node, the fire with which its present misses have begun.
     let mut streaks = BTreeMap::<NodeId, Option<Index>>::new();
     let mut begun = BTreeSet::<Index>::new();
@@ -177,7 +207,7 @@ fn has_begun_to_miss(job: &Job, event: MissEvent, since: Wall) -> bool {
             let fires =
                 if ending.finished > since && !may_be_older { &mut begun } else { &mut known };
             fires.insert(first);
-        } else if ending.was_tried() {
+        } else if shows_working_node(&ending) {
             streaks.insert(node, None);
         }
     }

@@ -2,7 +2,7 @@
 
 use bellwether_core::store::Record;
 
-use super::history::{Fire, History, Part, id_of};
+use super::history::{Fire, History, Part, Run, id_of};
 use super::jobs::{PINNED, SHORT};
 use super::live::{NO_PROCESS_IS_NOT_LONG, is_long};
 use super::trial::{SKEW_MS, Trial};
@@ -13,7 +13,7 @@ const RECOVERY_IS_TRUE: &str = "a recovery follows a success of the failed due t
 const RESOLVED_IS_TRUE: &str = "no alert is resolved while its problem lasts";
 const UNSTABLE_IS_TRUE: &str = "only a job whose due times fail and succeed in turn is unstable";
 const MISS_IS_TRUE: &str = "a missed follows a miss or a loss";
-const ONE_MISSED: &str = "one missed is sent for a node until the job has succeeded on all";
+const ONE_MISSED: &str = "one missed is sent for a node until the job has run there again";
 const ONE_FAILURE: &str = "one failure is sent until the alert has ended";
 const ALL_IS_TOLD: &str = "the recipient knows of each failure, and of its end";
 
@@ -108,8 +108,8 @@ impl Trial {
             || alert.event == "late"
     }
 
-    /// Each lost run is reported, but a miss only if none on its node was since a success on all
-    /// nodes. That of a pinned job names no run, so its node is unknown here.
+    /// Each lost run is reported, but a miss only if none on its node was since the job has run
+    /// there. One without a run names no node; that of a pinned job may be about any.
     fn is_new_miss(&self, case: &Case<'_>) -> bool {
         let is_of_miss = |it: &&Notification| it.is_of_miss(case.history);
         let is_like = |it: &&Notification| is_of_miss(it) && it.node() == case.new.node();
@@ -119,7 +119,17 @@ impl Trial {
         let is_end = |fire: &Fire| {
             fire.parts.values().all(|it| it.is("succeeded")) && fire.parts.values().any(is_later)
         };
+        let has_worked = |run: &Run| {
+            let is_there = match case.new.node() {
+                Some(node) => run.node == node && run.state != "lost",
+                None => run.state == "succeeded",
+            };
+            let is_between = self.known_by.get(&run.id).is_none_or(|at| *at + SKEW_MS >= last.at)
+                && run.finished <= case.new.at + SKEW_MS;
+            is_there && is_between && self.witness(&run.id).is_some()
+        };
         !is_of_miss(&case.new)
+            || case.history.runs.iter().any(has_worked)
             || case.history.job.name == PINNED && case.new.run.is_none()
             || case.ended_fires().any(is_end)
             || self.was_suspended_since(case, last)
