@@ -95,8 +95,8 @@ impl CronCommand {
         }
         if let Some(when) = self.harmless_failure() {
             warnings.push(format!(
-                "the exit code is 1 if {when}; cron ignores that, but a job fails unless it has \
-                 success_codes = 0, 1 or its command ends in || true"
+                "the exit code is 1 if {when}; cron ignores that, but a job fails unless its \
+                 command ends in || true, or outside cron-dir it has success_codes = 0, 1"
             ));
         }
         warnings

@@ -168,9 +168,26 @@ fn stem(word: &str) -> Option<String> {
 /// The letters and digits of `text`, with a hyphen for what is between them.
 fn slug(text: &str, max_chars: usize) -> String {
     let parts = text.split(|c: char| !c.is_alphanumeric() || is_invisible(c));
-    let joined = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-");
+    let words = parts.filter(|part| !part.is_empty()).map(split_scripts);
+    let joined = words.collect::<Vec<_>>().join("-");
     let short: String = joined.chars().take(max_chars).collect();
     short.trim_end_matches('-').to_ascii_lowercase()
+}
+
+/// `word` with a hyphen wherever its script changes, because a name must not mix them.
+fn split_scripts(word: &str) -> String {
+    let mut split = String::new();
+    let mut last = None;
+    for c in word.chars() {
+        if let Some(own) = bellwether_core::job::script(c) {
+            if last.is_some_and(|last| last != own) {
+                split.push('-');
+            }
+            last = Some(own);
+        }
+        split.push(c);
+    }
+    split
 }
 
 /// The words of each command of `script`, without quotes, redirections and substitutions. This is

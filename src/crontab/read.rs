@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use serde_json::Map;
 
-use bellwether_base::text::{self, escape_control};
+use bellwether_base::text::{self, escape_control, quoted};
 use bellwether_base::time::Second;
 use bellwether_core::cron::{Zone, Zones, check_zone_name};
 use bellwether_core::job::format::file;
@@ -294,7 +294,13 @@ impl Reader<'_> {
         remarks: &mut Vec<String>,
     ) -> Result<ImportedJob, String> {
         let command = CronCommand::split(entry.command, self.rules.dialect);
-        command.mistake().map_or(Ok(()), Err)?;
+        if let Some(mut why) = command.mistake() {
+            if self.rules.is_system && command.script.starts_with('-') {
+                why +=
+                    &format!("; {} is read as the user, so one may be missing", quoted(entry.user));
+            }
+            return Err(why);
+        }
         if command.is_of_system() && !self.rules.takes_all {
             return Err("it belongs to the system; --all takes it".into());
         }
@@ -316,7 +322,7 @@ impl Reader<'_> {
         let job = ImportedJob { line, name, is_named, user: user.to_owned(), keys, is_disabled };
         if schedule == REBOOT {
             self.found.boot_units.push((line, boot_unit(&job)));
-            return Err("a command at boot belongs to systemd".into());
+            return Err("a command at boot belongs to systemd, or can stay with cron".into());
         }
         check(&job).map_err(|why| format!("no job can have it: {why}"))?;
         remarks.extend(command.warnings());

@@ -123,7 +123,7 @@ fn dropped_redirection(spec: &Spec) -> Option<DefinitionError> {
     }
     let file = quoted(command_words(&spec.command).ok()?.redirected_file()?);
     let why =
-        format!("no shell reads it, so the redirection to {file} is left out; add shell = true");
+        format!("no shell reads it, so the redirection to {file} has no effect; add shell = true");
     Some(DefinitionError::new("command", why))
 }
 

@@ -46,6 +46,7 @@ fn every_error_is_found_at_once_and_none_that_only_follows_from_another() {
         (&format!("[a]|{good}|disabled = TRUE"), FileKind::Jobs, ""),
         ("@daily root a|#@daily root off|#DISABLED#5 3 * * * root off|", cron, ""),
         ("\u{feff}@daily root a|", cron, ""),
+        ("#Ansible: ping 10μs|@daily root a|@daily root /bin/b\u{430}ckup|", cron, ""),
         ("@daily root a|@reboot root b|", cron, "2"),
         ("@daily root a|61 * * * * root b|@daily root c|", cron, "2"),
         ("@daily root a|@daily root b", cron, "2"),
@@ -67,7 +68,13 @@ fn a_trap_is_found_with_its_line_and_leaves_the_job() {
         (&format!("{block}|\tEND|{next}"), "6", ""),
         (&format!("{block}|{next}"), "9", ""),
         (&format!("{block}|cat << EOF|END of it|EOF|END"), "", ""),
+        (&format!("{block}|psql -c 'DO $$ BEGIN|  END|$$'|END"), "", ""),
         ("command = dump > /srv/a.sql", "3", ""),
+        ("command = dump > /srv/a-$(date +%F).sql", "3", ""),
+        ("command = dump >a-$(date +%F).sql", "3", ""),
+        ("command = echo hi>/tmp/a", "3", ""),
+        ("command = pip install a>=1", "", "3"),
+        ("command = dump > a.sql && gzip a.sql", "3", ""),
         ("command = dump 2>&1 >>log", "3", ""),
         ("command = dump >/dev/null 2>err", "3", ""),
         ("command = dump >& log", "3", ""),
@@ -88,6 +95,8 @@ fn a_trap_is_found_with_its_line_and_leaves_the_job() {
     }
     let errors = checked("[a]|user = ann", FileKind::Jobs).errors;
     assert!(errors[0].1.contains("run_as_user"), "{errors:?}");
+    let errors = checked("17 * * * * test -x /srv/x|", FileKind::Cron(&debian())).errors;
+    assert!(errors[0].1.contains("\"test\" is read as the user"), "{errors:?}");
 }
 
 #[test]

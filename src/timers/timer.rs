@@ -215,7 +215,7 @@ impl<'a> Timer<'a> {
                 "Wants" | "OnSuccess" | "OnFailure" => {
                     why_mask = Some(format!("{cited}: each run would start the timer again"));
                 }
-                "Requires" | "Requisite" | "BindsTo" | "Upholds" => {
+                "Requires" | "Requisite" | "BindsTo" | "BindTo" | "Upholds" => {
                     return Err(format!("{cited}: the service needs its timer; {REMOVE}"));
                 }
                 "PartOf" | "StopPropagatedFrom" => {

@@ -142,6 +142,7 @@ fn nothing_is_printed_if_a_timer_cannot_be_read() {
     let fails =
         |files: &[(&str, &str)], name: &str, why| check(files, &format!("t@x {name}"), "", 1, why);
     fails(&[], "c", "this host has no c.timer");
+    fails(&[], "c.service", "this host has no c.timer");
     fails(&[], "a;b", "is not the name of a unit");
     fails(&[], "git/c.timer", "no such file");
     fails(&[], "lib/a-b.service", "ends in .timer");

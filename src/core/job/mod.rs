@@ -45,6 +45,7 @@ pub use format::render::{
 pub use format::request::{Context, Draft, known_keys};
 pub use format::schema::{definition_schema, job_schema};
 pub use lock::Lock;
+pub use new::script;
 pub use spec::reader::{FromStored, SpecReader, StoredValue};
 pub use spec::{FIELDS, JobField, Spec};
 pub use spread::Spread;

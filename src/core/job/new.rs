@@ -61,7 +61,7 @@ fn check_scripts(name: &str) -> Result<(), String> {
 }
 
 /// The script of `c`, if that has letters like those of another one.
-fn script(c: char) -> Option<&'static str> {
+pub fn script(c: char) -> Option<&'static str> {
     Some(match c {
         _ if !c.is_alphabetic() => return None,
         'A'..='\u{2af}' | '\u{1e00}'..='\u{1eff}' => "Latin",

@@ -44,14 +44,23 @@ impl CommandWords {
         self.words[self.end..].iter().map(|word| &*word.text).collect()
     }
 
-    /// The first file in these redirections whose content matters.
+    /// The first file whose content matters to which a shell would redirect, anywhere in the
+    /// command.
     pub fn redirected_file(&self) -> Option<&str> {
         let is_descriptor = |file: &str| file == "-" || file.bytes().all(|it| it.is_ascii_digit());
-        let mut words = self.words[self.end..].iter();
+        let mut words = self.words.iter().skip(1);
         while let Some(word) = words.next() {
-            let file = match redirection(word)? {
-                "" => &words.next()?.text,
-                file => file,
+            let file = match redirection(word) {
+                None => match word.text.split_once('>') {
+                    Some((before, file))
+                        if word.is_syntax && (before.is_empty() || file.starts_with('/')) =>
+                    {
+                        file
+                    }
+                    Some(_) | None => continue,
+                },
+                Some("") => &words.next()?.text,
+                Some(file) => file,
             };
             let is_copy = word.text.contains(">&") || word.text.contains("<&");
             let is_device = ["/dev/null", "/dev/stdout", "/dev/stderr"].contains(&file);

@@ -54,7 +54,8 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 fn add_installed(arg: &str, system: &UnitPath, import: &mut Import<'_>) -> Result<(), String> {
-    let name = UnitName::parse(&format!("{}.timer", arg.strip_suffix(".timer").unwrap_or(arg)))?;
+    let stem = arg.strip_suffix(".timer").or(arg.strip_suffix(".service")).unwrap_or(arg);
+    let name = UnitName::parse(&format!("{stem}.timer"))?;
     let unit = system.load(&name)?.ok_or_else(|| {
         format!("this host has no {name}; systemctl list-unit-files -t timer lists its timers")
     })?;

@@ -69,10 +69,11 @@ impl FileJob {
             }
             EntryValue::Plain(_) => {}
             EntryValue::Until(end) => {
-                let mut lines = value.split('\n').zip(number + 1..);
-                let Some((inner, at)) = lines.find(|(inner, _)| last_word(inner) == end) else {
-                    return;
-                };
+                // The line that has ended the block was meant for another one that begins in it.
+                let lines = || value.split('\n').zip(number + 1..);
+                let ends = || lines().filter(|(inner, _)| last_word(inner) == end);
+                let is_swallowing = ends().any(|(inner, _)| inner.contains("<<"));
+                let Some((inner, at)) = ends().next().filter(|_| is_swallowing) else { return };
                 let end = quoted(end);
                 let why = if inner.contains("<<") {
                     format!(
