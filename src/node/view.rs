@@ -190,7 +190,7 @@ impl<'a> View<'a> {
     pub(crate) fn may_greet(&self) -> bool {
         match self.lifecycle.stage() {
             Stage::Running | Stage::Registry { .. } | Stage::Records(_) => true,
-            // Without a session, it gets no new runs. It greets again to report the ends.
+            // It keeps a session that it has, but opens a new one only to report the ends.
             Stage::Jobs(_) => self.runner.session().is_open(),
             Stage::Stopping | Stage::Gone => false,
         }

@@ -226,7 +226,7 @@ fn changed_files_take_effect_by_themselves_or_are_reported() {
 #[test]
 fn a_job_that_returns_is_still_disabled_and_silenced() {
     let etc = Etc::new();
-    let line = "0 1 * * * root /bin/true purge\n";
+    let line = "0 1 * * * root /opt/purge.sh a.b\n";
     etc.write("jobs.d/a.conf", "[a]\nschedule = @daily\ncommand = true\n");
     etc.write("cron.d/b", line);
     let mut agent = etc.agent(Agent::builder()).flag("--node-name", "n").start();
@@ -254,7 +254,7 @@ fn a_job_that_returns_is_still_disabled_and_silenced() {
     etc.run(Some(&agent), "mv a.conf jobs.d; mv b cron.d; reload", 0, &[]);
     assert_eq!(held(&agent), [both, both]);
 
-    etc.write("cron.d/b", &format!("{line}0 13 * * * root /bin/true purge\n0 1 * * * root x\n"));
+    etc.write("cron.d/b", &format!("{line}0 13 * * * root /opt/purge.sh a.b\n0 1 * * * root x\n"));
     etc.run(Some(&agent), "reload", 0, &[]);
     let mut found = held(&agent);
     found.sort_unstable();

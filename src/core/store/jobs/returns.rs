@@ -32,9 +32,8 @@ impl NewFileJob<'_> {
     /// same command is added or removed.
     pub fn continues(&self, former: &Job) -> bool {
         let is_namesake = *former.name == *self.name;
-        let of_file = |name: &'_ str| name.split_once('.').map(|(_, rest)| rest.len());
-        let may_be_renamed =
-            former.timing.schedule == self.schedule && of_file(&former.name) == of_file(self.name);
+        let may_be_renamed = former.timing.schedule == self.schedule
+            && file_and_node(&former.name) == file_and_node(self.name);
         if !is_namesake && !may_be_renamed {
             return false;
         }
@@ -47,6 +46,11 @@ impl NewFileJob<'_> {
         };
         own == other && own.is_crontab() && work(self.spec) == work(&former.spec)
     }
+}
+
+/// The end of the name of a job from a crontab, which is cheaper to compare than its source.
+fn file_and_node(name: &str) -> Option<&str> {
+    name.split_once('.').map(|(_, rest)| rest)
 }
 
 impl State {
