@@ -115,9 +115,10 @@ settings! {
              one of these two.",
         );
     path("jobs-dir", "DIR").help(
-        "Defines the jobs of the files DIR/*.conf for this node, at the start and at each reload. \
-         The jobs of a file that is removed are deleted, and so are all if this setting is. Only \
-         root or the user of the agent may write to DIR and its files. See bellwether-job(5).",
+        "Defines the jobs of the files DIR/*.conf for this node: at the start, at each reload, \
+         and as watch-files says. The jobs of a file that is removed are deleted, and so are all \
+         if this setting is. Only root or the user of the agent may write to DIR and its files. \
+         See bellwether-job(5).",
     ) => jobs_dir: Option<PathBuf>;
     path("cron-dir", "DIR").help(
         "Like jobs-dir, for files in the format of /etc/cron.d. Cron must not read DIR too.",
