@@ -97,7 +97,7 @@ pub struct Unapplied {
     /// The newest record that affects each job, and each node.
     jobs: BTreeMap<JobId, Index>,
     members: BTreeMap<NodeId, Index>,
-    /// The newest record that may delete each ephemeral job, because a run of it has succeeded.
+    /// The newest success of each job. It deletes the job if that is ephemeral by then.
     completed: BTreeMap<JobId, Index>,
     /// The newest record that decides due times, the newest that affects any job, and the newest
     /// that affects all jobs.
@@ -215,9 +215,10 @@ impl Unapplied {
     /// Whether `record` must wait because an unapplied record affects the job that it changes, or
     /// may delete that job. A change of a deleted job would create it again.
     pub fn delays(&self, record: &Record, state: &State) -> bool {
-        let may_be_deleted = |job| self.completed.get(&job).is_some_and(|&at| at > state.applied());
-        job_affected(record, state)
-            .is_some_and(|job| !self.is_settled(job, state) || may_be_deleted(job))
+        let Some(job) = job_affected(record, state) else { return false };
+        let is_ephemeral = state.job(job).is_some_and(|job| job.facts.ends.is_ephemeral());
+        let has_success = self.completed.get(&job).is_some_and(|&at| at > state.applied());
+        !self.is_settled(job, state) || (is_ephemeral && has_success)
     }
 
     /// Whether an unapplied record affects all jobs, so that no job can be decided on.
@@ -269,11 +270,10 @@ fn job_affected(record: &Record, state: &State) -> Option<JobId> {
     }
 }
 
-/// The ephemeral job that `record` may delete. Its last run may have had nothing to do.
+/// The job whose run has succeeded, or had nothing to do, according to `record`.
 fn job_completed(record: &Record, state: &State) -> Option<JobId> {
     let Record::Finished(Finished { run, ending, .. }) = record else { return None };
-    let job = state.job(state.open_run(*run)?)?;
-    (job.facts.ends.is_ephemeral() && ending.is_done()).then_some(job.id)
+    state.open_run(*run).filter(|_| ending.is_done())
 }
 
 #[cfg(test)]

@@ -77,6 +77,23 @@ fn a_change_waits_for_each_end_that_deletes_the_job() {
 }
 
 #[test]
+fn a_change_waits_for_a_success_that_was_appended_before_the_job_became_ephemeral() {
+    for (edit, is_kept) in [("put a ephemeral", false), ("put a retries=1", true)] {
+        let mut world = outcomes::world(SCHEMA, "put a; claim 3 due=200");
+        let record = world.record(&["end", "4.1", "succeeded"]);
+        let actor = String::new();
+        let entry = Entry { index: Index(6), epoch: Epoch(1), wall: Wall(0), actor, record };
+        let mut unapplied = Unapplied::default();
+        unapplied.push(entry, &world.state);
+        world.line(edit);
+        let change = world.record(&["put", "a"]);
+        assert_eq!(unapplied.delays(&change, &world.state), !is_kept, "{edit}");
+        world.line("end 4.1 succeeded");
+        assert_eq!(world.state.job(JobId(3)).is_some(), is_kept, "{edit}");
+    }
+}
+
+#[test]
 fn the_other_runs_of_a_completed_job_are_those_of_a_deleted_job() {
     check(
         "one open run, one retry to be made",
