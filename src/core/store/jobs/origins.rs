@@ -164,7 +164,13 @@ impl State {
                 let mut ends = earlier.runs.iter().filter(|(it, _)| it.run.node == node);
                 ends.any(|(it, _)| it.run.outcome().is_some_and(|it| it.is_done()))
             };
-            if job.facts.per_node && !fire.results().any(|(node, _)| has_succeeded(node)) {
+            // If the job has followed its own parent twice, a child may belong to either time.
+            let has_twin = || {
+                let is_same = |it: &DueTime<'_>| job.parent_due_of(it) == Some(sequel.origin.due);
+                job.due_times().filter(is_same).nth(1).is_some()
+            };
+            let is_first_success = !fire.results().any(|(node, _)| has_succeeded(node));
+            if job.facts.per_node && is_first_success && !has_twin() {
                 sequel.completed_since = earlier.runs.first().map(|(first, _)| first.group);
             }
             return Some(sequel);
