@@ -308,7 +308,13 @@ impl<'a> Books<'a> {
                 self.runs_for(it).first().is_some_and(|run| !run.is_rerun() && run.has_succeeded())
             };
             let mut all = self.works.iter().filter(|it| it.due == other.due);
-            if all.all(has_succeeded) && self.end_of_due_time(other.due) < due_at {
+            let end = self.end_of_due_time(other.due);
+            // A success does not end the alert about a newer due time.
+            let is_newer_miss = |it: &Work| {
+                let has_run = self.runs_for(it).iter().any(|run| !run.is_rerun());
+                it.due > other.due && it.turn.until < end && it.may_be_missed() && !has_run
+            };
+            if all.all(has_succeeded) && end < due_at && !self.works.iter().any(is_newer_miss) {
                 cleared = cleared.max(other.turn.from);
             }
         }
