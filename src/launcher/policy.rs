@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::os::fd::{AsRawFd, RawFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use bellwether_base::time::Mono;
 use bellwether_sys::file::{Dir, FileVersion};
 use bellwether_sys::process::Pid;
 use bellwether_sys::user::{self, Identity};
+use bellwether_sys::watch::DirWatch;
 use bellwether_sys::{clock, procfs};
 
 use super::account;
@@ -30,8 +32,13 @@ use super::users::{JobUser, Lookup, Users};
 
 /// After a change of these files, all users are looked up before their next run.
 const USER_FILES: [&str; 3] = ["/etc/passwd", "/etc/group", "/etc/shadow"];
-/// How often the files and the lookups are checked while no run starts.
+/// How often the files and the lookups are checked while the launcher is awake anyway.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest time without a check. The beats of an agent come more often.
+const IDLE_INTERVAL: Duration = Duration::from_secs(90);
+/// How long the checks go on after a change. `systemctl disable --now` stops a timer last.
+const SETTLING: Duration = Duration::from_secs(5);
+const ENABLED_TIMERS: &str = "/etc/systemd/system/timers.target.wants";
 /// Maximum number of errors in the file that are reported.
 const ERRORS_MAX: usize = 10;
 /// Most users that are known only because orders have named them.
@@ -65,6 +72,10 @@ pub(super) struct WatchedPolicy {
     version: Option<FileVersion>,
     user_versions: [Option<FileVersion>; USER_FILES.len()],
     check_at: Mono,
+    /// `None` if the system has no watch left. The files are then checked each second.
+    watch: Option<DirWatch>,
+    /// Until when the last change in a watched directory may go on.
+    settled_at: Mono,
     /// The file as it was read last, with the grants that are in force.
     current: ParsedPolicy,
     last_valid: Grants,
@@ -93,7 +104,10 @@ impl Policy {
         let (uid, gid) = agent.map_or_else(|| file.agent(&file.read()), Ok)?;
         let rights = FileRights::of_agent(uid, gid)?;
         let data_dir = Dir::create(data_dir)?;
+        let watch = rights.as_root(|| watch_files(&file.path)).ok();
         let mut policy = WatchedPolicy {
+            watch,
+            settled_at: Mono(0),
             file,
             last_valid: Grants::load(&data_dir),
             data_dir,
@@ -124,6 +138,22 @@ impl Policy {
         }
     }
 
+    /// The descriptor whose events [`Policy::files_changed`] handles.
+    pub(super) fn watch(&self) -> Option<RawFd> {
+        self.watched()?.watch.as_ref().map(DirWatch::as_raw_fd)
+    }
+
+    /// Checks at once if a file was written, so that a script finds the agent informed.
+    pub(super) fn files_changed(&mut self, now: Mono) {
+        let Self::File(policy) = self else { return };
+        policy.settled_at = now + SETTLING;
+        if policy.watch.as_ref().is_some_and(DirWatch::take_events) {
+            policy.refresh();
+        } else {
+            policy.check_at = now + CHECK_INTERVAL;
+        }
+    }
+
     /// Does what is due. Returns whether [`Policy::status`] may have changed since the last call.
     pub(super) fn step(&mut self, now: Mono) -> bool {
         let Self::File(policy) = self else { return false };
@@ -136,6 +166,9 @@ impl Policy {
                 policy.track_names();
             }
             policy.users.step(now);
+            if now < policy.settled_at {
+                policy.timers.hurry(CHECK_INTERVAL);
+            }
             policy.rights.as_root(|| policy.timers.step(&policy.current.grants.units, now));
             policy.check_at = now + CHECK_INTERVAL;
         }
@@ -144,7 +177,11 @@ impl Policy {
 
     /// When [`Policy::step`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
-        self.watched().map(|policy| policy.check_at)
+        let WatchedPolicy { check_at, watch, settled_at, users, .. } = self.watched()?;
+        if watch.is_none() || check_at <= settled_at {
+            return Some(*check_at);
+        }
+        Some(users.next_due().clamp(*check_at, *check_at + IDLE_INTERVAL))
     }
 
     /// Notes the end of a child that belongs to no run.
@@ -321,7 +358,7 @@ impl WatchedPolicy {
             self.last_valid = parsed.grants.clone();
         }
         self.current = parsed;
-        self.timers.due = Mono(0);
+        self.timers.hurry(Duration::ZERO);
         self.track_names();
     }
 
@@ -435,6 +472,12 @@ impl ParsedPolicy {
         let name = &order.extras.user;
         if name.is_empty() { self.grants.default_user.as_ref() } else { Some(name) }
     }
+}
+
+fn watch_files(policy: &Path) -> io::Result<DirWatch> {
+    let mut own_dir = policy.canonicalize()?;
+    own_dir.pop();
+    DirWatch::new(&[&own_dir, Path::new("/etc"), Path::new(ENABLED_TIMERS)])
 }
 
 /// The user of this process.

@@ -68,6 +68,7 @@ use renew::Successor;
 const LISTENER: Token = Token(0);
 const SIGNALS: Token = Token(1);
 const LINK: Token = Token(2);
+const POLICY: Token = Token(3);
 /// The first token of a child. Each child has two tokens: for its output, and for the result of its
 /// start.
 const CHILDREN: usize = 16;
@@ -122,6 +123,22 @@ pub(super) struct Service {
     next_program: Option<PathBuf>,
 }
 
+/// A queue with the events of all that the launcher has from its start.
+fn register(
+    listener: &mut UnixListener,
+    signals: &SignalPipe,
+    policy: &Policy,
+) -> io::Result<Poll> {
+    let poll = Poll::new()?;
+    poll.registry().register(listener, LISTENER, Interest::READABLE)?;
+    let signal_fd = signals.as_fd().as_raw_fd();
+    poll.registry().register(&mut SourceFd(&signal_fd), SIGNALS, Interest::READABLE)?;
+    if let Some(watch) = policy.watch() {
+        poll.registry().register(&mut SourceFd(&watch), POLICY, Interest::READABLE)?;
+    }
+    Ok(poll)
+}
+
 impl Service {
     /// Opens the directory; `None` if another launcher serves it.
     pub(super) fn open(
@@ -146,10 +163,7 @@ impl Service {
             upgrade_state.as_ref().map_or_else(|| occupy(&dir), |left| left.place().map(Some));
         let Some((lock, listener)) = place? else { return Ok(None) };
         let mut listener = UnixListener::from_std(listener);
-        let poll = Poll::new()?;
-        poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;
-        let signal_fd = signals.as_fd().as_raw_fd();
-        poll.registry().register(&mut SourceFd(&signal_fd), SIGNALS, Interest::READABLE)?;
+        let poll = register(&mut listener, &signals, &policy)?;
         let secrets = upgrade_state.as_ref().and_then(|left| left.secrets);
         let (units, origins) = UnitRuns::open(&settings.dir, policy.rights())?;
         let mut service = Self {
@@ -257,6 +271,7 @@ impl Service {
             match event.token() {
                 LISTENER | LINK => {}
                 SIGNALS => had_signal = true,
+                POLICY => self.surroundings.policy.files_changed(clock::mono()),
                 Token(number) => self.child_is_ready(number - CHILDREN),
             }
         }

@@ -1,7 +1,8 @@
 //! The accounts of the users and groups that a policy names.
 //!
 //! A name service may hang, so each lookup runs in a child process with a timeout. Its response
-//! holds only for the moment, so each user is looked up again after [`LOOKUP_INTERVAL`].
+//! holds only for the moment, so it expires after [`LOOKUP_INTERVAL`]. A user that was found is
+//! then looked up for its next run, and everything else at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
@@ -22,6 +23,10 @@ use super::rights::FileRights;
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// When a failed lookup is repeated if the jobs of its user fail in the meantime.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a user that was found may stay expired while it has no run.
+const UNUSED_INTERVAL: Duration = Duration::from_secs(15 * 60);
+/// How long a run waits for the lookup of such a user, before it starts with the last result.
+const RENEWAL_WAIT: Duration = Duration::from_millis(500);
 /// With this many lookups in progress, only those begin that a run waits for.
 const LOOKUPS_MAX: usize = 8;
 
@@ -54,15 +59,29 @@ fields!(Lookup { state, user, expiry_day, group });
 pub(super) struct Users {
     rights: FileRights,
     entries: BTreeMap<String, Entry>,
-    /// The lookups in progress, with their deadlines.
+    /// The lookups in progress, and when each began.
     running: BTreeMap<String, (Task, Mono)>,
 }
 
 #[derive(Debug)]
 struct Entry {
     result: Lookup,
-    /// When to look again; `None` if runs must wait for a new result.
+    /// `None` if runs must wait for a new result.
     expires: Option<Mono>,
+}
+
+impl Entry {
+    fn is_found_user(&self) -> bool {
+        self.result.state == UserState::Found && self.result.user.is_some()
+    }
+
+    /// When to look again if no run needs it.
+    fn due(&self) -> Mono {
+        match self.expires {
+            Some(at) if self.is_found_user() => at + UNUSED_INTERVAL,
+            at => at.unwrap_or_default(),
+        }
+    }
 }
 
 impl Users {
@@ -95,11 +114,20 @@ impl Users {
 
     /// Whether a run of `name` must wait for a lookup. If so, the lookup has begun.
     pub(super) fn must_wait(&mut self, name: &str, now: Mono) -> bool {
-        let is_missing = self.entries.get(name).is_some_and(|entry| entry.expires.is_none());
-        if is_missing && !self.running.contains_key(name) {
+        let Some(entry) = self.entries.get(name) else { return false };
+        let is_missing = entry.expires.is_none();
+        let is_stale = entry.is_found_user() && entry.expires <= Some(now);
+        if (is_missing || is_stale) && !self.running.contains_key(name) {
             self.begin(name, now);
         }
-        is_missing && self.running.contains_key(name)
+        let Some((_, began)) = self.running.get(name) else { return false };
+        is_missing || is_stale && now < *began + RENEWAL_WAIT
+    }
+
+    /// When [`Users::step`] has something to do. It may have until a lookup has ended.
+    pub(super) fn next_due(&self) -> Mono {
+        let due = self.entries.values().map(Entry::due).min().filter(|_| self.running.is_empty());
+        due.unwrap_or_default()
     }
 
     /// Whether all users have a valid result.
@@ -114,24 +142,24 @@ impl Users {
 
     /// Ends the lookups that have timed out, and begins those that are due.
     pub(super) fn step(&mut self, now: Mono) {
-        self.finish(|_, deadline| deadline <= now, now);
+        self.finish(|_, began| began + LOOKUP_TIMEOUT <= now, now);
         while self.running.len() < LOOKUPS_MAX {
             let idle = self.entries.iter().filter(|(name, _)| !self.running.contains_key(*name));
-            let due = idle.filter(|(_, entry)| entry.expires <= Some(now));
-            let Some((name, _)) = due.min_by_key(|(_, entry)| entry.expires) else { return };
+            let due = idle.filter(|(_, entry)| entry.due() <= now);
+            let Some((name, _)) = due.min_by_key(|(_, entry)| entry.due()) else { return };
             self.begin(&name.clone(), now);
         }
     }
 
     fn begin(&mut self, name: &str, now: Mono) {
         match self.rights.as_root(|| Task::start(|output| write_lookup(name, output))) {
-            Ok(task) => drop(self.running.insert(name.to_owned(), (task, now + LOOKUP_TIMEOUT))),
+            Ok(task) => drop(self.running.insert(name.to_owned(), (task, now))),
             Err(error) => self.record(name, Lookup::failed(&error), now),
         }
     }
 
     fn finish(&mut self, is_over: impl Fn(&Task, Mono) -> bool, now: Mono) -> bool {
-        let over = self.running.iter().filter(|(_, (task, deadline))| is_over(task, *deadline));
+        let over = self.running.iter().filter(|(_, (task, began))| is_over(task, *began));
         let results: Vec<_> = over.map(|(name, it)| (name.clone(), read_lookup(&it.0))).collect();
         let has_results = !results.is_empty();
         for (name, result) in results {
@@ -277,6 +305,23 @@ mod tests {
             users.step(ended + LOOKUP_INTERVAL);
             assert_eq!(users.running.len(), LOOKUPS_MAX);
             assert!(!users.must_wait(&names[0], ended + LOOKUP_INTERVAL));
+        });
+        assert_eq!(code, 0);
+    }
+
+    #[test]
+    fn a_user_that_was_found_is_looked_up_again_for_its_next_run_which_waits_only_briefly() {
+        let code = in_fork(|| {
+            let mut users = users(&["a".into()]);
+            users.record("a", account(UserState::Found, 7, &[1]), Mono(0));
+            let expired = Mono(0) + LOOKUP_INTERVAL;
+            assert_eq!(users.next_due(), expired + UNUSED_INTERVAL);
+            assert!(!users.must_wait("a", Mono(1)));
+            users.step(expired);
+            assert!(users.running.is_empty());
+            assert!(users.must_wait("a", expired));
+            assert!(users.next_due() <= expired);
+            assert!(!users.must_wait("a", expired + RENEWAL_WAIT));
         });
         assert_eq!(code, 0);
     }

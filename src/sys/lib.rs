@@ -23,6 +23,7 @@ pub mod task;
 pub mod tcp;
 pub mod unix_socket;
 pub mod user;
+pub mod watch;
 
 use std::io;
 

@@ -13,7 +13,7 @@ use bellwether_sys::task::Task;
 use super::bus::Bus;
 use super::verdict::get;
 
-/// How often systemd is asked, and how long it may take to respond.
+/// How often systemd is asked while the launcher is awake, and how long it may take to respond.
 const INTERVAL: Duration = Duration::from_secs(10);
 /// Most timers that are reported.
 const TIMERS_MAX: usize = 512;
@@ -26,16 +26,25 @@ pub(crate) struct Timers {
     /// Each unit, and its timer.
     pub(crate) active: Vec<(String, String)>,
     task: Option<Task>,
-    /// When the next search begins.
-    pub(crate) due: Mono,
+    /// When the last search began, and when the next one does.
+    began: Mono,
+    due: Mono,
 }
 
 impl Timers {
     /// Begins a search for the units of `patterns` if one is due. Needs the rights of root.
     pub(crate) fn step(&mut self, patterns: &[String], now: Mono) {
         if !patterns.is_empty() && self.due <= now {
+            self.began = now;
             self.due = now + INTERVAL;
             self.task = Task::start(|output| drop(search(patterns, output))).ok();
+        }
+    }
+
+    /// Lets the next search follow the last one after `interval`.
+    pub(crate) fn hurry(&mut self, interval: Duration) {
+        if self.task.is_none() || interval.is_zero() {
+            self.due = self.began + interval;
         }
     }
 
