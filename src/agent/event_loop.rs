@@ -162,7 +162,7 @@ impl Agent<'_> {
             for event in &events {
                 self.event(event);
             }
-            self.turn();
+            self.turn(events.is_empty());
         }
         self.audit_stop();
         let Self { disk, audit, dir, lock, peers, failed, listeners, poll, .. } = self;
@@ -207,8 +207,8 @@ impl Agent<'_> {
         }
     }
 
-    /// Everything in a turn that follows the events.
-    fn turn(&mut self) {
+    /// Everything in a turn that follows the events. An idle turn has had none.
+    fn turn(&mut self, is_idle: bool) {
         if let Some(peers) = &mut self.peers {
             peers.turn(self.poll.registry(), self.now);
         }
@@ -234,7 +234,7 @@ impl Agent<'_> {
         self.dirty.extend(self.conns.handle_timeouts(self.now));
         self.shake_hands();
         self.pump();
-        for event in self.link.flush(self.now.mono) {
+        for event in self.link.flush(is_idle, self.now.mono) {
             self.input(Input::Launcher(event));
         }
         self.tend_peers();

@@ -24,8 +24,8 @@ pub(super) struct ServiceManager {
 impl ServiceManager {
     /// The service manager that the environment names.
     pub(super) fn of_environment(now: Mono) -> Self {
-        // A third leaves room for two lost messages.
-        let watchdog_every = service::watchdog().map(|limit| limit / 3);
+        // As sd_watchdog_enabled(3) recommends.
+        let watchdog_every = service::watchdog().map(|limit| limit / 2);
         Self { watchdog_every, watchdog_at: now, is_notified: false, ready_again_at: None }
     }
 

@@ -106,8 +106,14 @@ impl SocketAccounts {
             let waker = Arc::clone(waker);
             thread::Builder::new().name("account".into()).stack_size(STACK_BYTES).spawn(
                 move || {
-                    while found.send(account.resolve(Account::look_up)).is_ok() {
-                        let _ = waker.wake();
+                    let mut last = None;
+                    loop {
+                        let result = account.resolve(Account::look_up);
+                        if last.as_ref() != Some(&result) {
+                            last = Some(result.clone());
+                            let _ = found.send(result);
+                            let _ = waker.wake();
+                        }
                         if requests.recv_timeout(LOOKUP_INTERVAL)
                             == Err(RecvTimeoutError::Disconnected)
                         {

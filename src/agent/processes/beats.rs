@@ -3,7 +3,7 @@
 //! An order that was sent may have a process, so its run stays on this node until the launcher
 //! says more. Therefore a beat goes ahead of the orders: those for a launcher that is suspended
 //! never leave the agent, and their runs can move. Other beats are sent only when the agent is
-//! awake anyway, so an idle agent does not wake up for them.
+//! awake anyway, and rarely if only its own timers have woken it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,6 +13,8 @@ use bellwether_base::time::Mono;
 
 /// The shortest time between two beats without an order, and between two checks for a response.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// The same for the beats of an idle agent.
+const IDLE_INTERVAL: Duration = Duration::from_secs(50);
 /// A launcher is silent when this many checks in a row have found nothing from it. Checks are
 /// counted instead of time, so that the launcher is not blamed for a suspension of the agent.
 const CHECKS_MAX: u32 = 4;
@@ -72,8 +74,9 @@ impl Beats {
     }
 
     /// What is due. Call this once in each turn, after reading from the launcher.
-    pub(super) fn step(&mut self, now: Mono) -> Option<BeatTask> {
-        if now < self.poll_timeout().unwrap_or(self.next_at) {
+    pub(super) fn step(&mut self, is_idle: bool, now: Mono) -> Option<BeatTask> {
+        let unhurried = if is_idle { self.next_at + IDLE_INTERVAL } else { self.next_at };
+        if now < self.poll_timeout().unwrap_or(unhurried) {
             return None;
         }
         self.next_at = now + INTERVAL;
@@ -105,12 +108,14 @@ mod tests {
         Mono(ms * 1_000_000)
     }
 
-    /// Each word of a row is an event and its time in milliseconds: a turn, an order, other bytes
-    /// from the launcher, or its response.
+    /// Each word of a row is an event and its time in milliseconds: a turn, an idle turn, an order,
+    /// other bytes from the launcher, or its response.
     #[test]
     fn a_launcher_is_silent_when_it_has_sent_nothing_while_the_agent_was_awake() {
         for (events, wanted, wakes_at) in [
             ("t499", "", None),
+            ("i30000 i60000 r60001 i90000", "Send 60000", None),
+            ("i60000 i60500 i61000 i61500 i62000", "Send 60000, GiveUp 62000", Some(62_500)),
             ("t500 r501 t502", "Send 500", None),
             ("o1 t2 r3", "Send 1, frames 1", None),
             ("o1 o2 r3 o4", "Send 1, frames 2, Send 4", Some(504)),
@@ -136,7 +141,7 @@ mod tests {
                     },
                     _ => {}
                 }
-                seen.extend(beats.step(at(ms)).map(|task| format!("{task:?} {ms}")));
+                seen.extend(beats.step(kind == "i", at(ms)).map(|task| format!("{task:?} {ms}")));
             }
             assert_eq!(seen.join(", "), wanted, "{events}");
             assert_eq!(beats.poll_timeout(), wakes_at.map(at), "{events}");

@@ -243,12 +243,12 @@ impl LauncherLink {
 
     /// Sends as much of the queue as the socket accepts. Call this once in each turn, after
     /// [`LauncherLink::read`]. Returns events only if the connection has ended.
-    pub(in crate::agent) fn flush(&mut self, now: Mono) -> Vec<LauncherEvent> {
+    pub(in crate::agent) fn flush(&mut self, is_idle: bool, now: Mono) -> Vec<LauncherEvent> {
         let Some(LauncherStream { stream, out, beats, .. }) = &mut self.connection else {
             return Vec::new();
         };
         self.has_new_commands = false;
-        match beats.as_mut().and_then(|beats| beats.step(now)) {
+        match beats.as_mut().and_then(|beats| beats.step(is_idle, now)) {
             Some(BeatTask::Send) => protocol::encode_beat(out.end()),
             Some(BeatTask::GiveUp) => {
                 error!("the launcher does not respond, so this node starts no runs");
@@ -511,7 +511,7 @@ mod tests {
         for wanted in [protocol::VERSION, protocol::VERSION_MIN, protocol::VERSION] {
             let now = link.poll_timeout().unwrap();
             link.tend(poll.registry(), now);
-            assert_eq!(link.flush(now), []);
+            assert_eq!(link.flush(false, now), []);
             let (mut stream, _) = listener.accept().unwrap();
             let mut hello = [0; 9];
             stream.read_exact(&mut hello).unwrap();
