@@ -1,11 +1,12 @@
 //! Turns timers of systemd into jobs that start their services.
 //!
-//! `bellwether import timer` finds the files, and gives their text to [`Import`]. Nothing here
-//! touches the system. The rules are those of systemd.syntax(7), systemd.unit(5), systemd.timer(5)
-//! and systemd.time(7).
+//! `bellwether import timer` finds the files with `lookup`, and gives their text to [`Import`].
+//! Nothing else here touches the system. The rules are those of systemd.syntax(7), systemd.unit(5),
+//! systemd.timer(5) and systemd.time(7).
 
 mod calendar;
 mod import;
+pub(crate) mod lookup;
 mod name;
 mod schedule;
 mod span;

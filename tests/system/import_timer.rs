@@ -138,9 +138,11 @@ fn a_timer_that_is_left_out_does_not_stop_the_others() {
 }
 
 #[test]
-fn nothing_is_printed_if_a_timer_cannot_be_read() {
-    let fails =
-        |files: &[(&str, &str)], name: &str, why| check(files, &format!("t@x {name}"), "", 1, why);
+fn a_timer_that_cannot_be_read_fails_the_import_but_not_the_other_timers() {
+    let fails = |files: &[(&str, &str)], name: &str, why| {
+        check(files, &format!("{name} t@x"), "t@x.service 0 0 * * *", 1, why);
+        check(files, name, "", 1, why);
+    };
     fails(&[], "c", "this host has no c.timer");
     fails(&[], "c.service", "this host has no c.timer");
     fails(&[], "a;b", "is not the name of a unit");
@@ -153,6 +155,25 @@ fn nothing_is_printed_if_a_timer_cannot_be_read() {
     fails(&Vec::from_iter(paths.iter().map(|path| (&**path, ""))), "a-b", "64 drop-ins");
     check(&[], &["a-b"; 1_001].join(" "), "", 2, "at most 1000 timers");
     check(&[], "--node a/b a-b", "", 2, "--node: ");
+}
+
+#[test]
+fn all_timers_are_the_enabled_ones() {
+    let enabled = [
+        ("etc/timers.target.wants/a-b.timer", "-> ../../lib/a-b.timer"),
+        ("lib/timers.target.wants/t@x.timer", "-> ../t@.timer"),
+        ("lib/other.timer", DAILY),
+    ];
+    check(&enabled, "--all", "a-b.service 0 0 * * * t@x.service 0 0 * * *", 0, "2 jobs");
+    check(&enabled, "--all a-b", "", 2, "either the names of timers, or --all");
+}
+
+#[test]
+fn a_link_beside_a_service_counts_like_its_line() {
+    let link = |dir| (dir, "-> ../../lib/a-b.timer");
+    let wants = [link("etc/a-b.service.wants/a-b.timer")];
+    check(&wants, "a-b", "a-b.service 0 0 * * *", 0, "each run would start the timer again");
+    check(&[link("etc/a-b.service.requires/a-b.timer")], "a-b", "", 0, "needs its timer");
 }
 
 #[test]

@@ -5,11 +5,14 @@ use crate::cli::command::{Arg, Kind, Opt};
 use crate::cli::commands::import_timer;
 
 pub(super) const TIMERS: &[Row] = &[reads("import timer", "print systemd timers as a job file")
-    .args(&[Arg::new("NAME|FILE", Kind::File).repeated()])
-    .takes(&[Opt::value("node", "NODE").help(
-        "Pins the jobs to this node, and adds its name to theirs, for job apply. Without it, the \
-         file is meant for jobs-dir.",
-    )])
+    .args(&[Arg::new("NAME|FILE", Kind::File).optional().repeated()])
+    .takes(&[
+        Opt::flag("all").help("Takes all enabled timers of this host."),
+        Opt::value("node", "NODE").help(
+            "Pins the jobs to this node, and adds its name to theirs, for job apply. Without it, \
+             the file is meant for jobs-dir.",
+        ),
+    ])
     .help(
         "Prints a job file whose jobs start the services of these timers, and changes nothing:
   bellwether import timer logrotate man-db > timers.conf
@@ -31,7 +34,7 @@ Runs never overlap. Warnings and comments name what differs from the timer.
 A timer is left out, with a warning, if it is masked or in a directory systemd/user,
 if it elapses only after a boot, if no
 schedule has its times, or if its service has RemainAfterExit, Restart, RefuseManualStart or
-RefuseManualStop. The exit code is 1 only if a timer is not found or a file cannot be read; nothing
-is printed then.",
+RefuseManualStop. The exit code is 1 only if a timer is not found or a file cannot be read; the
+other timers are still printed.",
     )
     .offline(import_timer::run)];

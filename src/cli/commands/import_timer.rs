@@ -1,8 +1,4 @@
 //! `bellwether import timer`: turns timers of systemd into a file of jobs, and changes nothing.
-//!
-//! `lookup` finds the files, and [`crate::timers`] reads them.
-
-mod lookup;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -15,8 +11,8 @@ use crate::agent::{FileZones, system_zone};
 use crate::cli::client::failure::Failure;
 use crate::cli::context::Context;
 use crate::job_files::local_context;
+use crate::timers::lookup::UnitPath;
 use crate::timers::{Host, Import, Timer, Unit, UnitName};
-use lookup::UnitPath;
 
 /// Most timers in one import.
 const TIMERS_MAX: usize = 1_000;
@@ -27,7 +23,16 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if let Some(Err(why)) = node.map(check_name) {
         return Err(Failure::usage(format!("--node: {why}")));
     }
-    if cx.line.args.len() > TIMERS_MAX {
+    let system = UnitPath::system(cx.world.variable("SYSTEMD_UNIT_PATH").as_deref());
+    let mut timers = cx.line.args.clone();
+    if cx.line.has("all") != timers.is_empty() {
+        return Err(Failure::usage("import timer needs either the names of timers, or --all"));
+    }
+    if cx.line.has("all") {
+        let enabled = system.enabled_timers().map_err(Failure::refused)?;
+        timers.extend(enabled.iter().map(|name| name.trim_end_matches(".timer").to_owned()));
+    }
+    if timers.len() > TIMERS_MAX {
         return Err(Failure::usage(format!("give at most {TIMERS_MAX} timers at a time")));
     }
     let zones = FileZones::system();
@@ -35,22 +40,25 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let zone = zone.unwrap_or_else(Zone::utc);
     let mut import =
         Import::new(Host { context: local_context(&zones, cx.now), zone: &zone, node });
-    let system = UnitPath::system(cx.world.variable("SYSTEMD_UNIT_PATH").as_deref());
-    for arg in &cx.line.args {
+    let mut errors = Vec::new();
+    for arg in &timers {
         let path = Path::new(arg);
         let added = if arg.contains('/') || (arg.ends_with(".timer") && path.is_file()) {
             add_file(path, &system, &mut import)
         } else {
             add_installed(arg, &system, &mut import)
         };
-        added.map_err(Failure::refused)?;
+        errors.extend(added.err());
+    }
+    if !errors.is_empty() && errors.len() == timers.len() {
+        return Err(Failure::refused(errors.join("\n")));
     }
     for remark in &import.remarks {
         log::warn!("{remark}");
     }
     log::info!("{}", import.summary());
     cx.print(import.text().as_bytes())?;
-    Ok(ExitCode::SUCCESS)
+    if errors.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Failure::refused(errors.join("\n"))) }
 }
 
 fn add_installed(arg: &str, system: &UnitPath, import: &mut Import<'_>) -> Result<(), String> {

@@ -1,15 +1,17 @@
 //! Finds the file and the drop-ins of a unit, by the rules of systemd.unit(5).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use bellwether_base::exec::unit::is_listed;
 use bellwether_base::text::escape_control;
 
+use super::name::UnitName;
+use super::unit::Unit;
 use crate::job_files::directories::{NOT_REGULAR, read_limited};
-use crate::timers::{Unit, UnitName};
 
 /// Largest unit file or drop-in, in bytes.
 const FILE_MAX_BYTES: u64 = 256 << 10;
@@ -17,6 +19,9 @@ const FILE_MAX_BYTES: u64 = 256 << 10;
 const DROP_INS_MAX: usize = 64;
 /// Most aliases that lead to a unit.
 const ALIASES_MAX: usize = 8;
+
+/// What a masked unit links to.
+const MASK: &str = "/dev/null";
 
 /// Where the system's manager looks for units. The first one that has a file wins.
 const SYSTEM_DIRS: [&str; 13] = [
@@ -36,12 +41,12 @@ const SYSTEM_DIRS: [&str; 13] = [
 ];
 
 /// Directories with units.
-pub(super) struct UnitPath(pub(super) Vec<PathBuf>);
+pub(crate) struct UnitPath(pub(crate) Vec<PathBuf>);
 
 impl UnitPath {
     /// That of systemd. `variable` is `SYSTEMD_UNIT_PATH`, which replaces the usual directories
     /// unless it ends in a colon.
-    pub(super) fn system(variable: Option<&str>) -> Self {
+    pub(crate) fn system(variable: Option<&str>) -> Self {
         let given = variable.unwrap_or(":");
         let mut dirs: Vec<&str> = given.split(':').filter(|dir| !dir.is_empty()).collect();
         if given.ends_with(':') {
@@ -54,7 +59,7 @@ impl UnitPath {
     ///
     /// # Errors
     /// If one of its files cannot be read, or a limit is exceeded.
-    pub(super) fn load(&self, name: &UnitName) -> Result<Option<Unit>, String> {
+    pub(crate) fn load(&self, name: &UnitName) -> Result<Option<Unit>, String> {
         let mut names = Vec::new();
         let mut name = name.clone();
         let path = loop {
@@ -73,7 +78,51 @@ impl UnitPath {
         for path in [path].into_iter().chain(drop_ins) {
             unit.add(&path.to_string_lossy(), &read(&path).map_err(|error| at(&path, error))?);
         }
+        for (suffix, key) in [("wants", "Wants"), ("requires", "Requires")] {
+            for dir in &self.0 {
+                let links = dir.join(format!("{}.{suffix}", unit.name));
+                for timer in names_in(&links, ".timer").map_err(|error| at(&links, error))? {
+                    let link = links.join(&timer);
+                    unit.add(&link.to_string_lossy(), format!("[Unit]\n{key}={timer}").as_bytes());
+                }
+            }
+        }
         Ok(Some(unit))
+    }
+
+    /// The names of the timers that each boot starts.
+    ///
+    /// # Errors
+    /// If a directory cannot be read.
+    pub(crate) fn enabled_timers(&self) -> Result<BTreeSet<String>, String> {
+        let mut names = BTreeSet::new();
+        for dir in &self.0 {
+            let links = dir.join("timers.target.wants");
+            names.extend(names_in(&links, ".timer").map_err(|error| at(&links, error))?);
+        }
+        Ok(names)
+    }
+
+    /// The templates of services, and the services that one of `patterns` matches, without masked
+    /// ones.
+    ///
+    /// # Errors
+    /// If a directory cannot be read.
+    pub(crate) fn services(&self, patterns: &[String]) -> io::Result<BTreeSet<String>> {
+        let mut services = BTreeSet::new();
+        for dir in self.0.iter().rev() {
+            for name in names_in(dir, ".service")? {
+                if !name.ends_with("@.service") && !is_listed(&name, patterns) {
+                    continue;
+                }
+                if fs::read_link(dir.join(&name)).is_ok_and(|target| target == Path::new(MASK)) {
+                    services.remove(&name);
+                } else {
+                    services.insert(name);
+                }
+            }
+        }
+        Ok(services)
     }
 
     /// The file of the unit, or else that of its template.
@@ -130,9 +179,22 @@ impl UnitPath {
     }
 }
 
+/// The names in `dir` that end with `suffix`; none if it does not exist.
+fn names_in(dir: &Path, suffix: &str) -> io::Result<Vec<String>> {
+    let entries = match fs::read_dir(dir) {
+        Err(error) if is_absent(&error) => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        names.extend(entry?.file_name().into_string().ok().filter(|name| name.ends_with(suffix)));
+    }
+    Ok(names)
+}
+
 /// The content of a file; empty for a mask.
 fn read(path: &Path) -> io::Result<Vec<u8>> {
-    if fs::canonicalize(path)? == Path::new("/dev/null") {
+    if fs::canonicalize(path)? == Path::new(MASK) {
         Ok(Vec::new())
     } else if path.is_file() {
         read_limited(File::open(path)?, FILE_MAX_BYTES)
@@ -148,4 +210,26 @@ fn is_absent(error: &io::Error) -> bool {
 
 fn at(path: &Path, what: impl std::fmt::Display) -> String {
     escape_control(&format!("{}: {what}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn the_services_are_the_listed_ones_and_the_templates_unless_they_are_masked() {
+        let root = tempfile::tempdir().unwrap();
+        let dirs = ["etc", "absent", "lib"].map(|name| root.path().join(name));
+        fs::create_dir(&dirs[0]).unwrap();
+        fs::create_dir(&dirs[2]).unwrap();
+        for name in ["a1.service", "a2.service", "a1.timer", "b.service", "t@.service"] {
+            fs::write(dirs[2].join(name), "[Unit]").unwrap();
+        }
+        symlink(MASK, dirs[0].join("a2.service")).unwrap();
+        symlink("/hidden/a3.service", dirs[0].join("a3.service")).unwrap();
+        let found = UnitPath(dirs.into()).services(&["a*".into()]).unwrap();
+        assert_eq!(Vec::from_iter(found), ["a1.service", "a3.service", "t@.service"]);
+    }
 }
