@@ -65,7 +65,9 @@ pub use bellwether_base::{
     buffer, codec, english, exec, fault, ident, key_value, rng, text, time, timer,
 };
 pub use bellwether_consensus::{cluster, journal, mesh};
-pub use bellwether_core::{audit, cron, job, json, metrics, run, schedule, settings, store};
+pub use bellwether_core::{
+    audit, cron, job, json, metrics, problems, run, schedule, settings, store,
+};
 pub use {bellwether_api as api, bellwether_http as http};
 pub use {bellwether_node as node, bellwether_notification as notification};
 

@@ -7,6 +7,8 @@ import { count, listed, sentence, words } from "./text.js";
 
 /** The problems of /ready about other nodes. Without a token, they have no names. */
 const ABOUT_NODES = ["node_failed", "node_impaired"];
+/** The warnings of a node that the list of standing problems repeats. */
+const STANDING = ["job_file_invalid", "timer_active", "standing_problem"];
 const NAMES_SHOWN = 5;
 /** For each condition: what is said of one node and of several, and the next step. */
 const CONDITIONS = {
@@ -36,14 +38,16 @@ export async function readHealth() {
  * @param {object} agent the node that serves the page
  * @param {{alive: number, failed: number}} nodes
  * @param {?{voters: ?object, readiness: ?object}} health null while it is unknown
- * @param {number} [problemJobs]
+ * @param {{problem_jobs?: number, standing_problems?: object[]}} [summary]
  * @returns {Element}
  */
-export function healthLine(agent, { alive, failed }, health, problemJobs) {
+export function healthLine(agent, { alive, failed }, health, summary = {}) {
+  const { problem_jobs: problemJobs, standing_problems: standing } = summary;
   const total = count(alive + failed, "node");
   return h("p.health", joined([
     problemJobs > 0 && mark("failed",
       `${count(problemJobs, "job")} ${problemJobs === 1 ? "needs" : "need"} attention`),
+    standing && mark("failed", count(standing.length, "standing problem")),
     verdict(agent, failed, health),
     h("a", { href: "#/nodes" }, failed ? `no response from ${failed} of ${total}` : total),
     agent.leader && h("span", `leader ${agent.leader}`),
@@ -55,15 +59,17 @@ export function healthLine(agent, { alive, failed }, health, problemJobs) {
  * What is wrong with the node that serves the page, and with the others.
  * @param {object} agent
  * @param {?{readiness: ?object, members: ?object[]}} health
+ * @param {boolean} [hasStanding] whether the view lists standing problems
  * @returns {Element[]}
  */
-export function nodeProblems(agent, health) {
+export function nodeProblems(agent, health, hasStanding) {
   const { reasons = [], problems = [] } = health?.readiness ?? {};
   // The page has a message of its own for a missing leader.
   const unexplained = reasons.filter((reason) =>
     reason !== "no_leader" && !problems.some(({ code }) => code === reason));
   const others = conditions(agent, health?.members ?? []);
-  const own = problems.filter(({ code }) => !others.length || !ABOUT_NODES.includes(code));
+  const own = problems.filter(({ code }) => !(others.length && ABOUT_NODES.includes(code))
+    && !(hasStanding && STANDING.includes(code)));
   return [
     ...unexplained.map((reason) =>
       banner("failed", `${agent.name} is not ready: ${words(reason)}.`)),

@@ -7,7 +7,7 @@ import { commandOf, jobFacts } from "./job-facts.js";
 import { refresh } from "./page.js";
 import { historyPlot, readHistory } from "./plot.js";
 import {
-  causeOf, circumstancesOf, nodeRemedies, readRun, statesUnknown, undelivered,
+  causeOf, circumstancesOf, nodeRemedies, readRun, standingProblems, statesUnknown, undelivered,
 } from "./problems.js";
 import { may, mayDefine } from "./roles.js";
 import { RUN_FIELDS, runTable } from "./run-table.js";
@@ -46,12 +46,14 @@ export function jobView(name, why) {
     command: why === undefined ? `bellwether job show ${name}` : `bellwether why ${name} ${why}`,
     isLive: ({ runs }) => runs?.some(isOpen),
     async load() {
-      let job, runs, present;
+      let job, runs, present, standing;
       try {
-        [job, runs, present] = await Promise.all([
+        [job, runs, present, standing] = await Promise.all([
           get(`${own}?masked`),
           getRuns(`${own}/executions?state=all&_end=${RUNS_SHOWN}&${RUN_FIELDS}`),
           getOptional(`${own}?fields=states,last_outcome,next_run`),
+          // Apart from the others, because a leader of 0.3.0 refuses this key.
+          getOptional(`${own}?fields=standing_problems`),
         ]);
       } catch (failure) {
         if (failure.status === 404 && await versions.loadOfDeleted()) return {};
@@ -64,11 +66,12 @@ export function jobView(name, why) {
       }
       lane.poll(1);
       versions.poll(job);
-      return { ...details, job: { ...job, ...details.derived, ...present }, runs };
+      return { ...details, job: { ...job, ...details.derived, ...present, ...standing }, runs };
     },
     tools: ({ job, runs }) => (job ? tools(job, runs) : versions.restoreButton()),
     render: ({ job, runs, dueTimes, history, failure, explanation }) => (job ? [
       job.states ? status(job, failure) : statesUnknown(),
+      standingProblems(job),
       job.silence && silenceBanner("Silenced", job.silence),
       job.planned_silences?.map((one) =>
         silenceBanner(`Silence planned from ${short(one.since)}`, one)),

@@ -3,7 +3,7 @@
 import { card, h } from "./dom.js";
 import { healthLine, nodeProblems, readHealth } from "./health.js";
 import { background } from "./page.js";
-import { problemList, undelivered } from "./problems.js";
+import { problemList, standingProblems, undelivered } from "./problems.js";
 import { runTable } from "./run-table.js";
 import { OPEN_STATES, banner } from "./states.js";
 import { count, jobLink, sentence, time } from "./text.js";
@@ -37,13 +37,16 @@ export function nowView() {
     },
     tools: (summary, agent) => healthLine(agent,
       { alive: summary.nodes_alive, failed: summary.nodes_failed },
-      health.error ? null : health.value, summary.problem_jobs),
+      health.error ? null : health.value, summary),
     render: (summary, agent) => [
-      nodeProblems(agent, health.value),
-      summary.notify_warnings?.map((warning) => banner("warning", sentence(warning))),
+      nodeProblems(agent, health.value, Boolean(summary.standing_problems)),
+      standingProblems(summary),
+      !summary.standing_problems?.some(({ kind }) => kind === "recipient_unreachable")
+        && summary.notify_warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(summary),
       !summary.jobs ? noJobs()
-        : problems.render(summary) || allClear(agent, summary.jobs, upcoming.first()),
+        : problems.render(summary)
+          || !summary.standing_problems && allClear(agent, summary.jobs, upcoming.first()),
       summary.open_runs > 0 && openRuns(summary),
       summary.jobs > 0 && [lanes.render(), upcoming.render()],
     ],

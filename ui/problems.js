@@ -65,6 +65,23 @@ export function problemList() {
 }
 
 /**
+ * Lists what is certain to make a job fail, not run, run twice or notify nobody.
+ * @param {?{standing_problems?: object[]}} summaryOrJob
+ * @returns {Element[]}
+ */
+export function standingProblems(summaryOrJob) {
+  const problems = summaryOrJob?.standing_problems ?? [];
+  const item = ({ message, since }) =>
+    banner("warning", h("b", `Standing problem since ${short(since)}:`), ` ${message}.`);
+  const rest = problems.slice(FOLDED_MAX);
+  return [
+    ...problems.slice(0, FOLDED_MAX).map(item),
+    rest.length > 0 && h("details",
+      h("summary", count(rest.length, "more standing problem")), rest.map(item)),
+  ];
+}
+
+/**
  * Lists the notifications that could not be delivered.
  * @param {{undelivered?: object[]}} summaryOrJob
  * @returns {Element[] | undefined}

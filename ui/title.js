@@ -46,6 +46,7 @@ export function countProblems(isOutdated) {
 
 function badgeOf({ leader, problems, problem_jobs: jobs = 0, nodes_failed: nodes, ...others }) {
   if (!leader || !problems) return "?";
-  const number = jobs + nodes + (others.undelivered?.length ?? 0);
+  const number = jobs + nodes + (others.undelivered?.length ?? 0)
+    + (others.standing_problems?.length ?? 0);
   return [number, others.pause?.paused && "paused"].filter(Boolean).join(", ");
 }

@@ -139,3 +139,14 @@ tests:
     alertname: BellwetherJobFailing
     exp_alerts: [{exp_labels: {severity: warning, job_name: upload}, exp_annotations: {summary: "upload has failed; failures in a row: 2"}}]
   - {eval_time: 4m, alertname: BellwetherJobFailing}
+# A user is missing in a policy for eight minutes.
+- interval: 1m
+  input_series:
+  - {series: 'bellwether_standing_problems{kind="user_refused"}', values: '0 1x7 0x4'}
+  - {series: 'bellwether_standing_problems{kind="unit_missing"}', values: '0x13'}
+  alert_rule_test:
+  - {eval_time: 4m, alertname: BellwetherStandingProblems}
+  - eval_time: 7m
+    alertname: BellwetherStandingProblems
+    exp_alerts: [{exp_labels: {severity: warning, kind: user_refused}, exp_annotations: {summary: "There is a standing problem of the kind user_refused; see: bellwether status"}}]
+  - {eval_time: 12m, alertname: BellwetherStandingProblems}

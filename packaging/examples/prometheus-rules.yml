@@ -64,6 +64,11 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations: {summary: "A job file on {{ $labels.instance }} has an error; see there: bellwether status"}
+  - alert: BellwetherStandingProblems
+    expr: max by (job, kind) (bellwether_standing_problems) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: "There is a standing problem of the kind {{ $labels.kind }}; see: bellwether status"}
   # Lower the 14 days for certificates that are renewed later than that.
   - alert: BellwetherCertificateExpiring
     expr: min by (instance) (bellwether_certificate_expiry_timestamp_seconds) - time() < 14 * 86400

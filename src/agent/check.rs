@@ -75,7 +75,7 @@ pub(crate) fn host(settings: &AgentSettings) -> Vec<String> {
     // An agent starts in spite of these.
     let zones = FileZones::system();
     let context = local_context(&zones, clock::now().wall);
-    for error in JobDirs::of(values).read(&settings.node_name, &context).errors {
+    for error in JobDirs::of(values).read(&settings.node_name, None, &context).errors {
         warn!("{error}");
     }
     errors.extend(startup::default_zone(values.timezone.as_deref(), &zones).err());

@@ -5,6 +5,7 @@
 
 mod audit;
 mod files;
+mod host;
 mod meet;
 mod reload;
 mod signals;
@@ -62,6 +63,7 @@ const SIGNALS: Token = Token(0);
 const ALARM: Token = Token(1);
 const DISK: Token = Token(2);
 const LAUNCHER: Token = Token(3);
+const HOST: Token = Token(4);
 
 /// Maximum number of events that one turn handles.
 const EVENTS_MAX: usize = 1_024;
@@ -122,6 +124,7 @@ pub(super) struct Agent<'a> {
     /// The setting, which overrides the time zone of the system.
     timezone: Option<String>,
     files: files::JobFiles,
+    host: host::HostWatch,
     publisher: Publisher,
     now: Now,
     manager: ServiceManager,
@@ -143,7 +146,7 @@ impl Agent<'_> {
         self.read_tokens("the tokens were read");
         self.audit_access();
         self.apply_socket_roles();
-        self.read_job_files(None);
+        self.read_job_files(files::Occasion::Start);
         self.show_sought();
         self.watch_certificate();
         self.watch_clock();
@@ -189,6 +192,7 @@ impl Agent<'_> {
             SIGNALS => self.take_signals(),
             ALARM => self.take_alarm(),
             DISK => {}
+            HOST => self.host_changed(),
             LAUNCHER => self.link_has_more = true,
             Token(number) if number >= pool::FIRST_TOKEN => {
                 self.dirty.extend(self.conns.ready(event));
@@ -468,7 +472,7 @@ impl Agent<'_> {
             if let Some(status) = self.link.take_policy() {
                 has_policy = true;
                 self.input(Input::Policy(Box::new(status)));
-                self.show_active_timers();
+                self.look_at_host();
             }
             if let Some(method) = self.link.take_tracking() {
                 self.input(Input::Tracking(method));

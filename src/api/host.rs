@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
-use bellwether_base::exec::unit;
-use bellwether_core::job::Spec;
+use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_core::problems::HostFacts;
 
 /// The code in `/ready` of a node that cannot read the stored definition of a job.
 pub const DEFINITION_UNREADABLE: &str = "definition_unreadable";
@@ -19,8 +18,7 @@ pub struct HostStatus {
     pub any_writer: Vec<String>,
     /// The names and addresses at which this node looks for its cluster.
     pub sought: Vec<String>,
-    /// `None` without a launcher, and with one that is too old to report it.
-    policy: Option<PolicyStatus>,
+    facts: HostFacts,
     /// No list is empty.
     problems: BTreeMap<ProblemKind, Vec<String>>,
 }
@@ -52,60 +50,25 @@ pub enum ProblemKind {
     AuditLog,
     JobFileInvalid,
     JobFilesPending,
-    JobFilesChanged,
     TimerActive,
+    Standing,
 }
 
 impl HostStatus {
-    /// Why the launcher of this node would refuse a job with this `run_as_user`. `None` if it would
-    /// not, for an empty name, and while the policy is not known.
-    pub fn refusal_of(&self, user: &str) -> Option<String> {
-        if user.is_empty() {
-            return None;
-        }
-        self.policy.as_ref()?.refusal(user)
+    /// What decides whether a job can run on this node.
+    pub fn facts(&self) -> &HostFacts {
+        &self.facts
     }
 
-    /// Why the launcher of this node would refuse the unit, the user or a secret of a job, if that
-    /// is known.
-    pub fn refusal_of_job(&self, spec: &Spec) -> Option<String> {
-        if !spec.unit.is_empty() {
-            return self.policy.as_ref()?.unit_refusal(&spec.unit);
-        }
-        self.refusal_of(&spec.run_as_user).or_else(|| self.secret_refusal(spec))
-    }
-
-    /// Why the launcher of this node would not give a job one of its secrets. `None` if it would,
-    /// and if that is not known.
-    pub fn secret_refusal(&self, spec: &Spec) -> Option<String> {
-        let policy = self.policy.as_ref()?;
-        let granted = policy.secrets.as_ref()?;
-        let path = policy.path.as_ref()?;
-        let user = match &spec.run_as_user {
-            user if user.is_empty() => policy.default_user.as_ref()?,
-            user => user,
-        };
-        let is_granted = |name: &String| {
-            let mut lines = granted.iter().filter(|(secret, _)| secret == name);
-            lines.any(|(_, users)| users.contains(user) || may_be_in_group(user, users.iter()))
-        };
-        let name = spec.secrets.requests().into_iter().find(|it| !is_granted(&it.name))?.name;
-        Some(format!(
-            "secrets.{name}: the policy of this node does not grant it to the user {user:?}; add \
-             \"secret = {name} FILE {user}\" to {path}"
-        ))
-    }
-
-    /// A warning if a timer of this node starts the unit of a job, too.
-    pub fn timer_warning(&self, spec: &Spec) -> Option<String> {
-        let timers = &self.policy.as_ref()?.units.timers;
-        let (unit, timer) = timers.iter().find(|(unit, _)| *unit == spec.unit)?;
-        Some(unit::timer_warning(unit, timer))
+    /// Replaces the facts that the launcher does not report.
+    pub fn set_facts(&mut self, facts: &HostFacts) {
+        self.facts.cron_lines.clone_from(&facts.cron_lines);
+        self.facts.units.clone_from(&facts.units);
     }
 
     /// The state of the launcher's policy, if it is known.
     pub fn policy(&self) -> Option<&PolicyStatus> {
-        self.policy.as_ref()
+        self.facts.policy.as_ref()
     }
 
     /// Replaces the state of the launcher's policy, and the problems that follow from it.
@@ -116,7 +79,7 @@ impl HostStatus {
         self.set_problems(ProblemKind::UserUnavailable, status.user_errors().collect());
         self.set_problems(ProblemKind::NameService, status.unconfirmed().collect());
         self.set_problems(ProblemKind::PolicyInvalid, status.errors);
-        self.policy = policy;
+        self.facts.policy = policy;
     }
 
     /// Replaces the problems of one kind. The role `read` sees the messages.
@@ -177,7 +140,7 @@ impl ProblemKind {
             Self::AuditLog => "audit_log",
             Self::JobFileInvalid => "job_file_invalid",
             Self::JobFilesPending => "job_files_pending",
-            Self::JobFilesChanged => "job_files_changed",
+            Self::Standing => "standing_problem",
             Self::TimerActive => "timer_active",
         }
     }
@@ -210,41 +173,8 @@ impl ProblemKind {
             Self::AuditLog => "the audit log of this node is not complete",
             Self::JobFileInvalid => "a file in jobs-dir or cron-dir has an error",
             Self::JobFilesPending => "the files in jobs-dir and cron-dir are not stored yet",
-            Self::JobFilesChanged => "the files in jobs-dir and cron-dir differ from what was read",
+            Self::Standing => "this node has a standing problem",
             Self::TimerActive => "a timer of systemd also starts the unit of a job",
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use bellwether_base::exec::policy::UserState;
-
-    use super::*;
-
-    #[test]
-    fn a_job_gets_a_warning_only_if_the_launcher_is_known_to_refuse_its_user() {
-        let users = [("a", UserState::Found), ("b", UserState::Unknown), ("c", UserState::Pending)];
-        let users = users.map(|(name, state)| (name.to_owned(), state)).into();
-        let none = PolicyStatus::default();
-        let valid = PolicyStatus { path: Some("/p".into()), users, ..none.clone() };
-        let broken = PolicyStatus { errors: vec!["/p:1:1: wrong".into()], ..valid.clone() };
-        for (policy, user, wanted) in [
-            (None, "a", None),
-            (Some(&none), "", None),
-            (Some(&none), "a", Some("has no policy file")),
-            (Some(&PolicyStatus { path: None, ..valid.clone() }), "a", None),
-            (Some(&valid), "b", Some("/p: there is no user \"b\"")),
-            (Some(&valid), "c", None),
-            (Some(&valid), "d", Some("does not name \"d\"; add it to users in /p")),
-            (Some(&broken), "a", None),
-            (Some(&broken), "d", Some("/p:1:1: wrong")),
-        ] {
-            let mut host = HostStatus::default();
-            host.set_policy(policy.cloned());
-            let warning = host.refusal_of(user);
-            assert_eq!(warning.is_some(), wanted.is_some(), "{user}: {warning:?}");
-            assert!(warning.unwrap_or_default().contains(wanted.unwrap_or_default()), "{user}");
         }
     }
 }

@@ -71,6 +71,7 @@ pub use runs::reason::{
     Cause, is_failed_start, of_skip as why_skipped, of_start as why_not_started,
 };
 pub use runs::render::execution_object;
+pub use status::standing::{problem_object, problems_by_kind};
 
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,6 +85,7 @@ use bellwether_core::audit::{AuditQuery, NodeAction};
 use bellwether_core::cron::Zones;
 use bellwether_core::job::NotificationRule;
 use bellwether_core::job::fields::value::Texts;
+use bellwether_core::problems::ProblemTracker;
 use bellwether_core::run::dispatch::Dispatch;
 use bellwether_core::run::session::Sessions;
 use bellwether_core::schedule::Scheduler;
@@ -123,6 +125,8 @@ pub struct LeaderView<'a> {
     pub sessions: &'a Sessions,
     /// The paths of the files and directories of each node whose jobs were not stored.
     pub invalid_files: &'a BTreeMap<NodeId, Vec<String>>,
+    /// What nodes have reported about their hosts.
+    pub problems: &'a ProblemTracker,
     /// Why the last attempt to reach each recipient has failed.
     pub delivery_failures: &'a BTreeMap<RecipientId, String>,
 }

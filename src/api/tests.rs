@@ -52,6 +52,7 @@ use std::sync::Arc;
 use bellwether_base::ident::{Boot, ClusterId, RunId, StoreId};
 use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::cron::Zone;
+use bellwether_core::problems::ProblemTracker;
 use bellwether_core::store::{
     self, Claim, Ending, Entry, FinalState, Finished, FireTrigger, Member, MemberState, Servers,
     Skip, SkipReason,
@@ -81,6 +82,7 @@ struct World {
     heard_until: BTreeMap<NodeId, Mono>,
     last_heard: LastHeard,
     invalid_files: BTreeMap<NodeId, Vec<String>>,
+    problems: ProblemTracker,
     live_servers: Vec<(NodeId, String)>,
     former_servers: Vec<(NodeId, String)>,
     api_address: Option<SocketAddr>,
@@ -116,6 +118,7 @@ impl World {
             live: BTreeSet::new(),
             heard_until: BTreeMap::new(),
             invalid_files: BTreeMap::new(),
+            problems: ProblemTracker::new(&State::new(), Mono(0)),
             last_heard: LastHeard::default(),
             live_servers: Vec::new(),
             former_servers: Vec::new(),
@@ -170,6 +173,7 @@ impl World {
             dispatch: &self.dispatch,
             sessions: &self.sessions,
             invalid_files: &self.invalid_files,
+            problems: &self.problems,
             delivery_failures: &NO_FAILURES,
         };
         ApiView {

@@ -19,6 +19,9 @@ pub mod audit;
 // Which due times are claimed.
 pub mod schedule;
 
+// Finds what is certain to go wrong.
+pub mod problems;
+
 // Orders runs, and follows them to their end.
 pub mod run;
 

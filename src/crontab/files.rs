@@ -70,6 +70,14 @@ pub(crate) fn ignored_by_cron(path: &Path, kind: CrontabKind, dialect: Dialect) 
     }
 }
 
+/// Whether cron reads the system crontab at `path`, if it knows the users in it.
+pub(super) fn is_read_by_cron(path: &Path, dialect: Dialect) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let kind = CrontabKind::System;
+    ignored_name(&name, kind, dialect).is_none()
+        && FileStatus::of(path).is_ok_and(|status| status.fault(kind, dialect, 0).is_none())
+}
+
 /// Why cron skips a file with this name in a directory.
 pub(crate) fn ignored_name(
     name: &str,

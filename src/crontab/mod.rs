@@ -1,7 +1,7 @@
 //! Reads crontabs, and turns their lines into the keys of jobs.
 //!
 //! The rules are those that Debian's cron 3.0pl1 and cronie 1.7 follow, also where crontab(5) does
-//! not have them. [`read_crontab`] is pure; `files` and `session` look at the system.
+//! not have them. [`read_crontab`] is pure; `files`, `running` and `session` look at the system.
 
 mod command;
 pub(crate) mod files;
@@ -9,6 +9,7 @@ pub(crate) mod line;
 pub(crate) mod names;
 mod random;
 pub(crate) mod read;
+pub(crate) mod running;
 mod schedule;
 pub(crate) mod session;
 mod types;

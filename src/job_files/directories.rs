@@ -3,6 +3,7 @@
 //! Whatever cannot be read, is not safe or has an error keeps its former jobs. Only a file that is
 //! certainly gone loses them.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::{self, File, Metadata};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::OFlags;
 
 use bellwether_base::ident::check_job_name;
+use bellwether_base::rng::stable_hash;
 use bellwether_base::text::escape_control;
 use bellwether_core::job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_core::job::node_files::{
@@ -20,9 +22,10 @@ use bellwether_core::job::node_files::{
 };
 use bellwether_core::job::{Context, DefinitionError, Spec};
 use bellwether_core::settings::Settings;
-use bellwether_core::store::JOBS_MAX;
+use bellwether_core::store::{JOBS_MAX, ProblemCause};
 use bellwether_sys::user;
 
+use super::misnamed::{has_jobs, is_set_aside};
 use super::watch::Fingerprint;
 use super::{CheckedFile, FileKind, check, located, rules_of_host};
 use crate::crontab::CrontabKind;
@@ -51,13 +54,19 @@ pub(crate) struct Reading {
     pub(crate) files: NodeFiles,
     /// The jobs of each of these files.
     jobs: Vec<Vec<(FileJob, Spec)>>,
+    /// The hashes of the job files that were taken although their last line has no end.
+    unterminated: BTreeSet<u64>,
+    /// The only such files that may be taken; `None` if all may.
+    confirmed: Option<BTreeSet<u64>>,
     pub(crate) errors: Vec<FileProblem>,
     /// The files that are passed over because of their names.
     pub(crate) ignored: Vec<FileProblem>,
+    /// Those of them that have jobs, and do not look like a backup.
+    pub(crate) misnamed: Vec<FileProblem>,
     /// What is valid, but probably not meant.
     pub(crate) warnings: Vec<FileProblem>,
     /// What is valid, but certainly not meant.
-    pub(crate) traps: Vec<FileProblem>,
+    pub(crate) traps: Vec<(ProblemCause, FileProblem)>,
 }
 
 /// What is wrong with a file or a directory. It is displayed as `PATH:LINE: MESSAGE`.
@@ -109,9 +118,17 @@ impl JobDirs {
         Fingerprint(hasher.finish())
     }
 
-    /// Reads all files, for the node with the name `node`.
-    pub(crate) fn read(&self, node: &str, context: &Context<'_>) -> Reading {
-        let mut reading = Reading::default();
+    /// Reads all files, for the node with the name `node`. If nobody has said that they are
+    /// complete, `former` is the last reading: a job file that has changed since then must end with
+    /// a line end, as a file of cron must.
+    pub(crate) fn read(
+        &self,
+        node: &str,
+        former: Option<&Reading>,
+        context: &Context<'_>,
+    ) -> Reading {
+        let confirmed = former.map(|former| former.unterminated.clone());
+        let mut reading = Reading { confirmed, ..Reading::default() };
         if let Some(dir) = &self.jobs {
             reading.add_directory(dir, FileKind::Jobs, node, context);
         }
@@ -131,7 +148,7 @@ impl JobDirs {
 
 impl Reading {
     /// The error for a fault that the leader has found in these files.
-    pub(crate) fn locate(&self, fault: FileFault) -> String {
+    pub(crate) fn locate(&self, fault: FileFault) -> FileProblem {
         let FileFault { place, field, detail } = fault;
         let error = DefinitionError { field, detail: escape_control(&detail), column: None };
         let found = place.and_then(|(file, job)| {
@@ -139,19 +156,23 @@ impl Reading {
             Some((&self.files.files.get(file as usize)?.path, located(job, &error)))
         });
         match found {
-            Some((path, (line, message))) => format!("{path}:{line}: {message}"),
-            None => format!("jobs-dir, cron-dir: {error}"),
+            Some((path, error)) => FileProblem::at(Path::new(path), error),
+            None => FileProblem::new(Path::new("jobs-dir, cron-dir"), error.to_string()),
         }
     }
 
-    /// The first file that has other jobs than in `other`, or an error in only one of the two.
-    pub(crate) fn first_difference<'a>(&'a self, other: &'a Self) -> Option<&'a str> {
-        let only_in = |one: &'a NodeFiles, other: &'a NodeFiles| {
-            let changed = one.files.iter().find(|file| !other.files.contains(file));
-            let kept = || one.kept.iter().find(|path| !other.kept.contains(path));
-            changed.map(|file| &file.path).or_else(kept).map(String::as_str)
-        };
-        only_in(&self.files, &other.files).or_else(|| only_in(&other.files, &self.files))
+    /// The files that have other jobs than in `other`, or an error in only one of the two.
+    pub(crate) fn differences(&self, other: &Self) -> BTreeSet<String> {
+        let mut paths = BTreeSet::new();
+        for (one, other) in [(self, other), (other, self)] {
+            let changed = one.files.files.iter().filter(|file| !other.files.files.contains(file));
+            paths.extend(changed.map(|file| file.path.clone()));
+            let kept = one.files.kept.iter().filter(|path| !other.files.kept.contains(path));
+            paths.extend(kept.cloned());
+            let misnamed = one.misnamed.iter().filter(|file| !other.misnamed.contains(file));
+            paths.extend(misnamed.map(|file| file.path.clone()));
+        }
+        paths
     }
 
     /// Each job with the path of its file and its line.
@@ -164,6 +185,8 @@ impl Reading {
             Ok(listing) => listing,
             Err(error) => return self.keep(dir, None, unreadable(&error)),
         };
+        let misnamed = listing.ignored.iter().filter(|it| is_meant_to_be_read(Path::new(&it.path)));
+        self.misnamed.extend(misnamed.cloned());
         self.ignored.extend(listing.ignored);
         for path in listing.files {
             let read = path_text(&path).and_then(|text| Ok((text, read_regular(&path)?)));
@@ -177,6 +200,9 @@ impl Reading {
             let known_errors = self.errors.len();
             if let Err(error) = check_writers(&found) {
                 self.keep(&path, None, error.to_string());
+            } else if kind == FileKind::Jobs && !self.take_as_complete(&bytes) {
+                let why = "its last line has no end, so it may be half written; add one, or reload";
+                self.keep(&path, None, why.into());
             } else {
                 let source = Source { node: node.into(), path: text };
                 self.add_file(&path, check(&bytes, &source, kind, context), source);
@@ -187,6 +213,19 @@ impl Reading {
         }
     }
 
+    /// Whether a job file with this content is taken. If so, it stays so in later readings.
+    fn take_as_complete(&mut self, bytes: &[u8]) -> bool {
+        if bytes.last().is_none_or(|last| *last == b'\n') {
+            return true;
+        }
+        let hash = stable_hash(bytes);
+        let is_taken = self.confirmed.as_ref().is_none_or(|confirmed| confirmed.contains(&hash));
+        if is_taken {
+            self.unterminated.insert(hash);
+        }
+        is_taken
+    }
+
     fn add_file(&mut self, path: &Path, checked: CheckedFile, source: Source) {
         if checked.errors.is_empty() && !checked.jobs.is_empty() {
             let json = |(job, _): &(FileJob, Spec)| serde_json::to_vec(&job.keys).ok();
@@ -195,7 +234,9 @@ impl Reading {
             self.jobs.push(checked.jobs);
         }
         self.warnings.extend(checked.warnings.into_iter().map(|it| FileProblem::at(path, it)));
-        self.traps.extend(checked.traps.into_iter().map(|it| FileProblem::at(path, it)));
+        for (cause, trap) in checked.traps {
+            self.traps.push((cause, FileProblem::at(path, trap)));
+        }
         for (line, message) in checked.errors {
             self.keep(path, Some(line), message);
         }
@@ -279,6 +320,15 @@ fn entries(dir: &Path, max: usize) -> io::Result<Vec<PathBuf>> {
     }
     paths.sort();
     Ok(paths)
+}
+
+/// Whether the file at `path`, or one in that directory, has jobs that nobody has set aside.
+fn is_meant_to_be_read(path: &Path) -> bool {
+    let is_meant = |path: &Path| {
+        !is_set_aside(path) && read_regular(path).is_ok_and(|(bytes, _)| has_jobs(&bytes))
+    };
+    let inner = if is_set_aside(path) { None } else { entries(path, ENTRIES_MAX).ok() };
+    is_meant(path) || inner.is_some_and(|inner| inner.iter().any(|path| is_meant(path)))
 }
 
 /// Editors and configuration management write such files before they rename them.

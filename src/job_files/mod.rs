@@ -5,19 +5,18 @@
 
 mod cron;
 pub(crate) mod directories;
+mod misnamed;
 #[cfg(test)]
 mod tests;
 pub(crate) mod watch;
 
-use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::Zones;
 use bellwether_core::job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_core::job::node_files::{Source, check_together};
-use bellwether_core::job::shell_words::command_words;
-use bellwether_core::job::{
-    Context, DefinitionError, Draft, Executor, Mode, RunOn, Shell, Spec, ValidJob,
-};
+use bellwether_core::job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJob};
+use bellwether_core::problems::dropped_redirection;
+use bellwether_core::store::ProblemCause;
 use serde_json::{Map, Value};
 
 use crate::crontab::ImportRules;
@@ -47,7 +46,7 @@ pub struct CheckedFile {
     pub warnings: Vec<FileError>,
     /// What is certainly not meant. It fails `job check`, but released versions have read such a
     /// file, so its jobs are stored.
-    pub traps: Vec<FileError>,
+    pub traps: Vec<(ProblemCause, FileError)>,
 }
 
 /// What a check needs on a host with these `zones`, apart from any cluster.
@@ -93,9 +92,11 @@ pub fn check(
             errors.retain(|(line, _)| *line != job.line);
         }
         checked.warnings.extend(job.warnings.iter().cloned());
-        checked.traps.extend(job.traps.iter().cloned());
+        checked.traps.extend(job.traps.iter().map(|it| (ProblemCause::FileInvalid, it.clone())));
         if let Some(valid) = valid {
-            checked.traps.extend(dropped_redirection(valid.spec()).map(|it| located(&job, &it)));
+            if let Some(error) = dropped_redirection(valid.spec()) {
+                checked.traps.push((ProblemCause::Redirection, located(&job, &error)));
+            }
             // The reader of crontabs has its own words for these.
             if errors.is_empty() && !matches!(kind, FileKind::Cron(_)) {
                 checked.warnings.extend(valid.warnings.iter().map(|it| located_warning(&job, it)));
@@ -110,21 +111,10 @@ pub fn check(
     }
     checked.errors.sort();
     checked.errors.dedup();
-    checked.warnings.retain(|(line, _)| checked.traps.iter().all(|(trap, _)| trap != line));
+    checked.warnings.retain(|(line, _)| checked.traps.iter().all(|(_, (trap, _))| trap != line));
     checked.warnings.sort();
-    checked.traps.sort();
+    checked.traps.sort_by_key(|(_, (line, _))| *line);
     checked
-}
-
-/// Each run of such a job would succeed without the file.
-fn dropped_redirection(spec: &Spec) -> Option<DefinitionError> {
-    if spec.executor != Executor::Shell || spec.shell != Shell::None {
-        return None;
-    }
-    let file = quoted(command_words(&spec.command).ok()?.redirected_file()?);
-    let why =
-        format!("no shell reads it, so the redirection to {file} has no effect; add shell = true");
-    Some(DefinitionError::new("command", why))
 }
 
 /// `error` with the line of its key in `job`.

@@ -1,10 +1,11 @@
 //! Files and directories with jobs.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use bellwether_core::job::testing::context;
 
-use super::directories::{ENTRIES_MAX, JobDirs};
+use super::directories::{ENTRIES_MAX, JobDirs, Reading};
 use super::*;
 use crate::crontab::Dialect;
 
@@ -89,7 +90,8 @@ fn a_trap_is_found_with_its_line_and_leaves_the_job() {
     ] {
         let found = checked(&format!("[a]|schedule = @daily|{entries}"), FileKind::Jobs);
         let lines = |all: &[FileError]| Vec::from_iter(all.iter().map(|it| it.0.to_string()));
-        assert_eq!(lines(&found.traps).join(" "), traps, "{entries}: {found:#?}");
+        let found_traps = Vec::from_iter(found.traps.iter().map(|(_, trap)| trap.clone()));
+        assert_eq!(lines(&found_traps).join(" "), traps, "{entries}: {found:#?}");
         assert_eq!(lines(&found.warnings).join(" "), warnings, "{entries}: {found:#?}");
         assert!(found.errors.is_empty() && !found.jobs.is_empty(), "{entries}: {found:#?}");
     }
@@ -168,11 +170,36 @@ fn a_directory_with_too_many_entries_keeps_its_jobs() {
     let dirs = JobDirs { jobs: Some(dir.path().into()), cron: None };
     for number in 0..=ENTRIES_MAX {
         if number == ENTRIES_MAX {
-            assert!(dirs.read("n", &context()).files.is_empty());
+            assert!(dirs.read("n", None, &context()).files.is_empty());
         }
         fs::write(dir.path().join(format!(".{number}")), "").unwrap();
     }
-    let reading = dirs.read("n", &context());
+    let reading = dirs.read("n", None, &context());
     assert_eq!(reading.files.kept, [dir.path().to_str().unwrap()]);
     assert!(reading.errors[0].message.contains("more than 4096"), "{:?}", reading.errors);
+}
+
+#[test]
+fn a_file_that_ends_within_a_line_is_taken_only_at_a_reload() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.conf");
+    let dirs = JobDirs { jobs: Some(dir.path().into()), cron: None };
+    let mut reading = Reading::default();
+    for (command, is_reload, is_taken) in [
+        ("rm -r /srv/tmp\n", false, true),
+        ("rm -r /srv", false, false),
+        ("rm -r /srv", false, false),
+        ("rm -r /srv", true, true),
+        ("rm -r /srv", false, true),
+        ("rm -r /srv", false, true),
+        ("rm -r /", false, false),
+    ] {
+        fs::write(&path, format!("[a]\nschedule = @daily\ncommand = {command}")).unwrap();
+        for path in [dir.path(), &path] {
+            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        reading = dirs.read("n", (!is_reload).then_some(&reading), &context());
+        let found = (reading.files.files.len(), reading.files.kept.len());
+        assert_eq!(found, if is_taken { (1, 0) } else { (0, 1) }, "{command:?} {is_reload}");
+    }
 }

@@ -18,6 +18,7 @@ use bellwether_consensus::journal::RawRecord;
 use bellwether_core::audit::{ArchiveEvent, AuditTask, Excerpt, LogName, RefusedRequest};
 use bellwether_core::job::node_files::{FileFault, NodeFiles};
 use bellwether_core::metrics::SystemMeasures;
+use bellwether_core::problems::HostReport;
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::run::session;
 use bellwether_core::store::{Entry, State};
@@ -80,6 +81,8 @@ pub enum Input {
     DefaultZone(String),
     /// The agent has read the files that define jobs.
     Files(Box<NodeFiles>),
+    /// The agent has looked at its host.
+    Host(Box<HostReport>),
     /// The password of the mail server has changed to this one.
     MailPassword(String),
     /// The launcher has reported the state of its policy.

@@ -13,6 +13,7 @@ use bellwether_api::{HostStatus, why_no_journal};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::Mono;
+use bellwether_core::problems::HostFacts;
 use bellwether_core::store::Impairment;
 
 use crate::effect::{DiskSpace, Effects, Level};
@@ -82,6 +83,10 @@ impl Health {
 
     pub(crate) fn set_policy(&mut self, policy: PolicyStatus) {
         self.host.set_policy(Some(policy));
+    }
+
+    pub(crate) fn set_facts(&mut self, facts: &HostFacts) {
+        self.host.set_facts(facts);
     }
 
     /// Notes the users for whom the launcher starts the jobs of any writer.

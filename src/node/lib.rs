@@ -15,6 +15,7 @@ mod clock;
 mod effect;
 mod file_sender;
 mod health;
+mod host_sender;
 mod leader;
 mod lifecycle;
 mod local;
@@ -55,6 +56,7 @@ use clock::{ClockGuard, newest_wall};
 use effect::Effects;
 use file_sender::FileSender;
 use health::Health;
+use host_sender::HostSender;
 use leader::Leader;
 use lifecycle::Lifecycle;
 use local::Local;
@@ -88,6 +90,7 @@ pub struct Node {
     lifecycle: Lifecycle,
     auditor: Auditor,
     files: FileSender,
+    host: HostSender,
     requests: Requests,
     /// What the node has only while it leads: from when the first record of its epoch is committed
     /// until another node may lead.
@@ -119,6 +122,7 @@ impl Node {
             lifecycle: Lifecycle::default(),
             auditor: Auditor::default(),
             files: FileSender::default(),
+            host: HostSender::default(),
             requests: Requests::new(seed),
             leader: None,
             effects: Effects::default(),

@@ -1,7 +1,7 @@
 //! The bytes of all messages between nodes.
 //!
 //! [`bellwether_consensus::cluster::wire`] defines the frames, and the messages of the consensus,
-//! which have the kinds 1–9. The messages of sessions have the kinds 15–31, see
+//! which have the kinds 1–9. The messages of sessions have the kinds 14–31, see
 //! [`bellwether_core::run::wire`]. The other messages are defined here. A message that another node
 //! would refuse is never sent.
 
@@ -87,8 +87,8 @@ pub struct FrameContent {
 
 impl FrameContent {
     /// Whether a node with this role may send this message. A worker may register itself, report
-    /// about its own runs and files, and ask for the leader. `known` is the registered member with
-    /// the number of the sender: a worker must not replace another node.
+    /// about its own runs, files and host, and ask for the leader. `known` is the registered member
+    /// with the number of the sender: a worker must not replace another node.
     pub fn may_come_from(&self, role: &ProvenRole, known: Option<&Member>) -> bool {
         let name = match role {
             ProvenRole::Server => return true,
@@ -109,6 +109,7 @@ impl FrameContent {
                 | SessionBody::Beat(..)
                 | SessionBody::Condition(_)
                 | SessionBody::Retired
+                | SessionBody::Host(_)
                 | SessionBody::Files(_) => true,
                 SessionBody::Welcome(..)
                 | SessionBody::FilesStored(_)

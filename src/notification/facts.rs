@@ -19,10 +19,13 @@ use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
     DueTime, Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, JobTiming,
     Notification, Reason, RunState, Skip, SkipEntry, SkipReason, State, Status, subject_node,
+    subject_problem,
 };
 
+use super::cluster::ClusterFacts;
 use super::context::MessageContext;
-use super::nodes::NodeFacts;
+use super::nodes::node_facts;
+use super::problems::problem_facts;
 use super::readable::{LocalClock, between, spoken};
 
 /// Longest reason in a sentence, in bytes.
@@ -40,8 +43,8 @@ pub(super) struct NotificationFacts<'a> {
     pub(super) output: Option<&'a [u8]>,
     /// The node of the run; empty without a run.
     pub(super) node: String,
-    /// What the notification says if it is about a node, and not about a job.
-    pub(super) about_node: Option<NodeFacts>,
+    /// What the notification says if it is about a node or a standing problem.
+    pub(super) about_cluster: Option<ClusterFacts>,
     /// The node that is to blame because it does not respond, and sentences that say what to do.
     failed_node: Option<(String, String)>,
     pub(super) clock: LocalClock,
@@ -77,11 +80,16 @@ impl<'a> NotificationFacts<'a> {
         let clock = LocalClock::new(job.map_or_else(Zone::utc, |job| zone(context, job)), now);
         let mono = Mono(0);
         let next = |job: &Job| scheduler.next_run(state, job, Now { mono, wall: now });
-        let about_node = subject_node(notification.job)
-            .map(|node| NodeFacts::new(context, notification, node, &clock));
+        let about_cluster = match subject_problem(notification.job) {
+            Some(problem) => Some(problem_facts(state, notification, problem, &clock)),
+            None => subject_node(notification.job)
+                .map(|node| node_facts(context, notification, node, &clock)),
+        };
+        let about_node = about_cluster.as_ref().filter(|it| it.is_node());
         let name =
             state.notified_name((notification.job, notification.recipient)).map(escape_control);
-        let name = name.or_else(|| about_node.as_ref().map(|node| format!("node {}", node.name)));
+        let name = name.or_else(|| about_node.map(|node| format!("node {}", node.name)));
+        let name = name.or_else(|| about_cluster.as_ref().map(|problem| problem.name.clone()));
         let run = execution.map(|execution| execution.id()).or(notification.run);
         let node = run.map(|run| node_name(state, run).into_owned());
         let skip = job
@@ -89,7 +97,7 @@ impl<'a> NotificationFacts<'a> {
             .and_then(|job| skip_of(job, notification));
         let of_skip = skip.and_then(|(index, _, skip)| skip_node_name(state, *index, skip));
         let node = node.or(of_skip.map(Cow::into_owned));
-        let node = node.or_else(|| about_node.as_ref().map(|node| node.name.clone()));
+        let node = node.or_else(|| about_node.map(|node| node.name.clone()));
         let may_be_blocked = matches!(
             alert,
             NotificationKind::Missed | NotificationKind::Late | NotificationKind::Long
@@ -102,7 +110,7 @@ impl<'a> NotificationFacts<'a> {
             output: execution.as_ref().and_then(output),
             execution,
             node: node.unwrap_or_default(),
-            about_node,
+            about_cluster,
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
             missed_because: job
                 .map_or_else(String::new, |job| missed(context, job, (execution, skip), &clock)),
@@ -117,8 +125,8 @@ impl<'a> NotificationFacts<'a> {
 
     /// One word for the subject of a mail.
     pub(super) fn label(&self) -> &'static str {
-        if let Some(node) = &self.about_node {
-            return node.label;
+        if let Some(about) = &self.about_cluster {
+            return about.label;
         }
         match self.notification.kind {
             NotificationKind::Failure => "failing",
@@ -146,7 +154,7 @@ impl<'a> NotificationFacts<'a> {
 
     /// The notification in a few words, such as `backup on db1: exit 1`.
     pub(super) fn headline(&self) -> String {
-        match (&self.about_node, &self.failed_node) {
+        match (&self.about_cluster, &self.failed_node) {
             (Some(_), _) => self.name.clone(),
             (None, Some((node, _))) => format!("{}; {node} does not respond", self.job_headline()),
             (None, None) => self.job_headline(),
@@ -155,8 +163,8 @@ impl<'a> NotificationFacts<'a> {
 
     /// The notification in sentences with full stops.
     pub(super) fn text(&self) -> String {
-        match (&self.about_node, &self.failed_node) {
-            (Some(node), _) => node.text.clone(),
+        match (&self.about_cluster, &self.failed_node) {
+            (Some(about), _) => about.text.clone(),
             (None, Some((_, advice))) => format!("{} {advice}", self.job_text()),
             (None, None) => self.job_text(),
         }
@@ -164,7 +172,7 @@ impl<'a> NotificationFacts<'a> {
 
     /// The name of the event for programs.
     pub(super) fn event(&self) -> &'static str {
-        self.about_node.as_ref().map_or(self.notification.kind.name(), |node| node.event)
+        self.about_cluster.as_ref().map_or(self.notification.kind.name(), |about| about.event)
     }
 
     /// What to do about the node that is to blame, in sentences.
@@ -285,7 +293,8 @@ impl<'a> NotificationFacts<'a> {
     /// Whether [`Notification::count`] is a number of failures.
     pub(super) fn is_about_failures(&self) -> bool {
         use NotificationKind::{Failure, Recovery, Reminder};
-        self.about_node.is_none() && matches!(self.notification.kind, Failure | Recovery | Reminder)
+        self.about_cluster.is_none()
+            && matches!(self.notification.kind, Failure | Recovery | Reminder)
     }
 
     /// Whether the job fails.

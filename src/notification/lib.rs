@@ -9,6 +9,7 @@
 
 mod alerts;
 mod batch;
+mod cluster;
 mod context;
 mod delivery;
 mod dropped;
@@ -22,6 +23,7 @@ mod outbox;
 pub(crate) mod outcome;
 mod output;
 mod payload;
+mod problems;
 mod readable;
 mod redirect;
 mod runs;
@@ -40,6 +42,7 @@ pub use message::{OUTPUTS_MAX, output_records};
 pub use nodes::{NODE_ALERTS_MAX, examine_nodes};
 pub use outbox::{DeliveryStep, MESSAGE_MAX, NotificationCounts, OpenMessage, Outbox};
 pub use outcome::{Caveat, caveat, deferred, is_rejection, outcome};
+pub use problems::examine_problems;
 pub use settings::{Heartbeat, MailServer, NotificationSettings, WebhookFormat};
 pub use subscribers::abandoned_alerts;
 pub use template::{TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template};

@@ -12,6 +12,7 @@ use bellwether_base::text::percent_encoded;
 use bellwether_core::job::NotificationKind;
 use bellwether_core::store::{Execution, Notification, State, subject_node};
 
+use super::cluster::ClusterFacts;
 use super::context::MessageContext;
 use super::facts::{NotificationFacts, execution_of};
 use super::nodes::voters_text;
@@ -150,6 +151,7 @@ impl<'m> NotificationMessage<'m, '_> {
                 "missed" => "with missed runs",
                 "lost" => "with lost runs",
                 "long" => "running long",
+                "problem" => "open",
                 other => other,
             };
             let names = listed(&names(facts));
@@ -163,14 +165,15 @@ impl<'m> NotificationMessage<'m, '_> {
 
     /// What a summary adds about failed nodes, as sentences after a blank.
     fn about_cluster(&self) -> String {
-        let nodes = || self.facts.iter().filter_map(|facts| facts.about_node.as_ref());
+        let others = || self.facts.iter().filter_map(|facts| facts.about_cluster.as_ref());
+        let nodes = || others().filter(|about| about.is_node());
         let failed = self.context.failed.len();
         let mut text = String::new();
         let named = nodes().filter(|node| node.label == "unreachable").count();
         if nodes().next().is_some() && failed > named.max(1) {
             text += &format!(" In all, {failed} nodes do not respond.");
         }
-        if nodes().any(|node| node.is_voter) {
+        if nodes().any(ClusterFacts::is_voter) {
             text += &voters_text(self.context);
         }
         if let Some((name, advice)) =
@@ -188,7 +191,7 @@ impl<'m> NotificationMessage<'m, '_> {
         if base.is_empty() {
             return String::new();
         }
-        if facts.is_some_and(|facts| facts.about_node.is_some()) {
+        if facts.and_then(|facts| facts.about_cluster.as_ref()).is_some_and(ClusterFacts::is_node) {
             return format!("{base}/ui/#/nodes");
         }
         let job = facts.filter(|facts| facts.job.is_some());
@@ -225,13 +228,15 @@ impl<'m> NotificationMessage<'m, '_> {
 fn names<'f>(facts: &[&'f NotificationFacts<'_>]) -> Vec<&'f str> {
     let mut seen = BTreeSet::new();
     let first = facts.iter().filter(|facts| seen.insert(facts.notification.job));
-    first.map(|facts| &**facts.about_node.as_ref().map_or(&facts.name, |node| &node.name)).collect()
+    first
+        .map(|facts| &**facts.about_cluster.as_ref().map_or(&facts.name, |about| &about.name))
+        .collect()
 }
 
 /// How many jobs or nodes a group has.
 fn counted(facts: &[&NotificationFacts<'_>]) -> String {
-    let kind = if facts.iter().any(|facts| facts.about_node.is_some()) { "node" } else { "job" };
-    english::counted(names(facts).len(), kind)
+    let about = facts.iter().find_map(|facts| facts.about_cluster.as_ref());
+    english::counted(names(facts).len(), about.map_or("job", ClusterFacts::noun))
 }
 
 /// Since when the first of the jobs has had its alert.

@@ -9,7 +9,6 @@ use std::time::Duration;
 use bellwether_base::ident::{NodeId, RecipientId};
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
-use bellwether_core::job::fields::recipient::{node_rules, recipients};
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::run::blocked::advice_if_lost;
@@ -18,9 +17,9 @@ use bellwether_core::store::{
     WAITING_MAX, node_subject,
 };
 
+use super::cluster::{ClusterAlerts, ClusterFacts, ClusterSubject, Course};
 use super::context::MessageContext;
 use super::readable::{LocalClock, between, spoken};
-use super::subscribers::subscriptions;
 
 /// A condition that has lasted for this time is reported. An agent or a launcher restarts in less.
 const REPORTED_AFTER: Duration = Duration::from_secs(60);
@@ -31,27 +30,6 @@ const ROUNDING: Duration = Duration::from_millis(2);
 pub const NODE_ALERTS_MAX: usize = 100;
 const _: () = assert!(NODE_ALERTS_MAX * 4 < WAITING_MAX);
 
-/// What one recipient wants to know, according to all rules that name it.
-#[derive(Clone, Copy, Default)]
-struct NodeSubscription {
-    failure: bool,
-    recovery: bool,
-    remind: Option<Duration>,
-}
-
-impl NodeSubscription {
-    /// The notification with which an alert begins.
-    fn alert(self) -> Option<NotificationKind> {
-        if self.failure {
-            Some(NotificationKind::Failure)
-        } else if self.recovery {
-            Some(NotificationKind::Silent)
-        } else {
-            None
-        }
-    }
-}
-
 /// Adds the notifications that are due about nodes at `now` to `changes`. `condition_of` returns
 /// what is wrong with a node.
 pub fn examine_nodes(
@@ -61,44 +39,17 @@ pub fn examine_nodes(
     now: Wall,
     changes: &mut NotificationChanges,
 ) {
-    let subscribed = node_subscriptions(defaults);
-    let mut notify = |node, recipient, kind, since, first| {
-        let job = node_subject(node);
-        let count = condition_of(node).map_or(0, |condition| condition.cause.kind().into());
-        let new = Notification {
-            job,
-            recipient,
-            kind,
-            at: now,
-            since,
-            count,
-            run: None,
-            report: None,
-            first,
-        };
-        if kind == NotificationKind::Failure {
-            let addresses = subscriptions(state, job, defaults, std::slice::from_ref(&new));
-            changes.addresses.extend(addresses);
-        }
-        changes.decided.push(new);
-    };
+    let mut alerts = ClusterAlerts::new(state, defaults, now, changes);
+    let count_of = |node| condition_of(node).map_or(0, |it: Condition| it.cause.kind().into());
     let mut known = BTreeMap::<RecipientId, usize>::new();
     for (node, to, notified) in state.notifications().node_alerts() {
         *known.entry(to).or_default() += 1;
-        let subscription = subscribed.get(&to).copied().unwrap_or_default();
-        let is_over = condition_of(node).is_none();
-        let other = condition_of(node).filter(|it| is_other(state, node, *it, notified.since, now));
-        if subscription.alert() != Some(notified.kind) || is_over && !subscription.recovery {
-            changes.forgotten.push((node_subject(node), to));
-        } else if is_over {
-            notify(node, to, NotificationKind::Recovery, notified.since, Some(notified.first));
-        } else if let Some(Condition { since, .. }) = other {
-            notify(node, to, notified.kind, since, Some(notified.first));
-        } else if subscription.failure
-            && subscription.remind.is_some_and(|remind| notified.at + remind <= now)
-        {
-            notify(node, to, NotificationKind::Reminder, notified.since, Some(notified.first));
-        }
+        let course = match condition_of(node) {
+            None => Course::Over,
+            Some(it) if is_other(state, node, it, notified.since, now) => Course::Renewed(it.since),
+            Some(_) => Course::Lasts,
+        };
+        alerts.follow((node_subject(node), to), notified, course, count_of(node));
     }
     for Member { id, .. } in state.members() {
         let is_voter = state.servers().voters.contains(id);
@@ -106,15 +57,11 @@ pub fn examine_nodes(
         let is_wanted = is_voter || !state.is_drained(*id);
         let due = condition_of(*id).filter(|it| is_wanted && is_due(state, *it, now));
         let Some(Condition { since, .. }) = due else { continue };
-        for (&to, kind) in
-            subscribed.iter().filter_map(|(to, subscription)| Some((to, subscription.alert()?)))
-        {
-            let knows =
-                state.notifications().notified(node_subject(*id)).any(|(other, _)| other == to);
+        for to in alerts.unaware_of(node_subject(*id)) {
             let count = known.entry(to).or_default();
-            if !knows && (is_voter || *count < NODE_ALERTS_MAX) {
+            if is_voter || *count < NODE_ALERTS_MAX {
                 *count += 1;
-                notify(*id, to, kind, since, None);
+                alerts.begin((node_subject(*id), to), since, count_of(*id));
             }
         }
     }
@@ -141,19 +88,6 @@ fn is_other(state: &State, node: NodeId, condition: Condition, known: Wall, now:
         && condition.since + REPORTED_AFTER <= now
 }
 
-fn node_subscriptions(defaults: &[NotificationRule]) -> BTreeMap<RecipientId, NodeSubscription> {
-    let mut subscribed = BTreeMap::<RecipientId, NodeSubscription>::new();
-    for rule in node_rules(defaults).into_iter().filter(|rule| !rule.each_run) {
-        for recipient in recipients(&rule) {
-            let subscription = subscribed.entry(recipient.id()).or_default();
-            subscription.failure |= rule.on.contains(&NotificationKind::Failure);
-            subscription.recovery |= rule.on.contains(&NotificationKind::Recovery);
-            subscription.remind = [subscription.remind, rule.remind].into_iter().flatten().min();
-        }
-    }
-    subscribed
-}
-
 /// Whether the cluster counts on `node`. A voter that has left still counts for the majority.
 fn is_expected(state: &State, node: NodeId) -> bool {
     state.member(node).is_some_and(|member| {
@@ -161,47 +95,35 @@ fn is_expected(state: &State, node: NodeId) -> bool {
     })
 }
 
-/// What a notification about a node says.
-pub(super) struct NodeFacts {
-    pub(super) name: String,
-    /// The name of the event for programs.
-    pub(super) event: &'static str,
-    /// One word for the subject of a mail.
-    pub(super) label: &'static str,
-    pub(super) text: String,
-    pub(super) is_voter: bool,
-}
-
-impl NodeFacts {
-    pub(super) fn new(
-        context: &MessageContext<'_>,
-        notification: &Notification,
-        node: NodeId,
-        clock: &LocalClock,
-    ) -> Self {
-        let state = context.state;
-        let name = state.last_name(node).map_or_else(|| node.to_string(), escape_control);
-        let is_voter = state.servers().voters.contains(&node);
-        let voters = if is_voter { voters_text(context) } else { String::new() };
-        let (event, label, text) = if notification.kind != NotificationKind::Recovery {
-            let since = clock.show_with_zone(notification.since);
-            let cause = cause_of(notification);
-            let advice = cause.remedy(&name).unwrap_or_else(|| advice_if_lost(state, node, None));
-            let label = if cause == Impairment::NoResponse { "unreachable" } else { "impaired" };
-            let what = cause.lasting();
-            ("node_failure", label, format!("Node {name} {what} since {since}.{voters} {advice}."))
-        } else if is_expected(state, node) {
-            let time = spoken(between(notification.since, notification.at));
-            // Its session may be back a moment before its vote.
-            let voters = if context.failed.contains(&node) { "" } else { &voters };
-            let text = format!("Node {name} works again, after {time}.{voters}");
-            ("node_recovery", "reachable", text)
-        } else {
-            let text = format!("Node {name} has left the cluster, or was removed or replaced.");
-            ("node_recovery", "removed", text)
-        };
-        Self { name, event, label, text, is_voter }
-    }
+/// What `notification` says about `node`.
+pub(super) fn node_facts(
+    context: &MessageContext<'_>,
+    notification: &Notification,
+    node: NodeId,
+    clock: &LocalClock,
+) -> ClusterFacts {
+    let state = context.state;
+    let name = state.last_name(node).map_or_else(|| node.to_string(), escape_control);
+    let is_voter = state.servers().voters.contains(&node);
+    let voters = if is_voter { voters_text(context) } else { String::new() };
+    let (event, label, text) = if notification.kind != NotificationKind::Recovery {
+        let since = clock.show_with_zone(notification.since);
+        let cause = cause_of(notification);
+        let advice = cause.remedy(&name).unwrap_or_else(|| advice_if_lost(state, node, None));
+        let label = if cause == Impairment::NoResponse { "unreachable" } else { "impaired" };
+        let what = cause.lasting();
+        ("node_failure", label, format!("Node {name} {what} since {since}.{voters} {advice}."))
+    } else if is_expected(state, node) {
+        let time = spoken(between(notification.since, notification.at));
+        // Its session may be back a moment before its vote.
+        let voters = if context.failed.contains(&node) { "" } else { &voters };
+        let text = format!("Node {name} works again, after {time}.{voters}");
+        ("node_recovery", "reachable", text)
+    } else {
+        let text = format!("Node {name} has left the cluster, or was removed or replaced.");
+        ("node_recovery", "removed", text)
+    };
+    ClusterFacts { name, event, label, text, subject: ClusterSubject::Node { is_voter } }
 }
 
 /// The `count` of a notification about a node is the number of its impairment.

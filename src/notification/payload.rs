@@ -3,11 +3,12 @@
 use serde::Serialize;
 
 use bellwether_api::execution_object;
-use bellwether_api::types::Execution;
+use bellwether_api::types::{Execution, StandingProblemItem};
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
 use bellwether_core::json::rfc3339;
 
+use super::cluster::ClusterFacts;
 use super::escaping::TemplateValue;
 use super::facts::NotificationFacts;
 use super::message::{MessageLimits, NotificationMessage};
@@ -35,6 +36,8 @@ struct JobEvent<'a> {
     job_name: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     node_name: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<&'a StandingProblemItem>,
     note: String,
     #[serde(with = "rfc3339")]
     since: Wall,
@@ -84,6 +87,7 @@ impl<'a> JobEvent<'a> {
         limits: MessageLimits,
     ) -> Self {
         let notification = facts.notification;
+        let about = facts.about_cluster.as_ref();
         let note = facts.note();
         let execution = facts.job.zip(facts.execution.as_ref()).map(|(job, run)| {
             // A summary does not have all outputs, which does not mean that they are gone.
@@ -93,8 +97,9 @@ impl<'a> JobEvent<'a> {
         Self {
             event: facts.event(),
             text: facts.text(),
-            job_name: if facts.about_node.is_some() { "" } else { &facts.name },
-            node_name: facts.about_node.as_ref().map(|node| &*node.name),
+            job_name: if about.is_some() { "" } else { &facts.name },
+            node_name: about.filter(|about| about.is_node()).map(|node| &*node.name),
+            problem: about.and_then(ClusterFacts::problem),
             note: shortened(&note, limits.note).to_owned(),
             since: notification.since,
             failures_in_a_row: if facts.is_about_failures() { notification.count } else { 0 },

@@ -7,7 +7,8 @@ use bellwether_base::text::shortened;
 use bellwether_core::job::fields::recipient::{Recipient, own_rules, recipients};
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::store::{
-    AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subscriber, Subscription, subject_node,
+    AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subscriber, Subscription,
+    is_about_cluster, subject_node, subject_problem,
 };
 
 /// Longest label of a recipient in the state, in bytes.
@@ -38,7 +39,7 @@ pub(super) fn subscriptions(
     let alerts = known.chain(new.iter().map(|one| (one.recipient, one.kind)));
     let alerted: Vec<RecipientId> =
         alerts.filter(|(_, kind)| kind.is_alert()).map(|(to, _)| to).collect();
-    let exists = job.is_some() || subject_node(subject).is_some();
+    let exists = job.is_some() || is_about_cluster(subject);
     let has_room = notifications.subscriptions() < SUBSCRIPTIONS_MAX;
     if alerted.is_empty() || !exists || !has_room || !state.supports(Feature::Reports) {
         return Vec::new();
@@ -78,7 +79,11 @@ pub fn abandoned_alerts(
         let Subscriber::Settings(label) = &kept.subscriber else { continue };
         if defaults.iter().flat_map(recipients).all(|one| one.id() != to) {
             let node = subject_node(subject).and_then(|node| state.last_name(node));
-            let name = node.map_or_else(|| kept.job_name.clone(), |node| format!("node {node}"));
+            let name = match (node, subject_problem(subject)) {
+                (Some(node), _) => format!("node {node}"),
+                (None, Some(problem)) => format!("problem {problem}"),
+                (None, None) => kept.job_name.clone(),
+            };
             found.entry(label.clone()).or_default().push(name);
         }
     }

@@ -1,6 +1,7 @@
 //! Jobs that files define, with real agents and the commands of their manual. `make vm-test` tries
 //! the package with Ansible.
 
+use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, Builder, DEADLINE, Net, leader_of, make_key, program, wait_until};
 use serde_json::{Value, json};
 use std::fs;
@@ -126,11 +127,14 @@ fn the_same_file_on_a_server_and_a_worker_defines_jobs_for_each() {
     others.run(Some(&worker), "reload", 1, &errors);
     let status = others.run(Some(&worker), "bellwether status", 1, &["backup.conf:2 has an error"]);
     assert!(!status.contains("hunter2"), "{status}");
-    etc.run(Some(&server), "bellwether status", 0, &[&format!("{file} has an error on n2")]);
+    let problem = format!("on n2, {file}:2 has an error");
+    assert!(!wait_for_text(&server, "status", &problem).contains("hunter2"));
+    etc.run(Some(&server), "bellwether status; bellwether why dump.n2", 0, &["Standing problem"]);
     etc.write("jobs.d/own.conf", "x\n");
-    let parts = ["own.conf:1 has an error", "backup.conf has an error on n2"];
-    let status = etc.run(Some(&server), "reload || bellwether status", 1, &parts);
-    assert!(!status.contains("on n1;"), "{status}");
+    etc.run(Some(&server), "reload", 1, &[]);
+    wait_for_text(&server, "status", "2 standing problems:");
+    let status = etc.run(Some(&server), "bellwether status", 1, &["own.conf:1", &problem]);
+    assert_eq!(status.matches("has an error").count(), 2, "{status}");
     assert_eq!(server.get("/v1/jobs/dump.n2").json()["version"], job["version"]);
     others.run(Some(&worker), "rm jobs.d/backup.conf; reload; bellwether status -q", 0, &[]);
     assert_eq!(names(&server), "dump.n1 upload.n1");
@@ -184,6 +188,64 @@ fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
     assert_eq!(names(&agent), "b.b.n taken.n");
 }
 
+/// Each row has what causes a problem, its kind, a part of its message, a job that it concerns, and
+/// what solves it.
+#[test]
+fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
+    let etc = Etc::new();
+    let agent = etc.agent(Agent::builder()).flag("--node-name", "n").start();
+    etc.write("job", "[a]\nschedule = @daily\ncommand = true\n");
+    etc.write("line", "@daily root true\n");
+    etc.write(
+        "block",
+        "[a]\nschedule = @daily\nshell = true\ncommand <<END\ntrue\nEND \n[c]\nnote <<END\nEND\n",
+    );
+    let add = "bellwether add b @daily";
+    let gone = "rm -rf jobs.d/* cron.d/*; reload";
+    let append = |line: &str| format!("cp -p job jobs.d/a.conf; echo '{line}' >>jobs.d/a.conf");
+    let redirects = "sed 's/= true/= true >x/'";
+    for (cause, kind, message, job, remedy) in [
+        (&*append("x"), "file_invalid", "a.conf:4 has an error", "", gone),
+        ("cp -p block jobs.d/a.conf", "file_invalid", "a.conf:6: command: the", "a.n", gone),
+        ("cp -p job jobs.d/a.cfg", "file_not_read", "a.cfg: not read", "", gone),
+        ("cp -p line cron.d/a.conf~; cp -p job jobs.d/a", "file_not_read", "d/a: not", "", gone),
+        ("mkdir jobs.d/d; cp job jobs.d/d/a.conf", "file_not_read", "is a directory", "", gone),
+        (&append("run_as_user = ann"), "user_refused", "a.n would fail on n: run", "a.n", gone),
+        (
+            &format!("{redirects} job >jobs.d/a.conf; chmod 644 jobs.d/*"),
+            "redirection",
+            "a.conf:3: command: no shell",
+            "a.n",
+            gone,
+        ),
+        (
+            &format!("{redirects} job | bellwether job apply -f -"),
+            "redirection",
+            "a: command: no shell",
+            "a",
+            "bellwether job delete a --yes",
+        ),
+        (
+            &format!("{add} --unit b.service"),
+            "unit_refused",
+            "b would fail on n: unit",
+            "b",
+            "bellwether job disable b",
+        ),
+    ] {
+        etc.run(Some(&agent), &format!("{cause}; reload || true"), 0, &[]);
+        let status = wait_for_text(&agent, "status", "1 standing problem:");
+        assert_eq!(status.matches(message).count(), 1, "{cause}: {status}");
+        assert!(!status.contains("No job needs"), "{status}");
+        let sample = format!("bellwether_standing_problems{{kind=\"{kind}\"}} 1\n");
+        assert!(agent.unix().get("/metrics").text().contains(&sample), "{cause}");
+        let (_, why) = command(&agent, &format!("why {}", if job.is_empty() { "z" } else { job }));
+        assert!(why.contains(message), "{cause}: {why}");
+        etc.run(Some(&agent), remedy, 0, &[]);
+        wait_for_text(&agent, "status", "No job needs attention");
+    }
+}
+
 /// The volume has the layout that Kubernetes gives a ConfigMap, and is updated in the same way.
 #[test]
 fn changed_files_take_effect_by_themselves_or_are_reported() {
@@ -214,7 +276,7 @@ fn changed_files_take_effect_by_themselves_or_are_reported() {
     wait_until(within, "the change is read", || (names(&watching) == "new.n").then_some(()));
     let warnings = |agent: &Agent| agent.get("/ready").json()["warnings"].clone();
     wait_until(DEADLINE, "the change is noticed", || {
-        (warnings(&lazy) == json!(["job_files_changed"])).then_some(())
+        (warnings(&lazy) == json!(["standing_problem"])).then_some(())
     });
     assert_eq!([warnings(&watching), warnings(&untouched)], [json!([]), json!([])]);
     assert_eq!(names(&lazy), "old.n");

@@ -1,12 +1,14 @@
 //! Reads the files that define jobs, and reports what has become of them. A reload is over only
 //! when the leader has stored them, or the node has given a reason why it has not.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use log::{error, info, warn};
 
 use bellwether_api::host::ProblemKind;
 use bellwether_base::time::Mono;
+use bellwether_core::problems::{HostFacts, warning};
+use bellwether_core::store::{Finding, ProblemCause, ProblemSubject};
 use bellwether_launcher::ReloadReport;
 use bellwether_node::{FileDelay, FileProgress, Input};
 
@@ -18,86 +20,132 @@ use crate::job_files::local_context;
 use crate::job_files::watch::{FileWatch, Look};
 
 /// Most errors in files that `/ready` shows.
-const SHOWN_MAX: usize = 16;
+pub(super) const SHOWN_MAX: usize = 16;
+
+/// Why the files are read.
+pub(super) enum Occasion {
+    Start,
+    /// They have changed, and seem to be complete.
+    Change,
+    /// The report is sent now or later.
+    Reload(ReloadReport),
+}
 
 /// The files of this node.
 pub(super) struct JobFiles {
     dirs: JobDirs,
     node: String,
     reading: Reading,
-    /// `None` without a directory.
-    watch: Option<FileWatch>,
+    watch: FileWatch,
     /// Whether changed files are read without a reload.
     follows_changes: bool,
     /// Whether the leader may have to change a job for that reading.
     is_awaited: bool,
     /// The report of a reload that waits for that.
     report: Option<ReloadReport>,
-    /// How many of them have an error. One that concerns a directory or all files counts once.
-    invalid: usize,
+    /// The first error of each file, and those that the leader has found. One that concerns a
+    /// directory or all files counts once.
+    errors: Vec<Finding>,
+    /// Why the files may differ from the reading.
+    changes: Vec<Finding>,
 }
 
 impl JobFiles {
-    pub(super) fn new(settings: &AgentSettings) -> Self {
+    pub(super) fn new(settings: &AgentSettings, now: Mono) -> Self {
+        let dirs = JobDirs::of(&settings.values);
         Self {
-            dirs: JobDirs::of(&settings.values),
+            watch: FileWatch::new(dirs.fingerprint(), now),
+            dirs,
             node: settings.node_name.clone(),
             reading: Reading::default(),
-            watch: None,
             follows_changes: settings.values.watches_files,
             is_awaited: false,
             report: None,
-            invalid: 0,
+            errors: Vec::new(),
+            changes: Vec::new(),
         }
     }
 
     /// How many have an error; `None` if the settings name no directory.
     pub(super) fn invalid(&self) -> Option<usize> {
-        self.dirs.has_any().then_some(self.invalid)
+        self.dirs.has_any().then_some(self.errors.len())
     }
 
     /// When [`Agent::watch_job_files`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
         // The report of a reload is sent within seconds, and belongs to that reading.
-        self.watch.as_ref().filter(|_| self.report.is_none()).map(FileWatch::next_look)
+        self.report.is_none().then(|| self.watch.next_look())
+    }
+
+    /// The problems that the files have on any host.
+    pub(super) fn findings(&self) -> Vec<Finding> {
+        let mut findings = [&self.errors[..], &self.changes].concat();
+        for file in &self.reading.misnamed {
+            findings.push(finding(ProblemCause::FileNotRead, &file.path, &file.to_string()));
+        }
+        for (cause, trap) in &self.reading.traps {
+            findings.push(finding(*cause, &trap.path, &trap.to_string()));
+        }
+        findings
+    }
+
+    /// Whether `finding` keeps the jobs of a file from being stored.
+    pub(super) fn is_error(&self, finding: &Finding) -> bool {
+        self.errors.contains(finding)
+    }
+
+    /// The problems that the enabled jobs have on a host with these `facts`, each with the
+    /// `PATH:LINE` of its job.
+    pub(super) fn check_jobs(&self, facts: &HostFacts) -> Vec<(String, Finding)> {
+        let mut found = Vec::new();
+        for (path, line, spec) in self.reading.jobs().filter(|(.., spec)| !spec.disabled) {
+            for finding in facts.check_job(spec) {
+                found.push((format!("{path}:{line}"), finding));
+            }
+        }
+        found
     }
 }
 
 impl Agent<'_> {
-    /// Looks whether the files have changed, if that is due.
+    /// Looks whether the files or the host have changed, if that is due.
     pub(super) fn watch_job_files(&mut self) {
         if self.files.poll_timeout().is_none_or(|at| at > self.now.mono) {
             return;
         }
-        let JobFiles { dirs, node, reading, watch, follows_changes, .. } = &mut self.files;
-        let Some(watch) = watch else { return };
-        let problem = match watch.look(dirs.fingerprint(), self.now.mono) {
-            Look::Nothing => return,
+        let JobFiles { dirs, node, reading, watch, follows_changes, changes, .. } = &mut self.files;
+        let cause = ProblemCause::FilesChanged;
+        match watch.look(dirs.fingerprint(), self.now.mono) {
+            Look::Nothing => {}
             Look::Changed if *follows_changes => {
                 info!("the files that define jobs have changed");
-                return self.read_job_files(None);
+                return self.read_job_files(Occasion::Change);
             }
             Look::Changed => {
-                let found = dirs.read(node, &local_context(&*self.zones, self.now.wall));
-                found.first_difference(reading).map(|path| {
-                    format!("{path} differs from what was read; reload, or set watch-files")
-                })
+                changes.clear();
+                let found = dirs.read(node, None, &local_context(&*self.zones, self.now.wall));
+                for path in found.differences(reading) {
+                    let why = "differs from what was read; reload, or set watch-files";
+                    changes.push(finding(cause, &path, &format!("{path} {why}")));
+                }
             }
-            Look::Restless => Some(
-                "a file in jobs-dir or cron-dir keeps changing, so none is read without a reload"
-                    .to_owned(),
-            ),
-        };
-        self.report(ProblemKind::JobFilesChanged, Vec::from_iter(problem));
+            Look::Restless => {
+                let why = "a file in jobs-dir or cron-dir keeps changing, so none is read without \
+                           a reload";
+                *changes = vec![finding(cause, "jobs-dir, cron-dir", why)];
+            }
+        }
+        self.look_at_host();
     }
 
-    /// Reads the files, and gives them to the node. A `report` is sent now or later.
-    pub(super) fn read_job_files(&mut self, mut report: Option<ReloadReport>) {
-        self.report(ProblemKind::JobFilesChanged, Vec::new());
-        let JobFiles { dirs, node, reading, is_awaited, watch, .. } = &mut self.files;
+    /// Reads the files, and gives them to the node.
+    pub(super) fn read_job_files(&mut self, occasion: Occasion) {
+        let JobFiles { dirs, node, reading, is_awaited, watch, changes, .. } = &mut self.files;
+        changes.clear();
         // First, so that a change during the reading is noticed later.
-        *watch = dirs.has_any().then(|| FileWatch::new(dirs.fingerprint(), self.now.mono));
-        let mut new = dirs.read(node, &local_context(&*self.zones, self.now.wall));
+        *watch = FileWatch::new(dirs.fingerprint(), self.now.mono);
+        let former = matches!(occasion, Occasion::Change).then_some(&*reading);
+        let mut new = dirs.read(node, former, &local_context(&*self.zones, self.now.wall));
         new.files.number = reading.files.number + 1;
         *is_awaited |= !new.files.is_empty() || !reading.files.is_empty();
         *reading = new;
@@ -107,17 +155,10 @@ impl Agent<'_> {
         for why in &reading.ignored {
             warn!(why:%; "a file defines no jobs");
         }
-        if let Some(report) = &mut report {
-            report.errors.extend(reading.errors.iter().map(ToString::to_string));
-            report.warnings.extend(self.outside_cluster());
-            report.warnings.extend(self.refused_jobs());
-            let Reading { ignored, warnings, traps, .. } = &self.files.reading;
-            let all = ignored.iter().chain(traps).chain(warnings);
-            report.warnings.extend(all.map(ToString::to_string));
+        self.show_file_errors(&[]);
+        if let Occasion::Reload(report) = occasion {
+            self.files.report = Some(self.with_reading(report));
         }
-        self.files.report = report;
-        self.show_file_errors(Vec::new());
-        self.show_active_timers();
         if !self.files.is_awaited {
             self.send_report(|_| {});
         }
@@ -129,13 +170,14 @@ impl Agent<'_> {
         match progress {
             FileProgress::Stored(faults) => {
                 let located = faults.into_iter().map(|fault| self.files.reading.locate(fault));
-                let errors: Vec<String> = located.collect();
+                let located: Vec<FileProblem> = located.collect();
+                let errors: Vec<String> = located.iter().map(ToString::to_string).collect();
                 for why in &errors {
                     error!(why; "the leader refuses a file, so its former jobs stay");
                 }
                 self.files.is_awaited = false;
                 self.report(ProblemKind::JobFilesPending, Vec::new());
-                self.show_file_errors(errors.clone());
+                self.show_file_errors(&located);
                 self.send_report(|report| report.errors.extend(errors));
             }
             FileProgress::Delayed(_) if !self.files.is_awaited => {}
@@ -159,39 +201,45 @@ impl Agent<'_> {
         }
     }
 
-    /// Lets `/ready` show the first error of each file, and those that the leader has found.
-    fn show_file_errors(&mut self, of_leader: Vec<String>) {
+    /// Notes the first error of each file, and those that the leader has found.
+    fn show_file_errors(&mut self, of_leader: &[FileProblem]) {
         let mut first: Vec<&FileProblem> = self.files.reading.errors.iter().collect();
         first.dedup_by_key(|error| &error.path);
-        let mut messages = Vec::new();
+        let mut errors = Vec::new();
         for error in first {
             let path = &error.path;
-            messages.push(match error.line {
+            let message = match error.line {
                 // The message may quote a password, which no caller of the API may see.
                 Some(line) => {
                     format!("{path}:{line} has an error; see: bellwether job check {path}")
                 }
                 None => error.to_string(),
-            });
+            };
+            errors.push(finding(ProblemCause::FileInvalid, path, &message));
         }
-        messages.extend(of_leader);
-        self.files.invalid = messages.len();
-        messages.truncate(SHOWN_MAX);
+        for error in of_leader {
+            errors.push(finding(ProblemCause::FileInvalid, &error.path, &error.to_string()));
+        }
+        let messages = errors.iter().take(SHOWN_MAX).map(|it| it.message.clone()).collect();
+        self.files.errors = errors;
         self.report(ProblemKind::JobFileInvalid, messages);
+        self.look_at_host();
     }
 
-    /// Lets `/ready` show the jobs whose unit a timer starts, too.
-    pub(super) fn show_active_timers(&mut self) {
-        let mut messages = Vec::new();
-        for (path, line, spec) in self.files.reading.jobs() {
-            if !spec.disabled
-                && let Some(why) = self.node.host().timer_warning(spec)
-            {
-                messages.push(format!("{path}:{line}: {why}"));
+    /// `report` with the errors and the warnings of the reading.
+    fn with_reading(&self, mut report: ReloadReport) -> ReloadReport {
+        let Reading { errors, ignored, warnings, traps, .. } = &self.files.reading;
+        report.errors.extend(errors.iter().map(ToString::to_string));
+        report.warnings.extend(self.outside_cluster());
+        let mut seen = BTreeSet::new();
+        for (place, finding) in self.files.check_jobs(self.node.host().facts()) {
+            if seen.insert(finding.id()) {
+                report.warnings.push(format!("{place}: {}", warning(&finding, "the job", "")));
             }
         }
-        messages.truncate(SHOWN_MAX);
-        self.report(ProblemKind::TimerActive, messages);
+        let all = ignored.iter().chain(traps.iter().map(|(_, trap)| trap)).chain(warnings);
+        report.warnings.extend(all.map(ToString::to_string));
+        report
     }
 
     /// A warning if the jobs of the files go to another cluster than the settings name.
@@ -203,19 +251,10 @@ impl Agent<'_> {
              them: {why}"
         ))
     }
+}
 
-    /// A warning for each reason why the launcher would not start a job, with the first such job.
-    fn refused_jobs(&self) -> Vec<String> {
-        let host = self.node.host();
-        let mut places = BTreeMap::new();
-        for (path, line, spec) in self.files.reading.jobs() {
-            if let Some(why) = host.refusal_of_job(spec) {
-                places.entry(why).or_insert((path, line));
-            }
-        }
-        let warning = |(why, (path, line))| format!("{path}:{line}: the job would fail: {why}");
-        places.into_iter().map(warning).collect()
-    }
+fn finding(cause: ProblemCause, path: &str, message: &str) -> Finding {
+    Finding::new(cause, ProblemSubject::file(path), message)
 }
 
 fn explain(delay: FileDelay) -> &'static str {

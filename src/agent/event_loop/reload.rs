@@ -8,6 +8,7 @@ use bellwether_launcher::ReloadReport;
 use bellwether_node::Input;
 
 use super::Agent;
+use super::files::Occasion;
 use crate::agent::{secrets, startup};
 
 impl Agent<'_> {
@@ -24,7 +25,7 @@ impl Agent<'_> {
         self.read_tls_files(&mut report);
         self.review_rights();
         self.audit_access();
-        self.read_job_files(Some(report));
+        self.read_job_files(Occasion::Reload(report));
     }
 
     /// Gives the accounts of `socket-role` that were found their roles, and reports the others.

@@ -25,6 +25,7 @@ use bellwether_sys::{limits, process};
 use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
 use super::files::JobFiles;
+use super::host::HostWatch;
 use super::signals::Stop;
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
 use crate::agent::disk::audit::AuditWriter;
@@ -113,7 +114,8 @@ impl<'a> Agent<'a> {
             certificate,
             zones,
             timezone: settings.values.timezone.clone(),
-            files: JobFiles::new(settings),
+            files: JobFiles::new(settings, now.mono),
+            host: HostWatch::default(),
             publisher: Publisher::default(),
             now,
             manager: ServiceManager::of_environment(now.mono),

@@ -20,6 +20,7 @@ use super::render;
 use crate::error::{ApiError, ErrorCode};
 use crate::response::fields::Fields;
 use crate::router::params::Param;
+use crate::status::standing;
 use crate::{ApiView, Call, Handled};
 
 /// The key with the job as a job file. Only those get it who name it. A request can have it instead
@@ -112,16 +113,10 @@ pub(super) fn known_body(call: &Call<'_>, known: &[Param]) -> Result<Map<String,
     }
 }
 
-/// A warning if `spec` may run on a node whose launcher would refuse it, or where a timer starts
-/// its unit. The policies and timers of other nodes are not known.
+/// A warning if `spec` may run on a node where it would fail or run twice.
 pub(crate) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
-    if view.state.member(view.me).is_some_and(|me| is_node_of(me, spec)) {
-        if let Some(refusal) = view.host.refusal_of_job(spec) {
-            return Some(format!("the job would fail on {}: {refusal}", view.node_name));
-        }
-        if let Some(warning) = view.host.timer_warning(spec) {
-            return Some(format!("on {}, {warning}", view.node_name));
-        }
+    if let Some(warning) = standing::warning_for(view, spec) {
+        return Some(warning);
     }
     let key = spec.limits.run.needs_cgroup()?;
     let targets = view.state.members().filter(|node| is_node_of(node, spec));

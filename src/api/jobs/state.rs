@@ -18,6 +18,7 @@ use crate::runs::contact::unknown_since;
 use crate::runs::history::id_of;
 use crate::runs::outcomes::{self, decisive, node_of, reason_of, unaccounted};
 use crate::runs::render::HistoryEntry;
+use crate::status::standing;
 use crate::types::{BlockingRun, JobState, JobStateKeys, JobStateName};
 
 /// How long a run that was missed or lost needs attention, in milliseconds.
@@ -32,6 +33,7 @@ pub(crate) fn keys(view: &ApiView<'_>, job: &Job) -> JobStateKeys {
         states: Some(states),
         last_outcome: last.and_then(|due| outcomes::object(view, job, &due)),
         next_run: view.scheduler.next_run(view.state, job, view.now).map(Second::wall),
+        standing_problems: standing::of_job(view, job),
     }
 }
 

@@ -13,6 +13,7 @@ use crate::jobs::offsets;
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::runs::render::HistoryEntry;
+use crate::status::standing;
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::civil::format_local;
@@ -235,6 +236,7 @@ impl WhyQuestion<'_> {
             next: scheduler.next_due(self.job, now).map(Second::wall),
             next_run: scheduler.next_run(state, self.job, now).map(Second::wall),
             offsets: offsets::of(self.view, self.job, usize::MAX),
+            standing_problems: standing::of_job(self.view, self.job),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The routes about all jobs at once: the `summary`, the `timeline` and its `lanes` for a
-//! `period`, the `stats` by day, the jobs that need `attention`, and their `metadata`, `locks` and
-//! `suspensions`.
+//! `period`, the `stats` by day, the jobs that need `attention`, the `standing` problems, and their
+//! `metadata`, `locks` and `suspensions`.
 
 pub(super) mod attention;
 mod blocked;
@@ -9,6 +9,7 @@ pub(super) mod locks;
 pub(super) mod metadata;
 pub(super) mod period;
 mod problems;
+pub(super) mod standing;
 pub(super) mod stats;
 pub(super) mod summary;
 pub(super) mod suspensions;

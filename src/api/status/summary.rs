@@ -74,6 +74,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             jobs,
             problems: Some(problems.iter().take(SHOWN_MAX).cloned().collect()),
             problem_jobs: blocked.count.max(*problem_jobs),
+            standing_problems: super::standing::list(view),
             attention: attention.iter().map(JobAlerts::object).collect(),
             blocked: blocked.found.clone(),
             blocked_jobs: blocked.count,

@@ -5,7 +5,7 @@ use bellwether_core::job::{RunTotals, Status};
 use bellwether_core::json::object::json_struct;
 use bellwether_core::json::rfc3339;
 
-use super::{DueTimeOutcome, JobState, JsonStr, Keyword};
+use super::{DueTimeOutcome, JobState, JsonStr, Keyword, StandingProblemItem};
 
 json_struct! {
     /// The job object, as far as a client reads it by key. The server does not build this: it
@@ -113,6 +113,9 @@ json_struct! {
         /// When each node starts its run, if the job has spread.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub offsets: Option<Offsets>,
+        /// The standing problems that concern the job now.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub standing_problems: Vec<StandingProblemItem>,
     }
 
     /// How long after a due time the nodes of a job with spread start their runs.

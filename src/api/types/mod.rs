@@ -36,6 +36,7 @@ pub use keyword::Keyword;
 pub use leftovers::{LeftoverList, LeftoverRun, UnknownNode};
 pub use outcomes::{
     BlockingRun, DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName,
+    StandingProblemItem,
 };
 pub use reruns::{Backfill, PastDueTime, RerunPreview};
 pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};

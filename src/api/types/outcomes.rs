@@ -156,6 +156,26 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub next_run: Option<Wall>,
+        /// The standing problems that concern the job, if there are any and fields names it.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub standing_problems: Vec<StandingProblemItem>,
+    }
+
+    /// Something that is certain to make a job fail, not run, run twice or notify nobody.
+    pub struct StandingProblemItem {
+        /// It stays the same for as long as the problem stands.
+        pub id: JsonStr<'static>,
+        /// The kind as a word, such as user_refused.
+        pub kind: JsonStr<'static>,
+        /// What is wrong, where, and the remedy.
+        pub message: JsonStr<'static>,
+        /// The names of the nodes that have it; none if it lies in the definition of the job.
+        pub nodes: Vec<JsonStr<'static>>,
+        /// One job that it concerns; empty if it is about a file or the settings.
+        pub job_name: JsonStr<'static>,
+        /// When it was found.
+        #[serde(with = "rfc3339")]
+        pub since: Wall,
     }
 
     /// A job that needs attention.

@@ -5,7 +5,10 @@ use bellwether_core::job::UndeliveredNotification;
 use bellwether_core::json::object::{is_default, json_struct};
 use bellwether_core::json::rfc3339;
 
-use super::{BriefExecutions, ExecutionState, JobProblems, JsonStr, Keyword, Offsets, PauseState};
+use super::{
+    BriefExecutions, ExecutionState, JobProblems, JsonStr, Keyword, Offsets, PauseState,
+    StandingProblemItem,
+};
 
 json_struct! {
     /// What needs attention, what runs, and what comes next.
@@ -18,6 +21,9 @@ json_struct! {
         /// The number of these jobs, including those that are not listed. Above 100, it is
         /// estimated.
         pub problem_jobs: usize,
+        /// What is certain to make a job fail, not run, run twice or notify nobody.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub standing_problems: Vec<StandingProblemItem>,
         /// The jobs that are failing, late or long, the newest problem first.
         pub attention: Vec<AttentionItem<'a>>,
         /// The jobs that cannot run because a node does not respond.

@@ -19,11 +19,12 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use bellwether_api::types::{Consequence, DryRunKeys, Explanation, Job, Member};
+use bellwether_api::types::{Consequence, DryRunKeys, Explanation, Job, Member, Summary};
 use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
 use bellwether_base::english::did_you_mean;
 use bellwether_core::job::Draft;
-use bellwether_core::store::Feature;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::store::{Feature, ProblemCause};
 
 use crate::cli::command::{CommandLine, Effect};
 use crate::config::World;
@@ -353,6 +354,15 @@ impl<'a> ApiClient<'a> {
         if is_unknown { self.unknown(name) } else { failure }
     }
 
+    /// A hint about a file whose jobs may be missing, in a line of its own; empty if there is none.
+    fn unread_file(&self) -> String {
+        use ProblemCause::{FileInvalid, FileNotRead, FilesChanged};
+        let kinds = [FileInvalid, FileNotRead, FilesChanged].map(ProblemCause::as_str);
+        let summary = self.get::<Summary<'_>>("/v1/summary?without-next").unwrap_or_default();
+        let problem = summary.standing_problems.iter().find(|it| kinds.contains(&it.kind.raw()));
+        problem.map_or(String::new(), |it| format!("\nIt may be in a file: {}", it.message))
+    }
+
     /// Says that there is no job `name`, and that it was deleted or which one may be meant.
     fn unknown(&self, name: &str) -> Failure {
         let hint = if self.get::<Explanation<'_>>(&format!("{}/why", job_path(name))).is_ok() {
@@ -361,7 +371,7 @@ impl<'a> ApiClient<'a> {
             let names = self.names("").unwrap_or_default();
             let of_file = names.iter().find(|it| it.starts_with(&format!("{name}.")));
             let similar = nearest(name, names.iter().map(String::as_str));
-            did_you_mean(of_file.map(String::as_str).or(similar))
+            did_you_mean(of_file.map(String::as_str).or(similar)) + &self.unread_file()
         };
         Failure::refused(format!("there is no job {}{hint}", quoted(name)))
     }

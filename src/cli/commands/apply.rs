@@ -123,7 +123,7 @@ pub(in crate::cli) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob
     let located = |(line, message): &FileError| format!("{file}:{line}: {message}");
     let jobs =
         parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))?;
-    for warning in jobs.iter().flat_map(|job| &job.warnings) {
+    for warning in jobs.iter().flat_map(|job| job.warnings.iter().chain(&job.traps)) {
         log::warn!("{}", located(warning));
     }
     Ok(jobs)

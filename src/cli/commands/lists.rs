@@ -511,6 +511,9 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let why: Explanation<'_> = read_json(response)?;
     let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
+    for problem in &why.standing_problems {
+        lines += &cx.wrap(format!("  Standing problem: {}", problem.message));
+    }
     let mut next = cx.time(why.next_run);
     if cx.is_terminal && why.next_run.is_some() && is_foreign(cx, why.timezone.raw()) {
         next += &format!(", {}", cx.zone().name());

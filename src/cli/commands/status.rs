@@ -7,15 +7,16 @@ use std::time::Duration;
 use bellwether_api::host::ProblemKind;
 use bellwether_api::types::{
     AgentStatus, Execution, ExecutionState, Job, JobProblems, JobStateName, JsonStr, Member,
-    MemberRole, MemberStatus, NodeStatus, PauseState, Readiness, Summary, Suspension,
-    SuspensionKind, UpcomingJob, VoterList,
+    MemberRole, MemberStatus, NodeStatus, PauseState, Readiness, StandingProblemItem, Summary,
+    Suspension, SuspensionKind, UpcomingJob, VoterList,
 };
 use bellwether_api::{ErrorCode, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST, listed};
 use bellwether_base::english::{counted, plural};
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_core::job::UndeliveredNotification;
-use bellwether_core::store::Impairment;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::store::{Impairment, ProblemCause};
 
 use super::states::{CAUSES_MAX, Detail, clauses};
 use super::voters;
@@ -51,6 +52,10 @@ const REASONS: [(&str, &str); 11] = [
     ("anonymous", "callers without a token have a role; see the setting anonymous"),
 ];
 
+/// The warnings of a node that the list of standing problems repeats.
+const STANDING: [ProblemKind; 3] =
+    [ProblemKind::JobFileInvalid, ProblemKind::TimerActive, ProblemKind::Standing];
+
 /// Gives some lines of the output.
 type Part<'a> = &'a dyn Fn(&Context<'_>) -> Result<String, Failure>;
 
@@ -79,14 +84,20 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let reasons = problems(&ready, &ready.reasons).join("; ");
         cx.print(cx.wrap(format!("This node is not ready: {reasons}")).as_bytes())?;
     }
-    for warning in problems(&ready, &ready.warnings) {
-        cx.print(cx.wrap(format!("Warning: {warning}")).as_bytes())?;
-    }
     if cx.line.has("quiet") {
+        print_warnings(cx, &ready, &[])?;
         return Ok(code);
     }
-    let parts: [Part<'_>; 6] =
-        [&paused, &needs, &suspended, &running, &next, &|cx| cluster(cx, &ready)];
+    // An error is reported by the part that needs the summary.
+    let summary = if is_ready { cx.client.get::<Summary<'_>>("/v1/summary").ok() } else { None };
+    let is_listed = summary.as_ref().is_some_and(|it| !it.standing_problems.is_empty());
+    print_warnings(cx, &ready, if is_listed { &STANDING } else { &[] })?;
+    let needs = |cx: &Context<'_>| match summary.clone() {
+        Some(summary) => needs(cx, summary),
+        None => needs(cx, cx.client.get("/v1/summary")?),
+    };
+    let cluster = |cx: &Context<'_>| cluster(cx, &ready, is_listed);
+    let parts: [Part<'_>; 6] = [&paused, &needs, &suspended, &running, &next, &cluster];
     for (at, part) in parts.into_iter().enumerate() {
         match part(cx) {
             Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,
@@ -107,6 +118,20 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     Ok(code)
+}
+
+/// Prints the warnings of this node, except those of the kinds in `hidden`.
+fn print_warnings(
+    cx: &Context<'_>,
+    ready: &Readiness<'_>,
+    hidden: &[ProblemKind],
+) -> Result<(), Failure> {
+    let mut codes = ready.warnings.clone();
+    codes.retain(|code| hidden.iter().all(|kind| *code != kind.code()));
+    for warning in problems(ready, &codes) {
+        cx.print(cx.wrap(format!("Warning: {warning}")).as_bytes())?;
+    }
+    Ok(())
 }
 
 /// How many items a part shows that has this `limit`.
@@ -170,8 +195,7 @@ fn paused(cx: &Context<'_>) -> Result<String, Failure> {
 }
 
 /// The jobs that need someone, and why.
-fn needs(cx: &Context<'_>) -> Result<String, Failure> {
-    let mut summary: Summary<'_> = cx.client.get("/v1/summary")?;
+fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String, Failure> {
     let mut jobs = Vec::new();
     if let Some(mut problems) = summary.problems.take() {
         if cx.line.has("all") && summary.problem_jobs > problems.len() {
@@ -185,8 +209,27 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
     } else {
         jobs = named_by_older_agent(&summary);
     }
-    let lines = attention_lines(cx, &jobs, summary.problem_jobs.max(jobs.len()));
+    let standing = &summary.standing_problems;
+    let mut lines = standing_lines(cx, standing);
+    if standing.is_empty() || !jobs.is_empty() {
+        lines += &attention_lines(cx, &jobs, summary.problem_jobs.max(jobs.len()));
+    }
+    if standing.iter().any(|it| it.kind == ProblemCause::RecipientUnreachable.as_str()) {
+        summary.notify_warnings.clear();
+    }
     Ok(notification_lines(cx, &summary.undelivered, &summary.notify_warnings) + &lines)
+}
+
+fn standing_lines(cx: &Context<'_>, problems: &[StandingProblemItem]) -> String {
+    if problems.is_empty() {
+        return String::new();
+    }
+    let mut lines = format!("{}:\n", counted(problems.len(), "standing problem"));
+    let shown = shown_max(cx, JOBS_SHOWN);
+    for problem in problems.iter().take(shown) {
+        lines += &cx.wrap(format!("  {}", problem.message));
+    }
+    lines + &rest_line(problems.len(), shown)
 }
 
 /// The jobs with a problem besides the `known` ones, for which the summary has no room.
@@ -392,8 +435,9 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     Ok(cx.wrap(format!("Next:    {name} at {at}; {more} in the next 24 hours")))
 }
 
-/// The servers and workers, which of them do not respond, and how many voters may fail.
-fn cluster(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
+/// The servers and workers, which of them do not respond, and how many voters may fail. Without a
+/// list of standing problems, as in an older cluster, it names the files with an error.
+fn cluster(cx: &Context<'_>, ready: &Readiness<'_>, has_list: bool) -> Result<String, Failure> {
     let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
     let voters: VoterList<'_> = cx.client.get("/v1/voters")?;
     let quorum = voters::quorum(&voters, &members);
@@ -424,7 +468,9 @@ fn cluster(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
     let (workers, worker_text) = count(true);
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
     let mut notes = impaired(cx, &members);
-    notes.extend(invalid_files(cx, ready, &members)?);
+    if !has_list {
+        notes.extend(invalid_files(cx, ready, &members)?);
+    }
     notes.extend(out_of_service(&members));
     if quorum.working() < quorum.voters {
         notes.push(quorum.describe());

@@ -83,6 +83,8 @@ pub enum Feature {
     /// A due time is skipped only by a waiver. Owed work waits for its turn, a node that returns
     /// catches up, a rerun names its original, and a corrected clock repeats nothing.
     OwedWork,
+    /// Nodes report about their hosts, and the state has the standing problems.
+    Problems,
 }
 
 impl Feature {
@@ -118,7 +120,7 @@ impl Feature {
             | Self::SkipCodes
             | Self::Inputs
             | Self::After => 9,
-            Self::OwedWork => 10,
+            Self::OwedWork | Self::Problems => 10,
         }
     }
 

@@ -17,6 +17,7 @@ use bellwether_base::ident::{Epoch, RunId};
 use bellwether_base::time::{Mono, Wall};
 
 use crate::job::node_files::{FileReceipt, NodeFiles};
+use crate::problems::HostReport;
 use crate::store::{Ending, Impairment, Member};
 
 pub use leader_session::LeaderSession;
@@ -87,6 +88,8 @@ pub enum SessionBody {
     Briefing(Box<Briefing>),
     /// To the leader, if that has sent a briefing: the node is stopping, and starts no further run.
     Retired,
+    /// To the leader, if that has sent a briefing: in each session, and after each change.
+    Host(Box<HostReport>),
 }
 
 /// What a node must know of the state, although it may have no journal.

@@ -21,7 +21,7 @@ use super::session::{Briefing, Order, RunReport, SessionBody, SessionMessage};
 use crate::store::{Impairment, Member};
 
 /// The kinds of the messages of a session.
-pub const KINDS: RangeInclusive<u8> = 15..=31;
+pub const KINDS: RangeInclusive<u8> = 14..=31;
 
 /// Most bytes of a registration, because gossip can't send more.
 pub const MEMBER_MAX_BYTES: usize = 544;
@@ -60,6 +60,7 @@ impl SessionMessage {
             }
             SessionBody::Condition(Some(Impairment::NoResponse)) => Err("reported condition"),
             SessionBody::Files(files) if !files.is_valid() => Err("list of files"),
+            SessionBody::Host(report) if !report.is_valid() => Err("report about a host"),
             SessionBody::Briefing(briefing) if briefing.voters.len() > VOTERS_MAX => {
                 Err("list of voters")
             }
@@ -70,6 +71,7 @@ impl SessionMessage {
             | SessionBody::ConditionWanted
             | SessionBody::Briefing(_)
             | SessionBody::Retired
+            | SessionBody::Host(_)
             | SessionBody::Condition(_)
             | SessionBody::Question(_)
             | SessionBody::Kill(_)
@@ -103,6 +105,7 @@ impl SessionMessage {
 }
 
 variants!(SessionBody "kind" {
+    Host = 14 (report),
     Retired = 15,
     Greeting = 16 (member),
     Report = 17 (run, report),

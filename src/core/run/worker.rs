@@ -180,6 +180,7 @@ impl Worker {
             | SessionBody::ConditionWanted
             | SessionBody::Briefing(_)
             | SessionBody::Retired
+            | SessionBody::Host(_)
             | SessionBody::Files(_)
             | SessionBody::FilesStored(_)
             | SessionBody::Condition(_)

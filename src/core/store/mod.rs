@@ -18,6 +18,7 @@ mod jobs;
 mod members;
 mod notifications;
 mod operations;
+mod problems;
 mod record;
 mod replay;
 mod rules;
@@ -51,13 +52,16 @@ pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
     AddressChange, NOTIFIED_MAX, Notification, NotificationChanges, Notifications, NotifiedAlert,
     RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications, Subscriber,
-    Subscription, WAITING_MAX, node_subject, subject_node,
+    Subscription, WAITING_MAX, is_about_cluster, node_subject, problem_subject, subject_node,
+    subject_problem,
 };
+pub use problems::PROBLEMS_KEPT_MAX;
 pub use record::change::{ChainError, EndedRun, Restored, SkippedTimes, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, output_in};
 pub use record::condition::{Condition, Impairment};
 pub use record::hindrance::Hindrance;
 pub use record::inputs::{Inputs, Original, Repeat};
+pub use record::problem::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem};
 pub use record::report::RunReport;
 pub use record::{
     Claim, ClockReturn, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord,
@@ -120,6 +124,7 @@ pub struct State {
     /// When they were drained, if all servers had `Feature::Outcomes` then.
     drain_times: BTreeMap<NodeId, Second>,
     conditions: BTreeMap<NodeId, Condition>,
+    problems: BTreeMap<ProblemId, StandingProblem>,
     paused: Option<Paused>,
     jobs: BTreeMap<JobId, Box<Job>>,
     names: BTreeMap<Rc<str>, JobId>,
@@ -269,6 +274,11 @@ impl State {
             Record::Move { run, node } => self.move_run(run, node, wall),
             Record::Release(run) => self.release(run, index, wall),
             Record::Condition { node, condition } => self.set_condition(node, condition),
+            Record::Problem(problem) => {
+                self.keep_problem(*problem);
+                StateChange::Noted
+            }
+            Record::ProblemForgotten(finding) => self.forget_problem(&finding),
             Record::Operation(operation) => self.operate(operation, index, wall),
             Record::HistoryCleared(job) => self.clear_history(job),
             Record::Interruption(interruption) => {

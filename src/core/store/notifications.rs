@@ -16,6 +16,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, NotificationId, RecipientId, 
 use bellwether_base::time::Wall;
 
 use super::State;
+use super::record::problem::ProblemId;
 use super::record::report::RunReport;
 use crate::job::{Feature, NotificationKind};
 pub use addresses::{AddressChange, SUBSCRIPTIONS_MAX, Subscriber, Subscription};
@@ -36,10 +37,12 @@ const ENDS_WAITING_MAX: usize = WAITING_MAX + NOTIFIED_MAX;
 
 /// Marks the subjects that are nodes. The id of a job is the index of a record, which is lower.
 const NODE_SUBJECT: u64 = 1 << 62;
+/// Marks the subjects that are standing problems.
+const PROBLEM_SUBJECT: u64 = NODE_SUBJECT | 1 << 60;
 /// Marks the subjects that are the missed due times of a job.
 const MISS_SUBJECT: u64 = 1 << 61;
 
-/// A job, its misses or a [`node_subject`], and a recipient.
+/// A job, its misses, a [`node_subject`] or a [`problem_subject`], and a recipient.
 type AlertKey = (JobId, RecipientId);
 
 /// What stands in place of a job in the notifications and alerts about `node`.
@@ -52,6 +55,21 @@ pub fn subject_node(subject: JobId) -> Option<NodeId> {
     NodeId::new(u32::try_from(subject.0.checked_sub(NODE_SUBJECT)?).ok()?)
 }
 
+/// What stands in place of a job in the notifications and alerts about a standing problem.
+pub fn problem_subject(problem: ProblemId) -> JobId {
+    JobId(PROBLEM_SUBJECT | problem.0)
+}
+
+/// The standing problem that `subject` stands for; `None` if it is a job or a node.
+pub fn subject_problem(subject: JobId) -> Option<ProblemId> {
+    subject.0.checked_sub(PROBLEM_SUBJECT).map(ProblemId)
+}
+
+/// Whether `subject` is a node or a standing problem, whose recipients are those in the settings.
+pub fn is_about_cluster(subject: JobId) -> bool {
+    subject.0 >= NODE_SUBJECT
+}
+
 /// The subject under which it is kept that recipients know of missed due times of `job`.
 fn miss_subject(job: JobId) -> JobId {
     JobId(MISS_SUBJECT | job.0)
@@ -60,7 +78,7 @@ fn miss_subject(job: JobId) -> JobId {
 /// One notification to one recipient about one job or node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notification {
-    /// The job, or a [`node_subject`].
+    /// The job, a [`node_subject`] or a [`problem_subject`].
     pub job: JobId,
     /// The recipient.
     pub recipient: RecipientId,
@@ -244,6 +262,12 @@ impl Notifications {
         let alerts = self.notified.range((JobId(NODE_SUBJECT), RecipientId(0))..);
         alerts
             .filter_map(|((subject, to), notified)| Some((subject_node(*subject)?, *to, notified)))
+    }
+
+    /// The alerts of standing problems that recipients know of.
+    pub fn problem_alerts(&self) -> impl Iterator<Item = (ProblemId, RecipientId, &NotifiedAlert)> {
+        let alerts = self.notified.range((JobId(PROBLEM_SUBJECT), RecipientId(0))..);
+        alerts.filter_map(|((subject, to), alert)| Some((subject_problem(*subject)?, *to, alert)))
     }
 
     /// Applies a record with the time `wall` in a cluster with `schema`.

@@ -61,6 +61,8 @@ impl Record {
             | Self::Move { .. }
             | Self::Release(_)
             | Self::Condition { .. }
+            | Self::Problem(_)
+            | Self::ProblemForgotten(_)
             | Self::HistoryCleared(_)
             | Self::Interruption(_)
             | Self::Notifications(_)

@@ -11,6 +11,7 @@ mod handover;
 mod node_files;
 mod notifications;
 mod notify_check;
+mod problems;
 mod restore;
 mod workers;
 
@@ -24,6 +25,7 @@ use bellwether_api::{ApiView, LeaderView};
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::metrics::LeaderMetrics;
+use bellwether_core::problems::ProblemTracker;
 use bellwether_core::run::dispatch::{Dispatch, DispatchTask, SESSIONS_WITHIN};
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::run::leased;
@@ -83,6 +85,9 @@ pub(crate) struct Leader {
     checkpoint: Index,
     changes: Changes,
     files: FileDeliveries,
+    problems: ProblemTracker,
+    /// The newest record about a standing problem.
+    last_problem: Index,
     /// The restore that may write to the journal, and the others in the order of their next turns.
     restoring: Option<Restoring>,
     uploads: VecDeque<Restoring>,
@@ -121,6 +126,8 @@ impl Leader {
             checkpoint: Index(0),
             changes: Changes::default(),
             files: FileDeliveries::default(),
+            problems: ProblemTracker::new(cx.replica.state(), now.mono),
+            last_problem: Index(0),
             restoring: None,
             uploads: VecDeque::new(),
             unreadable: BTreeSet::new(),
@@ -167,6 +174,7 @@ impl Leader {
                 dispatch: &self.dispatch,
                 sessions: &self.sessions,
                 invalid_files: &self.files.invalid,
+                problems: &self.problems,
                 delivery_failures: &self.notifier.failures,
             },
             metrics: &mut self.metrics,
@@ -211,6 +219,7 @@ impl Leader {
             view.clock.poll_timeout(),
             self.changes.poll_timeout(),
             self.files_timeout(view),
+            self.problems_timeout(view),
             self.restore_timeout(),
             self.can_read_restore(view).then_some(view.now.mono),
             self.is_settling_restore().then_some(view.now.mono),
@@ -305,6 +314,7 @@ impl Leader {
         self.metrics.applied(cx.replica.state(), cx.scheduler, &change);
         self.log_failures(cx);
         self.catchups.applied(cx.replica.state(), &change);
+        self.problems.applied(cx.replica.state(), &change, cx.now.mono);
         if let StateChange::Completed(_, run, name) = &change {
             let fields =
                 vec![("job", name.to_string()), ("run", execution_id(cx.replica.state(), *run))];
@@ -381,6 +391,7 @@ impl Leader {
             dispatch: &self.dispatch,
             sessions: &self.sessions,
             invalid_files: &self.files.invalid,
+            problems: &self.problems,
             delivery_failures: &self.notifier.failures,
         }
     }

@@ -159,14 +159,17 @@ impl Leader {
         timeouts.into_iter().flatten().min()
     }
 
-    /// When the nodes must be examined; `None` if nobody can be notified about them now.
+    /// When the nodes and the standing problems must be examined; `None` if nobody can be notified
+    /// about them now.
     fn nodes_timeout(&self, view: View<'_>) -> Option<Mono> {
         let state = view.state();
         let me = view.local.me();
         let has_recipients = !view.local.settings.notifications.rules.is_empty();
         let may_be_impaired = state.members().len() > 1 || state.condition(me).is_some();
-        let is_wanted = has_recipients && may_be_impaired
-            || state.notifications().node_alerts().next().is_some();
+        let has_problem = state.standing_problems().next().is_some();
+        let is_wanted = has_recipients && (may_be_impaired || has_problem)
+            || state.notifications().node_alerts().next().is_some()
+            || state.notifications().problem_alerts().next().is_some();
         let is_due = is_wanted
             && self.notifier.pending.is_none()
             && view.may_decide()
@@ -174,7 +177,7 @@ impl Leader {
         is_due.then_some(self.notifier.nodes_at)
     }
 
-    /// Adds the notifications about nodes to `changes`, if it is time to look for them.
+    /// Adds the notifications about nodes and standing problems to `changes`, if that is due.
     fn examine_nodes(&mut self, view: View<'_>, changes: &mut NotificationChanges) {
         let now = view.now;
         if self.nodes_timeout(view).is_none_or(|at| now.mono < at) {
@@ -184,6 +187,7 @@ impl Leader {
         let condition_of = |node| self.dispatch.condition(node);
         let rules = &view.local.settings.notifications.rules;
         notification::examine_nodes(view.state(), rules, &condition_of, now.wall, changes);
+        notification::examine_problems(view.state(), rules, now.wall, changes);
     }
 
     pub(super) fn health(&self, cx: &Context<'_>) -> ClusterHealth {

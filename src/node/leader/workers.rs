@@ -126,6 +126,7 @@ impl Leader {
                 self.dispatch.report(cx.replica.state(), run, report, now);
             }
             Some(SessionBody::Files(files)) => self.receive_files(cx.view(), from, files),
+            Some(SessionBody::Host(report)) => self.receive_host(cx.view(), from, *report),
             Some(SessionBody::Retired) => self.dispatch.node_retired(cx.replica.state(), from),
             Some(SessionBody::Over(_)) => self.end_session(cx, from, None),
             Some(_) | None => {}

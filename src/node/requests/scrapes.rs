@@ -41,6 +41,10 @@ const MEMBERS: Metric = Metric::gauge("bellwether_members", "Nodes of the cluste
 const VOTERS: Metric = Metric::gauge("bellwether_voters", "Voters by whether they store records.");
 const IMPAIRED: Metric =
     Metric::gauge("bellwether_impaired_nodes", "Nodes by what is wrong with them.");
+const PROBLEMS: Metric = Metric::gauge(
+    "bellwether_standing_problems",
+    "What is certain to make a job fail, not run, run twice or notify nobody.",
+);
 const TOLERANCE: Metric = Metric::gauge(
     "bellwether_failure_tolerance",
     "How many more voters may fail before the cluster stops.",
@@ -142,6 +146,7 @@ impl Responder<'_> {
         let voters = [("alive", quorum.working()), ("failed", quorum.voters - quorum.working())];
         VOTERS.by(out, "status", voters.map(|(status, count)| (status, count as f64)));
         IMPAIRED.by(out, "cause", api::members_by_impairment(&view));
+        PROBLEMS.by(out, "kind", api::problems_by_kind(view.state));
         TOLERANCE.single(out, quorum.tolerates() as f64);
         UNDELIVERED.describe(out);
         let notifications = self.view.state().notifications();

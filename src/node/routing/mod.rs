@@ -17,6 +17,8 @@ use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::{Mono, Now};
 use bellwether_consensus::cluster::Config;
 use bellwether_core::audit::{ArchiveEvent, Reader};
+use bellwether_core::problems::HostReport;
+use bellwether_core::run::session::SessionBody;
 use bellwether_core::store::{Feature, Record};
 
 use crate::audit::Auditor;
@@ -71,6 +73,7 @@ impl Node {
                 files.zone.clone_from(&self.local.settings.default_zone);
                 self.files.set_files(files, self.now.mono);
             }
+            Input::Host(report) => self.host_examined(*report),
             Input::MailPassword(password) => {
                 self.local.settings.notifications.set_mail_password(password);
             }
@@ -146,6 +149,7 @@ impl Node {
             self.follow();
         }
         self.deliver_files();
+        self.deliver_host();
         self.runner.tick(now);
         self.continue_requests();
         self.fill_audit_holes();
@@ -177,20 +181,43 @@ impl Node {
             self.retry_waiting_changes();
         }
         let Some((leader, mut cx)) = self.leading() else { return };
+        if is_tick {
+            leader.record_problems(&mut cx);
+        }
         leader.send_notifications(&mut cx);
         if is_tick && let Some(receipt) = leader.store_files(&mut cx) {
             self.files.stored(receipt, &mut self.effects);
         }
     }
 
-    /// Gives the files of this node to the leader, unless it has them.
-    fn deliver_files(&mut self) {
+    /// The epoch and the number of the open session with the leader. A leader has 0 for itself.
+    fn session(&self) -> Option<(Epoch, u64)> {
         let view = self.view();
-        let session = match view.own_epoch {
+        match view.own_epoch {
             Some(epoch) => view.is_registered().then_some((epoch, 0)),
             None => view.other_leader().map(|(_, epoch)| epoch).zip(view.runner.session().number()),
+        }
+    }
+
+    /// Gives the report about this host to the leader, unless it has it or cannot read it.
+    fn deliver_host(&mut self) {
+        const _: () = assert!(Feature::Problems.is_in(Feature::OwedWork.schema()));
+        if !self.leads() && self.runner.session().briefing().is_none() {
+            return;
+        }
+        let Some(report) = self.session().and_then(|session| self.host.poll(session)) else {
+            return;
         };
-        let channel = match session {
+        if let Some((leader, cx)) = self.leading() {
+            leader.receive_host(cx.view(), cx.local.me(), report);
+        } else {
+            self.runner.deliver(SessionBody::Host(Box::new(report)), &mut self.effects);
+        }
+    }
+
+    /// Gives the files of this node to the leader, unless it has them.
+    fn deliver_files(&mut self) {
+        let channel = match self.session() {
             None => Channel::Closed,
             Some(_) if !self.is_cluster_current() => Channel::TooOld,
             Some((epoch, number)) => Channel::Open(epoch, number),
@@ -201,7 +228,7 @@ impl Node {
         if let Some((leader, cx)) = self.leading() {
             leader.receive_files(cx.view(), cx.local.me(), files);
         } else {
-            self.runner.deliver(files, &mut self.effects);
+            self.runner.deliver(SessionBody::Files(files), &mut self.effects);
         }
     }
 
@@ -255,6 +282,11 @@ impl Node {
             self.health.launcher_gone();
         }
         self.runner.launcher_event(event, now);
+    }
+
+    fn host_examined(&mut self, report: HostReport) {
+        self.health.set_facts(&report.facts);
+        self.host.set_report(report, &self.local);
     }
 
     fn space_changed(&mut self, space: DiskSpace) {

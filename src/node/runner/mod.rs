@@ -8,7 +8,6 @@ use bellwether_base::exec::Tracking;
 use bellwether_base::exec::order::{LauncherEvent, OrphanEnd};
 use bellwether_base::ident::{Epoch, NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::job::node_files::NodeFiles;
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::run::session::{LeaderSession, SessionBody, SessionMessage};
 use bellwether_core::run::table::WorkerTask;
@@ -168,9 +167,9 @@ impl Runner {
         self.session.receive(from, message, now)
     }
 
-    /// Sends the files of this node to the leader, if there is a session.
-    pub(crate) fn deliver(&mut self, files: Box<NodeFiles>, effects: &mut Effects) {
-        if let Some((leader, message)) = self.session.deliver(files) {
+    /// Sends the files or the report of this node to the leader, if there is a session.
+    pub(crate) fn deliver(&mut self, body: SessionBody, effects: &mut Effects) {
+        if let Some((leader, message)) = self.session.deliver(body) {
             effects.send_session(leader, message);
         }
     }

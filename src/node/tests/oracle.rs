@@ -177,6 +177,8 @@ impl Oracle {
         | Record::Move { .. }
         | Record::Release(_)
         | Record::Condition { .. }
+        | Record::Problem(_)
+        | Record::ProblemForgotten(_)
         | Record::Operation(
             Operation::Kill(_) | Operation::Remove(_) | Operation::Drain(..) | Operation::Pause(_),
         )

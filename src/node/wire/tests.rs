@@ -20,10 +20,12 @@ use bellwether_core::job::DefinitionError;
 use bellwether_core::job::node_files::{
     FileFault, FileReceipt, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, NodeFile, NodeFiles,
 };
+use bellwether_core::problems::HostReport;
 use bellwether_core::run::session::{Order, RunReport, SessionBody};
 use bellwether_core::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
 use bellwether_core::store::{
-    ACTOR_MAX_BYTES, Ending, FinalState, Impairment, Member, MemberState, Reason,
+    ACTOR_MAX_BYTES, Ending, FinalState, Finding, Impairment, Member, MemberState, ProblemCause,
+    ProblemSubject, Reason,
 };
 use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
 
@@ -242,6 +244,21 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             31,
             5,
             "0600000000000000 0700000000000000 01 02000000 01000000 09000000 312e322e332e343a35",
+        ),
+        (
+            said(SessionBody::Host(Box::new(HostReport {
+                findings: vec![Finding::new(
+                    ProblemCause::FileNotRead,
+                    ProblemSubject::file("/"),
+                    "a",
+                )],
+                recipients: Some(9),
+                ..HostReport::default()
+            }))),
+            14,
+            5,
+            "0600000000000000 0700000000000000 01000000 01 01 01000000 2f 01000000 61 00000000 00 \
+             01 0900000000000000 00000000 00 00",
         ),
         (said(SessionBody::Retired), 15, 5, "0600000000000000 0700000000000000"),
         (said(SessionBody::Over(None)), 23, 5, "0600000000000000 0700000000000000 00"),
@@ -729,7 +746,7 @@ fn only_listed_header_names_are_forwarded() {
         assert_eq!(PeerMessage::read(&bad), Err(refused), "{byte} at {at}");
     }
     for (at, byte, refused) in [
-        (0, 14, WireError::Kind(14)),
+        (0, 13, WireError::Kind(13)),
         (0, 67, WireError::Kind(67)),
         (0, 48, WireError::Kind(48)),
         (1, 2, WireError::Version(2)),

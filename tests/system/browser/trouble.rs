@@ -46,6 +46,24 @@ fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
     }
 }
 
+#[test]
+fn a_standing_problem_is_on_the_first_view_and_on_its_job_until_it_is_gone() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "backup", json!({"command": "dump > '<b>'", "shell": false}));
+    add_job(&agent, "other", json!({"command": "true"}));
+    let tab = open(&browser, &agent, "");
+    let message = "the redirection to \"<b>\" has no effect";
+    tab.sees(message);
+    tab.sees("1 standing problem");
+    assert!(!tab.text().contains("No job needs"));
+    tab.go("#/jobs/backup", message);
+    tab.go("#/jobs/other", "It has not run yet");
+    assert!(!tab.text().contains(message));
+    add_job(&agent, "backup", json!({"command": "dump"}));
+    tab.go("#/", "No job needs attention");
+}
+
 /// Lets the page see a notice about the job `backup` that could not be delivered. A real one waits
 /// longer than a test may.
 const UNDELIVERED: &str = "const send = window.fetch;

@@ -356,6 +356,26 @@ fn a_node_has_an_alert_of_its_own_but_no_check() {
 }
 
 #[test]
+fn a_standing_problem_has_an_alert_of_its_own_but_no_check() {
+    let (address, requests) = serve();
+    let config = format!("url = \"http://{address}/key\"\n");
+    let mut alerts = Vec::new();
+    for event in ["problem", "problem_recovery"] {
+        let mut notice = notice(event, "", "x");
+        notice["problem"] = json!({"id": "7f", "kind": "user_refused", "nodes": [event]});
+        run_script("healthchecks", &config, &notice);
+        run_script("alertmanager", &config, &notice);
+        let (head, body) = requests.recv_timeout(DEADLINE).expect("a request");
+        assert!(head.starts_with("POST /key "), "{head}");
+        alerts.extend(serde_json::from_str::<Vec<Value>>(&body).expect("JSON"));
+    }
+    assert_eq!(alerts[0]["labels"], alerts[1]["labels"]);
+    assert_eq!(alerts[0]["labels"]["alertname"], "BellwetherStandingProblem");
+    assert_eq!(alerts[0]["labels"]["problem"], "7f");
+    assert!(alerts[0]["endsAt"].as_str() > alerts[1]["endsAt"].as_str(), "{alerts:?}");
+}
+
+#[test]
 fn the_script_for_mails_sends_a_whole_mail() {
     let (address, mails) = serve_mail();
     let config = format!(

@@ -4,11 +4,13 @@
 use super::demands::run_with;
 use super::upgrades::{install, wait_for_program};
 use super::{run_to_end, text};
+use crate::common::commands::wait_for_text;
 use crate::common::{Agent, DEADLINE, NOBODY, alive, as_user, has_root_for, send, wait_until};
 use serde_json::{Value, json};
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::Path;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 pub(crate) const POLICY: &str =
@@ -263,6 +265,42 @@ fn a_change_of_the_policy_or_of_a_user_counts_from_the_next_start_on() {
 }
 
 /// The policy has an error at that moment.
+#[test]
+fn a_standing_problem_follows_the_policy_and_the_users() {
+    let Some((home, agent)) = start(&[]) else { return };
+    let job =
+        json!({"name": "a", "schedule": "@manually", "command": "true", "run_as_user": "dan"});
+    assert!(agent.post("/v1/jobs", job).text().contains("the job would fail"));
+    wait_for_text(&agent, "status", "does not name \"dan\"");
+    fs::write(home.path().join("policy"), POLICY.replace("alice", "dan")).expect("written");
+    wait_for_text(&agent, "status", "there is no user \"dan\"");
+    let passwd = format!("{PASSWD}dan:x:6004:6004::/:/bin/sh\n");
+    fs::write(home.path().join("passwd"), passwd).expect("written");
+    wait_for_text(&agent, "status", "No job needs attention");
+}
+
+/// The policy is written, and used in the next moment, as by a script.
+#[test]
+fn a_user_that_was_just_added_to_the_policy_gets_no_warning() {
+    let without_alice = POLICY.replace("alice, ", "");
+    let Some((home, agent)) = start(&[]) else { return };
+    let job =
+        json!({"name": "a", "schedule": "@manually", "command": "true", "run_as_user": "alice"});
+    let mut delays = Vec::new();
+    for policy in [&*without_alice, POLICY].repeat(5) {
+        let written = Instant::now();
+        fs::write(home.path().join("policy"), policy).expect("written");
+        wait_until(DEADLINE, "the warning follows the policy", || {
+            let warns = agent.post("/v1/jobs", job.clone()).text().contains("would fail");
+            (warns != (policy == POLICY)).then_some(())
+        });
+        delays.push(written.elapsed());
+    }
+    // A check in each second would need about that long for each of them.
+    let shortest = delays.iter().skip(1).min();
+    assert!(shortest < Some(&Duration::from_millis(500)), "{delays:?}");
+}
+
 #[test]
 fn an_upgraded_launcher_keeps_to_the_policy() {
     let Some((home, agent)) = start(&[]) else { return };

@@ -31,6 +31,8 @@ pub(in crate::agent) fn past(found: &RecoveredData) -> Past {
             | Record::ClockSetBack(_)
             | Record::Interruption(_)
             | Record::Condition { .. }
+            | Record::Problem(_)
+            | Record::ProblemForgotten(_)
             | Record::Operation(_) => {}
             _ => has_had_jobs = true,
         }

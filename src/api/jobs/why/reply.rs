@@ -6,7 +6,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::json::object::ToJson;
 
 use crate::runs::reason::Cause;
-use crate::types::{DueTimeOutcome, Explanation, JsonStr, Offsets};
+use crate::types::{DueTimeOutcome, Explanation, JsonStr, Offsets, StandingProblemItem};
 
 /// The reason why a job did or did not run.
 #[derive(Debug)]
@@ -52,6 +52,7 @@ pub(crate) struct WhyReply {
     pub(super) next: Option<Wall>,
     pub(super) next_run: Option<Wall>,
     pub(super) offsets: Option<Offsets>,
+    pub(super) standing_problems: Vec<StandingProblemItem>,
 }
 
 impl WhyReply {
@@ -78,6 +79,7 @@ impl WhyReply {
             next_run: self.next_run,
             outcome: self.explained.outcome,
             offsets: self.offsets,
+            standing_problems: self.standing_problems,
         }
     }
 }

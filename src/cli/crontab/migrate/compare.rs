@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_core::problems::essence;
+
 use super::marker;
 use super::plan::{JobState, MovedJob, RENAMED, fingerprint};
 use crate::crontab::ImportedJob;
@@ -116,12 +118,6 @@ pub(super) fn compare(
     }
     found.sort();
     found
-}
-
-/// `command` without the end that a job may have got to ignore its exit code.
-fn essence(command: &str) -> &str {
-    let command = command.trim_end();
-    command.strip_suffix("|| true").unwrap_or(command).trim_end()
 }
 
 #[cfg(test)]

@@ -14,7 +14,6 @@ use super::{
     BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, Briefing, RunReport, SessionBody,
     SessionMessage,
 };
-use crate::job::node_files::NodeFiles;
 use crate::run::rules;
 use crate::store::{Impairment, Member};
 
@@ -163,9 +162,9 @@ impl LeaderSession {
         if self.is_open() { self.message(SessionBody::Report(run, report)) } else { None }
     }
 
-    /// The message that delivers `files` to the leader; `None` without a session.
-    pub fn deliver(&mut self, files: Box<NodeFiles>) -> Option<(NodeId, SessionMessage)> {
-        if self.is_open() { self.message(SessionBody::Files(files)) } else { None }
+    /// The message that delivers the files or the report of this node; `None` without a session.
+    pub fn deliver(&mut self, body: SessionBody) -> Option<(NodeId, SessionMessage)> {
+        if self.is_open() { self.message(body) } else { None }
     }
 
     /// The number of the session, while it is open.

@@ -150,7 +150,9 @@ impl Sessions {
         session.received = now;
         // Only the node that a run belongs to may report it.
         let is_own = matches!(body, SessionBody::Report(run, _) if run.node == from);
-        (is_own || matches!(body, SessionBody::Files(_) | SessionBody::Retired)).then_some(body)
+        let is_about_node =
+            matches!(body, SessionBody::Files(_) | SessionBody::Host(_) | SessionBody::Retired);
+        (is_own || is_about_node).then_some(body)
     }
 
     /// Opens the session of `node`, whose registration is committed, and returns the message that

@@ -12,7 +12,7 @@ use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
 
 use super::{
-    AlertKey, NOTIFIED_MAX, Notifications, SettledNotifications, WAITING_MAX, subject_node,
+    AlertKey, NOTIFIED_MAX, Notifications, SettledNotifications, WAITING_MAX, is_about_cluster,
 };
 use crate::job::NotificationRule;
 use crate::job::fields::recipient::{Recipient, node_rules, recipients, rules};
@@ -85,7 +85,8 @@ impl State {
         let find = |rules: &[_]| rules.iter().flat_map(recipients).find(|one| one.id() == to);
         let named = match self.job_or_deleted(subject) {
             Some(job) => find(&rules(&job.spec, defaults)),
-            None => subject_node(subject).and_then(|_| find(&node_rules(defaults))),
+            None if is_about_cluster(subject) => find(&node_rules(defaults)),
+            None => None,
         };
         if named.is_some() || !ends_alert {
             return named;

@@ -49,8 +49,8 @@ pub enum StateChange {
     /// A job of a restore was staged.
     Staged,
     /// The leader has noted why it decided nothing for some time, which notifications it has
-    /// decided or delivered, or the condition of a node; or former versions of a job were
-    /// forgotten; or leftovers are killed.
+    /// decided or delivered, the condition of a node, or a standing problem; or former versions of
+    /// a job were forgotten; or leftovers are killed.
     Noted,
     /// Jobs were restored; jobs that the restore does not contain may have been removed. The
     /// restored jobs come first, then the removed ones, each in order of name.

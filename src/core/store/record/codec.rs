@@ -77,6 +77,8 @@ variants!(Record "kind" {
     Condition = 22 "condition" { node, condition },
     Release = 23 "release" (run),
     ClockReturned = 24 "clock_returned" (returned as ..),
+    Problem = 25 "problem" (problem as ..),
+    ProblemForgotten = 26 "problem_forgotten" (finding as ..),
 });
 
 impl State {
@@ -112,6 +114,7 @@ impl Record {
             Self::RestorePart(part) => part.put.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
             Self::Claim(claim) if claim.inputs.repeats().is_some() => Feature::OwedWork.schema(),
+            Self::Problem(_) | Self::ProblemForgotten(_) => Feature::Problems.schema(),
             Self::ClockReturned(_)
             | Self::Skip(Skip { node: Some(_), .. } | Skip { reason: SkipReason::Drained, .. })
             | Self::Finished(Finished {

@@ -10,6 +10,7 @@ pub(super) mod codec;
 pub(super) mod condition;
 pub(super) mod hindrance;
 pub(super) mod inputs;
+pub(super) mod problem;
 pub(super) mod report;
 
 use bellwether_base::exec::order::AbnormalEnd;
@@ -26,6 +27,7 @@ use crate::job::Counts;
 use condition::{Condition, Impairment};
 use hindrance::Hindrance;
 use inputs::Inputs;
+use problem::{Finding, StandingProblem};
 
 /// Maximum number of nodes that one claim targets.
 pub const TARGETS_MAX: usize = 1_024;
@@ -117,6 +119,10 @@ pub enum Record {
     },
     /// The offset of this run has passed, so it is admitted like the run of a new claim.
     Release(RunId),
+    /// A standing problem has begun, changed or ended.
+    Problem(Box<StandingProblem>),
+    /// A problem that has ended is no longer kept.
+    ProblemForgotten(Box<Finding>),
     /// The condition of a node has changed.
     Condition {
         /// The node.

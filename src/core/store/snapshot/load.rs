@@ -12,7 +12,7 @@ use bellwether_base::time::{Second, Wall};
 use super::{
     AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INPUTS,
     INTERRUPTION, JOB, NOTIFICATIONS, OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE, PLANNED_SILENCES,
-    RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
+    PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
 };
 use crate::store::audit::AuditCounts;
 use crate::store::audit::entry::AuditEntry;
@@ -31,7 +31,7 @@ use crate::store::record::{RestorePart, Skip};
 use crate::store::runs::fires::{Fire, FireKind, Queue};
 use crate::store::runs::lost::LOST_MAX;
 use crate::store::runs::summary::Summary;
-use crate::store::{Inputs, Origin, State};
+use crate::store::{Inputs, Origin, StandingProblem, State};
 
 /// Why the chunks of a snapshot are not a valid state.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -77,6 +77,7 @@ enum LoadPosition {
     #[default]
     Start,
     Header,
+    Problems,
     Interruptions,
     Notifications,
     Origins,
@@ -118,6 +119,7 @@ impl SnapshotLoader {
                 DRAIN_TIME => self.add_drain_time(input.get()?, input.get()?)?,
                 CONDITION => self.add_condition(input.get()?, input.get()?)?,
                 FORMER_NAME => self.add_name((input.get()?, input.get()?), input.get()?)?,
+                PROBLEM => self.add_problem(input.get()?)?,
                 INTERRUPTION => self.add_interruption(input.get()?)?,
                 NOTIFICATIONS => self.add_notification(input.get()?)?,
                 ORIGIN => self.add_origin(input.get()?, input.get()?)?,
@@ -227,6 +229,16 @@ impl SnapshotLoader {
         } else {
             Err(SnapshotError::Order("former names out of order"))
         }
+    }
+
+    fn add_problem(&mut self, problem: StandingProblem) -> Result<(), SnapshotError> {
+        let id = problem.finding.id();
+        let follows = self.state.problems.last_key_value().is_none_or(|(last, _)| *last < id);
+        if self.position > LoadPosition::Problems || !follows || !self.state.keep_problem(problem) {
+            return Err(SnapshotError::Order("problems out of order, or too many"));
+        }
+        self.position = LoadPosition::Problems;
+        Ok(())
     }
 
     fn open_job(&mut self, input: &mut Decoder<'_>) -> Result<(), SnapshotError> {

@@ -1,14 +1,14 @@
 //! Encodes a snapshot of the state piece by piece, while the state continues to change.
 //!
 //! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
-//! pause; the times of drains; the former names of nodes; the interruptions; the notifications;
-//! what pending fires follow; each job in order of id, followed by its open fires, the summaries of
-//! its ended fires, its skips, its former schedules, its controls, what its results need beside the
-//! summaries, and the inputs of its fires; the stored responses; the staged jobs of a restore; the
-//! audit trail; the former versions of jobs. A chunk ends with the entry that reaches
-//! [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however many calls it
-//! takes to create them. If a job changes before the cursor reaches it, the old version is encoded
-//! at once, so the snapshot shows the state as it was at the start.
+//! pause; the times of drains; the former names of nodes; the standing problems; the interruptions;
+//! the notifications; what pending fires follow; each job in order of id, followed by its open
+//! fires, the summaries of its ended fires, its skips, its former schedules, its controls, what its
+//! results need beside the summaries, and the inputs of its fires; the stored responses; the staged
+//! jobs of a restore; the audit trail; the former versions of jobs. A chunk ends with the entry
+//! that reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however
+//! many calls it takes to create them. If a job changes before the cursor reaches it, the old
+//! version is encoded at once, so the snapshot shows the state as it was at the start.
 //!
 //! `walk` visits the jobs as they were at the start, and `load` reads a snapshot back.
 
@@ -61,6 +61,7 @@ pub(super) const CONDITION: u8 = 20;
 pub(super) const ORIGIN: u8 = 21;
 pub(super) const INPUTS: u8 = 22;
 pub(super) const OWED_ORIGIN: u8 = 23;
+pub(super) const PROBLEM: u8 = 24;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -353,7 +354,8 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let conditions = state
         .conditions()
         .map(|(node, it)| Encoder::new().u8(CONDITION).put(&node).put(&it).take());
-    let of_nodes = drains.chain(conditions).chain(names);
+    let problems = state.problems.values().map(|it| Encoder::new().u8(PROBLEM).put(it).take());
+    let of_nodes = drains.chain(conditions).chain(names).chain(problems);
     let origins = state.chains.origins();
     let origins = origins.map(|(key, origin)| origin_entry(key, origin));
     let of_cluster = header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions);

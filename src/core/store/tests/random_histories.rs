@@ -76,6 +76,8 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
         50..70 if state.owed_retries().len() > 0 => retry_of(rng, state),
         50..90 => end_of(rng, state),
         97 if rng.chance(1, 2) => any_record(rng, 19),
+        95 if rng.chance(1, 2) => any_record(rng, 25),
+        94 if rng.chance(1, 2) => any_record(rng, 26),
         96 => Record::ClockReturned(ClockReturn {
             job: job.map_or(JobId(77), |job| job.id),
             clock_era: state.clock_era(),

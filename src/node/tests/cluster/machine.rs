@@ -9,6 +9,7 @@ use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::journal::sim::SimStorage;
 use bellwether_consensus::mesh::seal;
 use bellwether_core::job::node_files::NodeFiles;
+use bellwether_core::problems::HostReport;
 use bellwether_core::store::SCHEMA;
 
 use super::super::disk::Disk;
@@ -75,6 +76,10 @@ pub(super) struct Machine {
     pub(super) work: bool,
     /// The files that define jobs, and what the node has last said about them.
     pub(super) files: Option<Box<NodeFiles>>,
+    /// What the agent finds on the host when it starts.
+    pub(super) host: Option<Box<HostReport>>,
+    /// The address that it registers; empty in most simulations.
+    pub(super) address: String,
     pub(super) file_progress: Option<FileProgress>,
     pub(super) disk: Disk,
     pub(super) audit: AuditLog,
@@ -131,6 +136,8 @@ impl Machine {
             id,
             name: format!("n{number}"),
             files: None,
+            host: None,
+            address: String::new(),
             file_progress: None,
             server: true,
             work: true,

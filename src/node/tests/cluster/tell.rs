@@ -74,6 +74,8 @@ impl World {
             Record::Condition { node, condition: Some(it) } => {
                 format!("{node} {}", it.cause.predicate())
             }
+            Record::Problem(problem) => format!("problem {}", problem.finding.id()),
+            Record::ProblemForgotten(finding) => format!("forget problem {}", finding.id()),
             Record::Condition { node, condition: None } => format!("{node} works again"),
             Record::Retry(retry) => format!("{} is tried again on {}", retry.run, retry.node),
             Record::ClockCorrected { to } => {
@@ -139,6 +141,7 @@ impl World {
             | SessionBody::ConditionWanted
             | SessionBody::Briefing(_)
             | SessionBody::Retired
+            | SessionBody::Host(_)
             | SessionBody::Files(_)
             | SessionBody::FilesStored(_)
             | SessionBody::Condition(_)

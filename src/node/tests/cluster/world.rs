@@ -488,7 +488,7 @@ impl World {
             name: machine.name.clone(),
             user: "agent".into(),
             tags: vec![("role".into(), if at == 3 { "db" } else { "web" }.into())],
-            address: String::new(),
+            address: machine.address.clone(),
             api_address: None,
             server: machine.server,
             work: machine.work,
@@ -522,6 +522,9 @@ impl World {
         self.input(at, Input::Servers(servers));
         if let Some(files) = self.machines[at].files.clone() {
             self.input(at, Input::Files(files));
+        }
+        if let Some(report) = self.machines[at].host.clone() {
+            self.input(at, Input::Host(report));
         }
     }
 

@@ -1,0 +1,94 @@
+//! Looks at what the host has beside the jobs, and gives the node the problems that it finds.
+//!
+//! That happens once a minute, at each reload, and when the policy, a unit or a file of cron
+//! changes.
+
+use std::os::fd::AsRawFd;
+use std::path::Path;
+
+use mio::Interest;
+use mio::unix::SourceFd;
+
+use bellwether_api::host::ProblemKind;
+use bellwether_core::problems::{HostFacts, HostReport, warning};
+use bellwether_core::store::ProblemCause;
+use bellwether_node::Input;
+use bellwether_sys::watch::DirWatch;
+
+use super::{Agent, HOST};
+use crate::crontab::running::running_lines;
+use crate::timers::lookup::UnitPath;
+
+/// It exists if systemd has started the system: sd_booted(3).
+const SYSTEMD_DIR: &str = "/run/systemd/system";
+/// Where people and packages put units and lines of cron.
+const WATCHED_DIRS: [&str; 6] = [
+    "/etc",
+    "/etc/cron.d",
+    "/etc/systemd/system",
+    "/lib/systemd/system",
+    "/usr/lib/systemd/system",
+    SYSTEMD_DIR,
+];
+
+/// Tells of changes at once, so that no warning is about a unit or a line as it was before.
+#[derive(Default)]
+pub(super) struct HostWatch(Option<DirWatch>);
+
+impl Agent<'_> {
+    /// Handles a change in a watched directory.
+    pub(super) fn host_changed(&mut self) {
+        if let HostWatch(Some(watch)) = &self.host {
+            watch.take_events();
+        }
+        self.look_at_host();
+    }
+
+    /// Finds the problems of this node again.
+    pub(super) fn look_at_host(&mut self) {
+        let facts = self.read_facts();
+        if self.host.0.is_none() && (facts.units.is_some() || !facts.cron_lines.is_empty()) {
+            self.host = HostWatch(self.watch_host());
+        }
+        let mut findings = self.files.findings();
+        findings.extend(facts.check_default_user());
+        let mut timers = Vec::new();
+        for (place, finding) in self.files.check_jobs(&facts) {
+            if finding.cause == ProblemCause::TimerActive {
+                timers.push(format!("{place}: {}", finding.message));
+            }
+            findings.push(finding);
+        }
+        let report = HostReport { findings, recipients: None, facts }.limited();
+        // The other causes have codes of their own.
+        let mut others = Vec::new();
+        for finding in &report.findings {
+            let has_code = finding.cause == ProblemCause::TimerActive
+                || finding.cause == ProblemCause::UserRefused && finding.job.is_empty()
+                || self.files.is_error(finding);
+            if !has_code {
+                others.push(warning(finding, &finding.job, ""));
+            }
+        }
+        timers.truncate(super::files::SHOWN_MAX);
+        self.report(ProblemKind::TimerActive, timers);
+        self.report(ProblemKind::Standing, others);
+        self.input(Input::Host(Box::new(report)));
+    }
+
+    fn read_facts(&self) -> HostFacts {
+        let policy = self.node.host().policy().cloned();
+        let patterns = policy.as_ref().map_or(&[][..], |policy| &policy.units.patterns);
+        let has_units = !patterns.is_empty() && Path::new(SYSTEMD_DIR).is_dir();
+        let units = if has_units { UnitPath::system(None).services(patterns).ok() } else { None };
+        HostFacts { cron_lines: running_lines(Path::new("/")), units, policy }
+    }
+
+    /// `None` if the system has no watch left. A change is then found within a minute.
+    fn watch_host(&self) -> Option<DirWatch> {
+        let watch = DirWatch::new(&WATCHED_DIRS.map(Path::new)).ok()?;
+        let registry = self.poll.registry();
+        registry.register(&mut SourceFd(&watch.as_raw_fd()), HOST, Interest::READABLE).ok()?;
+        Some(watch)
+    }
+}

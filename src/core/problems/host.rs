@@ -1,0 +1,204 @@
+//! What a node knows about its host, and what that means for a job.
+
+use std::collections::BTreeSet;
+
+use bellwether_base::codec::{Codec, fields};
+use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
+use bellwether_base::exec::unit::timer_warning;
+use bellwether_base::rng::stable_hash;
+use bellwether_base::text::quoted;
+
+use crate::job::shell_words::command_words;
+use crate::job::{DefinitionError, Executor, Shell, Spec};
+use crate::store::{Finding, ProblemCause, ProblemSubject};
+
+/// Most findings of one node. The last one then says that there are more.
+pub const NODE_FINDINGS_MAX: usize = 32;
+/// Most lines of cron that a node compares with its jobs.
+pub const CRON_LINES_MAX: usize = 1_000;
+/// Most bytes of a report, so that one message between nodes holds it.
+pub const REPORT_MAX_BYTES: usize = 768 << 10;
+
+/// What decides whether a job can run on a host, and runs only once there.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct HostFacts {
+    /// The [`cron_line`] of each line that the running cron has in `/etc`, with its `PATH:LINE`.
+    pub cron_lines: Vec<(u64, String)>,
+    /// The templates, and the services that the policy lists, as far as systemd has them. `None` if
+    /// that is not known.
+    pub units: Option<BTreeSet<String>>,
+    /// `None` before a launcher has reported it.
+    pub policy: Option<PolicyStatus>,
+}
+
+/// What a node tells the leader about its host.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct HostReport {
+    /// The problems of its files, of their jobs and of its settings.
+    pub findings: Vec<Finding>,
+    /// A hash of the recipients in its settings, if it is a server.
+    pub recipients: Option<u64>,
+    /// What the leader compares the other jobs with.
+    pub facts: HostFacts,
+}
+
+// The policy must be the last part of a message.
+fields!(HostFacts { cron_lines, units, policy });
+fields!(HostReport { findings, recipients, facts });
+
+impl HostReport {
+    /// Whether the leader accepts it.
+    pub fn is_valid(&self) -> bool {
+        self.findings.len() <= NODE_FINDINGS_MAX
+            && self.findings.iter().all(Finding::is_valid)
+            && self.facts.cron_lines.len() <= CRON_LINES_MAX
+            && self.to_bytes().len() <= REPORT_MAX_BYTES
+    }
+
+    /// The report without what exceeds the limits. What is left out counts as unknown.
+    pub fn limited(mut self) -> Self {
+        self.findings.retain(Finding::is_valid);
+        self.findings = condense(self.findings);
+        self.facts.cron_lines.truncate(CRON_LINES_MAX);
+        if !self.is_valid() {
+            self.facts.units = None;
+        }
+        if !self.is_valid() {
+            self.facts = HostFacts::default();
+        }
+        self
+    }
+}
+
+/// One finding for each problem, at most [`NODE_FINDINGS_MAX`].
+pub(super) fn condense(findings: Vec<Finding>) -> Vec<Finding> {
+    let mut kept: Vec<Finding> = Vec::new();
+    for finding in findings {
+        let is_same = |it: &&mut Finding| it.message == finding.message && it.id() == finding.id();
+        if let Some(known) = kept.iter_mut().find(is_same) {
+            known.add_jobs_of(&finding);
+        } else if kept.len() < NODE_FINDINGS_MAX {
+            kept.push(finding);
+        } else {
+            kept[NODE_FINDINGS_MAX - 1] = too_many();
+        }
+    }
+    kept
+}
+
+pub(super) fn too_many() -> Finding {
+    let message = "further problems are listed when these are solved";
+    Finding::new(ProblemCause::TooMany, ProblemSubject::Settings, message)
+}
+
+impl HostFacts {
+    /// The problems that the job `spec` has on this host.
+    pub fn check_job(&self, spec: &Spec) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for subject in subjects_of(spec) {
+            if let Some(finding) = self.check(&subject) {
+                findings.push(Finding { job: spec.name.clone(), ..finding });
+            }
+        }
+        findings
+    }
+
+    /// The problem of the jobs that name neither a user nor a unit.
+    pub fn check_default_user(&self) -> Option<Finding> {
+        self.check(&ProblemSubject::User(String::new()))
+    }
+
+    /// The problem of the jobs that need `subject`, if one is certain.
+    pub(super) fn check(&self, subject: &ProblemSubject) -> Option<Finding> {
+        let (cause, message) = match subject {
+            ProblemSubject::User(user) => {
+                (ProblemCause::UserRefused, self.policy.as_ref()?.refusal(user)?)
+            }
+            ProblemSubject::Secret(name, user) => {
+                (ProblemCause::SecretRefused, self.secret_refusal(name, user)?)
+            }
+            ProblemSubject::Unit(unit) => self.check_unit(unit)?,
+            ProblemSubject::CronLine(hash) => {
+                let (_, place) = self.cron_lines.iter().find(|(line, _)| line == hash)?;
+                let message = format!("cron runs the same line, at {place}; remove it or the job");
+                (ProblemCause::CronDuplicate, message)
+            }
+            ProblemSubject::Settings | ProblemSubject::File(_) | ProblemSubject::Job(_) => {
+                return None;
+            }
+        };
+        Some(Finding::new(cause, subject.clone(), &message))
+    }
+
+    fn check_unit(&self, unit: &str) -> Option<(ProblemCause, String)> {
+        let policy = self.policy.as_ref()?;
+        if let Some(refusal) = policy.unit_refusal(unit) {
+            return Some((ProblemCause::UnitRefused, refusal));
+        }
+        if let Some((_, timer)) = policy.units.timers.iter().find(|(started, _)| started == unit) {
+            return Some((ProblemCause::TimerActive, timer_warning(unit, timer)));
+        }
+        let units = self.units.as_ref()?;
+        let template = unit.split_once('@').map(|(stem, _)| format!("{stem}@.service"));
+        if units.contains(unit) || template.is_some_and(|template| units.contains(&template)) {
+            return None;
+        }
+        let message = format!("unit: systemd has no {unit}, or it is masked; correct the name");
+        Some((ProblemCause::UnitMissing, message))
+    }
+
+    fn secret_refusal(&self, name: &str, user: &str) -> Option<String> {
+        let policy = self.policy.as_ref()?;
+        let granted = policy.secrets.as_ref()?;
+        let path = policy.path.as_ref()?;
+        let user = if user.is_empty() { policy.default_user.as_deref()? } else { user };
+        for (_, users) in granted.iter().filter(|(secret, _)| secret == name) {
+            if users.iter().any(|it| it == user) || may_be_in_group(user, users.iter()) {
+                return None;
+            }
+        }
+        Some(format!(
+            "secrets.{name}: the policy of this node does not grant it to the user {user:?}; add \
+             \"secret = {name} FILE {user}\" to {path}"
+        ))
+    }
+}
+
+/// What the job `spec` needs of a host, apart from the default user.
+pub fn subjects_of(spec: &Spec) -> Vec<ProblemSubject> {
+    if !spec.unit.is_empty() {
+        return vec![ProblemSubject::Unit(spec.unit.clone())];
+    }
+    let user = &spec.run_as_user;
+    let mut subjects = Vec::new();
+    if !user.is_empty() {
+        subjects.push(ProblemSubject::User(user.clone()));
+        subjects.push(ProblemSubject::CronLine(cron_line(user, &spec.schedule, &spec.command)));
+    }
+    for request in spec.secrets.requests() {
+        subjects.push(ProblemSubject::Secret(request.name, user.clone()));
+    }
+    subjects
+}
+
+/// A hash that is the same for a line of cron and for the job that does its work.
+pub fn cron_line(user: &str, schedule: &str, command: &str) -> u64 {
+    stable_hash(format!("{user}\n{schedule}\n{}", essence(command)).as_bytes())
+}
+
+/// `command` without the end that a job may have got to ignore its exit code.
+pub fn essence(command: &str) -> &str {
+    let command = command.trim_end();
+    command.strip_suffix("|| true").unwrap_or(command).trim_end()
+}
+
+/// Why each run of the job `spec` would succeed without writing its file, if that is so.
+pub fn dropped_redirection(spec: &Spec) -> Option<DefinitionError> {
+    if spec.executor != Executor::Shell || spec.shell != Shell::None {
+        return None;
+    }
+    let file = quoted(command_words(&spec.command).ok()?.redirected_file()?);
+    let why =
+        format!("no shell reads it, so the redirection to {file} has no effect; add shell = true");
+    Some(DefinitionError::new("command", why))
+}

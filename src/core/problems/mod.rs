@@ -1,0 +1,21 @@
+//! Finds the standing problems: what is certain to make a job fail, not run, run twice or notify
+//! nobody.
+//!
+//! A node compares the jobs of its files with the [`HostFacts`], and reports both to the leader.
+//! The leader compares all other jobs with the same facts, and its [`ProblemTracker`] decides the
+//! records. The warnings of a reload and of a request come from the same comparison. A guess is no
+//! standing problem, and stays among the warnings of a job.
+
+mod host;
+mod needs;
+#[cfg(test)]
+mod tests;
+mod tracker;
+mod words;
+
+pub use host::{
+    CRON_LINES_MAX, HostFacts, HostReport, NODE_FINDINGS_MAX, REPORT_MAX_BYTES, cron_line,
+    dropped_redirection, essence, subjects_of,
+};
+pub use tracker::{PROBLEMS_MAX, ProblemTracker};
+pub use words::{concerns, describe, title, warning};

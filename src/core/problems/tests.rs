@@ -1,0 +1,109 @@
+//! What the facts of a host mean for a job. The simulations of the node test the tracker.
+
+use bellwether_base::exec::policy::{PolicyStatus, UnitGrants, UserState};
+
+use super::*;
+use crate::job::fields::value::Word;
+use crate::job::format::file::parse_one;
+use crate::job::testing::context;
+use crate::job::{Draft, Mode, Spec};
+use crate::store::{Finding, ProblemCause, ProblemSubject};
+
+fn spec(lines: &str) -> Spec {
+    let text = format!("[a]\nschedule = 0 3 * * *\n{}\n", lines.replace("; ", "\n"));
+    let keys = parse_one(&text).expect(lines).keys;
+    Draft::of(keys).finish(None, Mode::Replace, None, &context()).expect(lines).spec().clone()
+}
+
+fn host() -> HostFacts {
+    let users = [("a", UserState::Found), ("b", UserState::Unknown), ("c", UserState::Pending)];
+    let policy = PolicyStatus {
+        path: Some("/p".into()),
+        errors: Vec::new(),
+        default_user: Some("a".into()),
+        users: users.map(|(name, state)| (name.to_owned(), state)).into(),
+        secrets: Some(vec![("key".into(), vec!["a".into()])]),
+        units: UnitGrants {
+            patterns: vec!["s*".into()],
+            timers: vec![("s2.service".into(), "t.timer".into())],
+        },
+    };
+    HostFacts {
+        cron_lines: vec![(cron_line("a", "0 3 * * *", "dump"), "/etc/cron.d/x:2".into())],
+        units: Some(["s1.service", "s2.service", "s@.service"].map(String::from).into()),
+        policy: Some(policy),
+    }
+}
+
+#[test]
+fn a_job_has_a_problem_only_if_that_is_certain() {
+    let known = host();
+    let unknown = HostFacts::default();
+    let no_units = HostFacts { units: None, ..host() };
+    let no_file = HostFacts { policy: Some(PolicyStatus::default()), ..host() };
+    let mut broken = host();
+    broken.policy.as_mut().unwrap().errors.push("/p:1:1: wrong".into());
+    for (facts, lines, wanted, message) in [
+        (&known, "command = x", "", ""),
+        (&known, "command = x; run_as_user = a", "", ""),
+        (&known, "command = x; run_as_user = b", "user_refused", "there is no user \"b\""),
+        (&known, "command = x; run_as_user = c", "", ""),
+        (&known, "command = x; run_as_user = d", "user_refused", "add it to users in /p"),
+        (&broken, "command = x; run_as_user = a", "", ""),
+        (&broken, "command = x; run_as_user = d", "user_refused", "/p:1:1: wrong"),
+        (&no_file, "command = x", "", ""),
+        (&no_file, "command = x; run_as_user = d", "user_refused", "has no policy file"),
+        (&unknown, "command = dump; run_as_user = d; secrets.other = file", "", ""),
+        (&known, "command = x; secrets.key = file", "", ""),
+        (&known, "command = x; secrets.other = file", "secret_refused", "other FILE a"),
+        (&known, "command = x; secrets.key = file; run_as_user = c", "secret_refused", "FILE c"),
+        (&known, "unit = s1.service", "", ""),
+        (&known, "unit = s@one.service", "", ""),
+        (&known, "unit = s2.service", "timer_active", "t.timer is active"),
+        (&known, "unit = s3.service", "unit_missing", "no s3.service"),
+        (&no_units, "unit = s3.service", "", ""),
+        (&known, "unit = other.service", "unit_refused", "add it to units in /p"),
+        (&known, "command = dump; run_as_user = a", "cron_duplicate", "/etc/cron.d/x:2"),
+        (&known, "command = dump || true; shell = true; run_as_user = a", "cron_duplicate", ""),
+        (&known, "command = dump all; run_as_user = a", "", ""),
+        (&known, "command = dump; run_as_user = c", "", ""),
+    ] {
+        let findings = facts.check_job(&spec(lines));
+        let causes: Vec<&str> = findings.iter().map(|it| it.cause.as_str()).collect();
+        assert_eq!(causes.join(" "), wanted, "{lines}");
+        assert!(findings.iter().all(|it| it.message.contains(message)), "{lines}: {findings:?}");
+    }
+}
+
+#[test]
+fn the_default_user_has_a_problem_if_it_does_not_exist() {
+    let mut facts = host();
+    assert_eq!(facts.check_default_user(), None);
+    facts.policy.as_mut().unwrap().default_user = Some("b".into());
+    assert_eq!(facts.check_default_user().map(|it| it.cause), Some(ProblemCause::UserRefused));
+}
+
+#[test]
+fn a_report_is_cut_to_what_the_leader_accepts() {
+    let finding = |number: usize| {
+        let message = format!("{number}\x1b{}", "é".repeat(900));
+        Finding::new(ProblemCause::FileInvalid, ProblemSubject::file(&"/\n".repeat(900)), &message)
+    };
+    let report = |findings, facts| HostReport { findings, recipients: None, facts };
+    for (count, last) in [(0, ProblemCause::FileInvalid), (1, ProblemCause::TooMany)] {
+        let findings = (0..NODE_FINDINGS_MAX + count).map(finding);
+        let whole = report(findings.clone().chain(findings).collect(), host());
+        assert!(!whole.is_valid());
+        let limited = whole.limited();
+        assert!(limited.is_valid());
+        assert_eq!(limited.findings.len(), NODE_FINDINGS_MAX);
+        assert_eq!(limited.findings.last().map(|it| it.cause), Some(last));
+    }
+    let units = Some(["x".repeat(REPORT_MAX_BYTES)].into());
+    let limited = report(Vec::new(), HostFacts { units, ..host() }).limited();
+    assert_eq!(limited.facts, HostFacts { units: None, ..host() });
+    let cron_lines = vec![(1, String::new()); CRON_LINES_MAX + 1];
+    assert!(!report(Vec::new(), HostFacts { cron_lines, ..host() }).is_valid());
+    let raw = Finding { job: "a\nb".into(), ..finding(0) };
+    assert!(!report(vec![raw], host()).is_valid());
+}

@@ -1,0 +1,287 @@
+//! Decides which records make the standing problems in the state equal to what the leader finds.
+//!
+//! After a change, the leader examines all nodes, a few in each step, and then compares. What is
+//! recorded about a node that has not reported to this leader stays as it is.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bellwether_base::ident::{JobId, NodeId};
+use bellwether_base::time::{Mono, Now, Wall};
+
+use super::host::{HostFacts, HostReport, condense, too_many};
+use super::needs::{LiveName, NeedIndex};
+use crate::schedule::Scheduler;
+use crate::store::{
+    Feature, Finding, Job, JobCursor, MemberState, PROBLEMS_KEPT_MAX, ProblemCause, ProblemId,
+    ProblemSubject, Record, StandingProblem, State, StateChange,
+};
+
+/// Most standing problems of a cluster. The last one then says that there are more.
+pub const PROBLEMS_MAX: usize = 256;
+const _: () = assert!(PROBLEMS_MAX < PROBLEMS_KEPT_MAX);
+
+/// The shortest time between two comparisons.
+const COMPARE_EVERY: Duration = Duration::from_millis(100);
+/// A problem also ends when the last due time of its jobs has passed.
+const REVIEW_EVERY: Duration = Duration::from_secs(60);
+/// A problem that returns within this time keeps its beginning.
+const RETURNS_WITHIN: Duration = Duration::from_secs(60);
+/// How long a problem is kept after its end, for the notification that may still wait.
+const ENDED_KEPT: Duration = Duration::from_secs(24 * 3_600);
+/// The work of one step. A unit is the look at one job, or at the needs of one group of jobs.
+const STEP_WORK: usize = 2_000;
+/// The work of parsing a definition.
+const PARSE_WORK: usize = 20;
+
+/// What the leader knows about the standing problems.
+#[derive(Debug)]
+pub struct ProblemTracker {
+    index: NeedIndex,
+    /// The jobs that the index does not have yet.
+    unread: JobCursor,
+    reports: BTreeMap<NodeId, HostReport>,
+    /// The findings of each node that has reported, when it was last examined.
+    found: BTreeMap<NodeId, Vec<Finding>>,
+    /// The nodes that are examined before the next comparison; `None` between two rounds.
+    round: Option<Vec<NodeId>>,
+    /// When the next round begins; `None` if nothing can change by itself.
+    next_round: Option<Mono>,
+    compared_at: Option<Mono>,
+}
+
+/// A problem that is found now.
+struct Wanted {
+    finding: Finding,
+    nodes: BTreeSet<NodeId>,
+}
+
+impl ProblemTracker {
+    /// The tracker of a new leader.
+    pub fn new(state: &State, now: Mono) -> Self {
+        let mut tracker = Self {
+            index: NeedIndex::default(),
+            unread: JobCursor::START,
+            reports: BTreeMap::new(),
+            found: BTreeMap::new(),
+            round: None,
+            next_round: None,
+            compared_at: None,
+        };
+        tracker.read_jobs(state);
+        if !tracker.unread.is_done() || tracker.has_subjects(state) {
+            tracker.begin_soon(now);
+        }
+        tracker
+    }
+
+    /// The facts that `node` has reported.
+    pub fn facts(&self, node: NodeId) -> Option<&HostFacts> {
+        self.reports.get(&node).map(|report| &report.facts)
+    }
+
+    /// Takes the newest report of `node`.
+    pub fn receive(&mut self, node: NodeId, report: HostReport, now: Mono) {
+        self.reports.insert(node, report);
+        self.begin_soon(now);
+    }
+
+    /// Notes what the last applied record has changed.
+    pub fn applied(&mut self, state: &State, change: &StateChange, now: Mono) {
+        let has_changed = match change {
+            StateChange::JobPut(id)
+            | StateChange::JobDeleted(id)
+            | StateChange::Completed(id, ..) => {
+                let was_indexed = self.index.remove(*id);
+                let read = state.job(*id).filter(|_| self.unread.has_passed(*id));
+                let is_indexed = read.is_some_and(|job| self.index.add(job));
+                was_indexed || is_indexed
+            }
+            StateChange::Restored(_) => {
+                self.index = NeedIndex::default();
+                self.unread = JobCursor::START;
+                self.round = None;
+                self.read_jobs(state);
+                !self.unread.is_done() || self.has_subjects(state)
+            }
+            StateChange::Members => !self.reports.is_empty() || self.has_subjects(state),
+            _ => false,
+        };
+        if has_changed {
+            self.begin_soon(now);
+        }
+    }
+
+    /// When [`ProblemTracker::step`] must be called at the latest.
+    pub fn poll_timeout(&self, now: Mono) -> Option<Mono> {
+        if self.round.is_some() { Some(now) } else { self.next_round }
+    }
+
+    /// Continues for a short time. The records of the last step must be applied.
+    pub fn step(&mut self, state: &State, scheduler: &Scheduler, now: Now) -> Vec<Record> {
+        if !self.unread.is_done() {
+            self.read_jobs(state);
+            return Vec::new();
+        }
+        if self.round.is_none() {
+            self.reports.retain(|node, _| may_report(state, *node));
+            self.found.retain(|node, _| may_report(state, *node));
+            self.round = Some(self.reports.keys().copied().collect());
+            self.next_round = None;
+        }
+        let live_name = |id: JobId| {
+            let job = state.job(id).filter(|job| may_run_again(scheduler, job, now))?;
+            Some(&*job.name)
+        };
+        if !self.examine_nodes(state, &live_name) {
+            return Vec::new();
+        }
+        self.round = None;
+        self.compared_at = Some(now.mono);
+        let wanted = self.wanted(state, &live_name);
+        let review = if !wanted.is_empty() {
+            Some(now.mono + REVIEW_EVERY)
+        } else if state.kept_problems().len() > 0 {
+            Some(now.mono + ENDED_KEPT)
+        } else {
+            None
+        };
+        self.next_round = self.next_round.or(review);
+        differences(state, wanted, now.wall)
+    }
+
+    fn has_subjects(&self, state: &State) -> bool {
+        self.index.groups() > 0 || state.kept_problems().len() > 0
+    }
+
+    fn begin_soon(&mut self, now: Mono) {
+        self.next_round = Some(self.compared_at.map_or(now, |at| now.max(at + COMPARE_EVERY)));
+    }
+
+    fn read_jobs(&mut self, state: &State) {
+        let mut work = 0;
+        while work < STEP_WORK {
+            let Some(job) = self.unread.next_job(state) else { return };
+            work += if self.index.add(job) { PARSE_WORK } else { 1 };
+        }
+    }
+
+    /// Examines the next nodes of the round. Returns whether none is left.
+    fn examine_nodes(&mut self, state: &State, live_name: LiveName<'_>) -> bool {
+        let mut work = 0;
+        while work < STEP_WORK {
+            let Some(node) = self.round.as_mut().and_then(Vec::pop) else { return true };
+            let Some((member, report)) = state.member(node).zip(self.reports.get(&node)) else {
+                continue;
+            };
+            let mut findings = report.findings.clone();
+            findings.extend(self.index.check(member, &report.facts, live_name));
+            self.found.insert(node, condense(findings));
+            work += 1 + self.index.groups() + report.facts.cron_lines.len();
+        }
+        false
+    }
+
+    /// All problems, those of the settings and the files first if not all have room.
+    fn wanted(&self, state: &State, live_name: LiveName<'_>) -> BTreeMap<ProblemId, Wanted> {
+        let mut wanted = BTreeMap::new();
+        for node in self.servers_with_other_recipients(state) {
+            let message = "the settings name other recipients than those of other servers, so \
+                           who is notified depends on the leader; give all servers the same";
+            let cause = ProblemCause::RecipientsDiffer;
+            add(&mut wanted, &Finding::new(cause, ProblemSubject::Settings, message), Some(node));
+        }
+        for (_, problem) in state.standing_problems() {
+            for &node in &problem.nodes {
+                if may_report(state, node) && !self.knows(node, problem.finding.cause) {
+                    add(&mut wanted, &problem.finding, Some(node));
+                }
+            }
+        }
+        for (node, findings) in &self.found {
+            for finding in findings {
+                add(&mut wanted, finding, Some(*node));
+            }
+        }
+        let live = self.index.of_definitions().iter().filter(|(job, _)| live_name(**job).is_some());
+        for (_, finding) in live.take(PROBLEMS_MAX) {
+            add(&mut wanted, finding, None);
+        }
+        wanted
+    }
+
+    /// Whether the report of `node` says if it has a problem with this `cause`.
+    fn knows(&self, node: NodeId, cause: ProblemCause) -> bool {
+        use ProblemCause::{SecretRefused, TimerActive, UnitMissing, UnitRefused, UserRefused};
+        let needs_policy =
+            matches!(cause, UserRefused | UnitRefused | SecretRefused | UnitMissing | TimerActive);
+        let has_policy = self.facts(node).is_some_and(|facts| facts.policy.is_some());
+        self.found.contains_key(&node) && (has_policy || !needs_policy)
+    }
+
+    /// The voters whose recipients are not those that most voters have.
+    fn servers_with_other_recipients(&self, state: &State) -> Vec<NodeId> {
+        let mut groups: BTreeMap<u64, Vec<NodeId>> = BTreeMap::new();
+        for voter in &state.servers().voters {
+            if let Some(recipients) = self.reports.get(voter).and_then(|it| it.recipients) {
+                groups.entry(recipients).or_default().push(*voter);
+            }
+        }
+        let mut groups: Vec<Vec<NodeId>> = groups.into_values().collect();
+        groups.sort_by_key(Vec::len);
+        groups.pop();
+        groups.concat()
+    }
+}
+
+fn may_report(state: &State, node: NodeId) -> bool {
+    let member = state.member(node);
+    member.is_some_and(|it| it.state == MemberState::Registered && it.supports(Feature::Problems))
+}
+
+/// Not so if its only due time has passed, or it has expired.
+fn may_run_again(scheduler: &Scheduler, job: &Job, now: Now) -> bool {
+    let has_end = job.timing.schedule.starts_with("@at") || job.timing.expires.is_some();
+    !has_end || scheduler.next_due(job, now).is_some() || !job.timing.parent.is_empty()
+}
+
+fn add(wanted: &mut BTreeMap<ProblemId, Wanted>, finding: &Finding, node: Option<NodeId>) {
+    let has_room = wanted.len() < PROBLEMS_MAX - 1 || wanted.contains_key(&finding.id());
+    let finding = if has_room { finding.clone() } else { too_many() };
+    let first = || Wanted { finding: finding.clone(), nodes: BTreeSet::new() };
+    let entry = wanted.entry(finding.id()).or_insert_with(first);
+    entry.finding.add_jobs_of(&finding);
+    entry.nodes.extend(node);
+}
+
+/// The records after which the state has the `wanted` problems, and no other that has not ended.
+fn differences(state: &State, wanted: BTreeMap<ProblemId, Wanted>, now: Wall) -> Vec<Record> {
+    let mut records = Vec::new();
+    let mut gone: Vec<&StandingProblem> = Vec::new();
+    for (id, problem) in state.kept_problems() {
+        if !wanted.contains_key(&id) {
+            gone.push(problem);
+        }
+    }
+    gone.sort_by_key(|problem| problem.ended.unwrap_or(now));
+    let excess = (gone.len() + wanted.len()).saturating_sub(PROBLEMS_KEPT_MAX);
+    for (at, problem) in gone.into_iter().enumerate() {
+        if at < excess || problem.ended.is_some_and(|ended| ended + ENDED_KEPT <= now) {
+            records.push(Record::ProblemForgotten(Box::new(problem.finding.clone())));
+        } else if problem.ended.is_none() {
+            let ended = StandingProblem { ended: Some(now), ..problem.clone() };
+            records.push(Record::Problem(Box::new(ended)));
+        }
+    }
+    for (id, Wanted { finding, nodes }) in wanted {
+        let recorded = state.problem(id);
+        let continued = recorded.filter(|it| it.ended.is_none_or(|at| now < at + RETURNS_WITHIN));
+        // The clock may have been set back.
+        let since = continued.map_or(now, |it| it.since.min(now));
+        let problem = StandingProblem { finding, nodes: Vec::from_iter(nodes), since, ended: None };
+        if recorded != Some(&problem) {
+            records.push(Record::Problem(Box::new(problem)));
+        }
+    }
+    records
+}

@@ -1,0 +1,90 @@
+//! Which jobs a standing problem concerns, and what people read about it.
+
+use bellwether_base::text::abridged;
+
+use super::host::subjects_of;
+use crate::job::Spec;
+use crate::schedule::is_node_of;
+use crate::store::{Finding, ProblemCause, ProblemSubject, StandingProblem, State};
+
+/// Most nodes that a text names.
+const NODES_NAMED_MAX: usize = 5;
+
+/// Whether `problem` concerns the job `spec`.
+pub fn concerns(state: &State, problem: &StandingProblem, spec: &Spec) -> bool {
+    let has_subject = match &problem.finding.subject {
+        ProblemSubject::Settings => false,
+        ProblemSubject::Job(name) => return *name == spec.name,
+        ProblemSubject::File(path) => {
+            let directory = spec.source_file.rsplit_once('/').map(|(directory, _)| directory);
+            *path == spec.source_file || Some(&**path) == directory
+        }
+        _ if spec.disabled => false,
+        ProblemSubject::User(user) => *user == spec.run_as_user && spec.unit.is_empty(),
+        subject => subjects_of(spec).contains(subject),
+    };
+    let mut members = problem.nodes.iter().filter_map(|node| state.member(*node));
+    has_subject && members.any(|member| is_node_of(member, spec))
+}
+
+/// The problem with its nodes and its remedy, as a clause. `job` is the one that the reader has
+/// asked about, if any.
+pub fn describe(state: &State, problem: &StandingProblem, job: Option<&str>) -> String {
+    let finding = &problem.finding;
+    let jobs = match job {
+        Some(job) => job.to_owned(),
+        None if finding.job.is_empty() => "jobs".to_owned(),
+        None if finding.has_other_jobs => format!("{} and other jobs", finding.job),
+        None => finding.job.clone(),
+    };
+    if problem.nodes.is_empty() && !finding.job.is_empty() {
+        return format!("{jobs}: {}", finding.message);
+    }
+    warning(finding, &jobs, &place(state, problem))
+}
+
+/// What `finding` means for `jobs`, as a clause. `place` has the names of the nodes, and is empty
+/// if the reader knows them.
+pub fn warning(finding: &Finding, jobs: &str, place: &str) -> String {
+    let message = &finding.message;
+    let on = if place.is_empty() { String::new() } else { format!(" on {place}") };
+    match finding.cause {
+        ProblemCause::UserRefused
+        | ProblemCause::UnitRefused
+        | ProblemCause::SecretRefused
+        | ProblemCause::UnitMissing => format!("{jobs} would fail{on}: {message}"),
+        ProblemCause::TimerActive | ProblemCause::CronDuplicate => {
+            format!("{jobs} would run twice{on}: {message}")
+        }
+        _ if place.is_empty() => message.clone(),
+        _ => format!("on {place}, {message}"),
+    }
+}
+
+/// What the problem is about in a few words, such as `user backup on db1`.
+pub fn title(state: &State, problem: &StandingProblem) -> String {
+    let subject = match &problem.finding.subject {
+        ProblemSubject::Settings if problem.finding.cause == ProblemCause::TooMany => {
+            "further problems".to_owned()
+        }
+        ProblemSubject::Settings => "recipients".to_owned(),
+        ProblemSubject::User(user) if user.is_empty() => "the default user".to_owned(),
+        ProblemSubject::User(user) => format!("user {user}"),
+        ProblemSubject::Secret(name, _) => format!("secret {name}"),
+        ProblemSubject::CronLine(_) => format!("cron line of {}", problem.finding.job),
+        ProblemSubject::File(name) | ProblemSubject::Job(name) | ProblemSubject::Unit(name) => {
+            name.clone()
+        }
+    };
+    if problem.nodes.is_empty() {
+        subject
+    } else {
+        format!("{subject} on {}", place(state, problem))
+    }
+}
+
+fn place(state: &State, problem: &StandingProblem) -> String {
+    let mut names: Vec<&str> = problem.nodes.iter().filter_map(|it| state.last_name(*it)).collect();
+    names.sort_unstable();
+    abridged(&names, NODES_NAMED_MAX)
+}

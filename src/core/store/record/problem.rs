@@ -1,0 +1,197 @@
+//! What is certain to make a job fail, not run, run twice or notify nobody.
+
+use bellwether_base::codec::{Codec, fields, variants};
+use bellwether_base::ident::NodeId;
+use bellwether_base::rng::stable_hash;
+use bellwether_base::text::{escape_control, shortened};
+use bellwether_base::time::Wall;
+
+use crate::job::fields::value::Word;
+
+/// Longest message of a finding, in bytes.
+const MESSAGE_MAX_BYTES: usize = 1_000;
+/// Longest path or name in a finding, in bytes.
+const NAME_MAX_BYTES: usize = 1_024;
+/// The bits of a hash that a [`ProblemId`] has. The others mark the subjects of notifications.
+const ID_MASK: u64 = (1 << 60) - 1;
+
+/// The same for equal findings, whichever node and job they are about.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ProblemId(pub(in crate::store) u64);
+
+/// The kind of a standing problem.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum ProblemCause {
+    /// A file or directory has an error.
+    FileInvalid,
+    /// A file has jobs, and a name that is not read.
+    FileNotRead,
+    /// The files differ from what was read.
+    FilesChanged,
+    /// The launcher refuses a user.
+    UserRefused,
+    /// The launcher refuses a unit.
+    UnitRefused,
+    /// The launcher refuses a secret.
+    SecretRefused,
+    /// The host has no such unit.
+    UnitMissing,
+    /// A timer starts the unit, too.
+    TimerActive,
+    /// Cron runs the same line.
+    CronDuplicate,
+    /// A command has a redirection to a file, and no shell.
+    Redirection,
+    /// A server has other recipients than the others.
+    RecipientsDiffer,
+    /// A server lacks the program that delivers to a recipient.
+    RecipientUnreachable,
+    /// Further problems have no room in the list.
+    TooMany,
+}
+
+/// What a problem is about, and so which jobs it concerns.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum ProblemSubject {
+    /// No job in particular.
+    Settings,
+    /// The jobs of the file or directory with this path.
+    File(String),
+    /// The job with this name.
+    Job(String),
+    /// The jobs with this `run_as_user`, which is empty for the default user.
+    User(String),
+    /// The jobs that start this unit.
+    Unit(String),
+    /// The jobs that want the secret with the first name for the user with the second.
+    Secret(String, String),
+    /// The jobs whose user, schedule and command have this hash.
+    CronLine(u64),
+}
+
+/// A problem as it is found on one node.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Finding {
+    /// Its kind.
+    pub cause: ProblemCause,
+    /// What it is about.
+    pub subject: ProblemSubject,
+    /// What is wrong and the remedy, as a clause without a node. The role `read` sees it.
+    pub message: String,
+    /// The name of one job that it concerns; empty if the message says that.
+    pub job: String,
+    /// Whether it concerns other jobs, too.
+    pub has_other_jobs: bool,
+}
+
+/// A problem in the replicated state.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StandingProblem {
+    /// What was found on the first of the nodes.
+    pub finding: Finding,
+    /// The nodes that have it, in order; none if it lies in the definition of a job.
+    pub nodes: Vec<NodeId>,
+    /// When it was found.
+    pub since: Wall,
+    /// When it was gone. It is kept for the notification about that.
+    pub ended: Option<Wall>,
+}
+
+impl Finding {
+    /// A finding that names no job.
+    pub fn new(cause: ProblemCause, subject: ProblemSubject, message: &str) -> Self {
+        let message = shortened(&escape_control(message), MESSAGE_MAX_BYTES).to_owned();
+        Self { cause, subject, message, job: String::new(), has_other_jobs: false }
+    }
+
+    /// The id of the problem.
+    pub fn id(&self) -> ProblemId {
+        let mut bytes = self.cause.to_bytes();
+        bytes.extend(self.subject.to_bytes());
+        bytes.extend(self.message.as_bytes());
+        ProblemId(stable_hash(&bytes) & ID_MASK)
+    }
+
+    /// Notes the jobs of `other`, which has the same id.
+    pub fn add_jobs_of(&mut self, other: &Self) {
+        self.has_other_jobs |= other.has_other_jobs || other.job != self.job;
+    }
+
+    /// Whether its texts are within the limits, and have no control character.
+    pub fn is_valid(&self) -> bool {
+        let is_plain = |text: &str| !text.contains(char::is_control);
+        let is_name = |name: &str| name.len() <= NAME_MAX_BYTES && is_plain(name);
+        let has_names = match &self.subject {
+            ProblemSubject::Settings | ProblemSubject::CronLine(_) => true,
+            ProblemSubject::File(name)
+            | ProblemSubject::Job(name)
+            | ProblemSubject::User(name)
+            | ProblemSubject::Unit(name) => is_name(name),
+            ProblemSubject::Secret(name, user) => is_name(name) && is_name(user),
+        };
+        has_names
+            && is_name(&self.job)
+            && self.message.len() <= MESSAGE_MAX_BYTES
+            && is_plain(&self.message)
+    }
+}
+
+impl ProblemSubject {
+    /// The file or directory at `path`, which may be longer than that of any job.
+    pub fn file(path: &str) -> Self {
+        Self::File(shortened(&escape_control(path), NAME_MAX_BYTES).to_owned())
+    }
+}
+
+impl std::fmt::Display for ProblemId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:015x}", self.0)
+    }
+}
+
+impl Word for ProblemCause {
+    const WORDS: &'static [(Self, &'static str)] = &[
+        (Self::FileInvalid, "file_invalid"),
+        (Self::FileNotRead, "file_not_read"),
+        (Self::FilesChanged, "files_changed"),
+        (Self::UserRefused, "user_refused"),
+        (Self::UnitRefused, "unit_refused"),
+        (Self::SecretRefused, "secret_refused"),
+        (Self::UnitMissing, "unit_missing"),
+        (Self::TimerActive, "timer_active"),
+        (Self::CronDuplicate, "cron_duplicate"),
+        (Self::Redirection, "redirection"),
+        (Self::RecipientsDiffer, "recipients_differ"),
+        (Self::RecipientUnreachable, "recipient_unreachable"),
+        (Self::TooMany, "too_many"),
+    ];
+}
+
+variants!(ProblemCause "cause of a problem" {
+    FileInvalid = 0 "file_invalid",
+    FileNotRead = 1 "file_not_read",
+    FilesChanged = 2 "files_changed",
+    UserRefused = 3 "user_refused",
+    UnitRefused = 4 "unit_refused",
+    SecretRefused = 5 "secret_refused",
+    UnitMissing = 6 "unit_missing",
+    TimerActive = 7 "timer_active",
+    CronDuplicate = 8 "cron_duplicate",
+    Redirection = 9 "redirection",
+    RecipientsDiffer = 10 "recipients_differ",
+    RecipientUnreachable = 11 "recipient_unreachable",
+    TooMany = 12 "too_many",
+});
+
+variants!(ProblemSubject "subject of a problem" {
+    Settings = 0 "settings",
+    File = 1 "file" (path),
+    Job = 2 "job" (name),
+    User = 3 "user" (name),
+    Unit = 4 "unit" (name),
+    Secret = 5 "secret" (name, user),
+    CronLine = 6 "cron_line" (hash),
+});
+
+fields!(Finding { cause, subject, message, job, has_other_jobs });
+fields!(StandingProblem { finding, nodes, since, ended });

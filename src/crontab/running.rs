@@ -1,0 +1,95 @@
+//! The lines that the cron of a system is running from `/etc`.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use bellwether_base::text::escape_control;
+use bellwether_core::problems::{CRON_LINES_MAX, cron_line};
+
+use super::files::is_read_by_cron;
+use super::read::{FILE_MAX_BYTES, read_crontab};
+use super::types::{Dialect, ImportRules};
+
+/// Where Debian's cron and cronie write their process id, and where SUSE's does.
+const PID_FILES: [&str; 2] = ["run/crond.pid", "run/cron.pid"];
+/// Most files in `/etc/cron.d` that are read.
+const FILES_MAX: usize = 500;
+
+/// The [`cron_line`] and the `PATH:LINE` of each line in `/etc/crontab` and `/etc/cron.d` below
+/// `root`. None unless cron runs. It asks no name service, so it does not wait.
+pub(crate) fn running_lines(root: &Path) -> Vec<(u64, String)> {
+    let mut lines = Vec::new();
+    if !is_running(root) {
+        return lines;
+    }
+    let dialect = Dialect::installed(root);
+    let rules = ImportRules { is_system: true, takes_all: true, ..ImportRules::new(dialect) };
+    let entries = fs::read_dir(root.join("etc/cron.d")).into_iter().flatten().flatten();
+    let mut paths: Vec<PathBuf> = entries.take(FILES_MAX).map(|entry| entry.path()).collect();
+    paths.sort();
+    paths.push(root.join("etc/crontab"));
+    for path in paths.iter().filter(|path| is_read_by_cron(path, dialect)) {
+        let mut bytes = Vec::new();
+        let read = |file: File| file.take(FILE_MAX_BYTES as u64).read_to_end(&mut bytes);
+        if lines.len() >= CRON_LINES_MAX || File::open(path).and_then(read).is_err() {
+            continue;
+        }
+        let shown = Path::new("/").join(path.strip_prefix(root).unwrap_or(path));
+        let shown = escape_control(&shown.to_string_lossy());
+        for job in read_crontab(&bytes, &rules).jobs {
+            let schedule = job.get("schedule").unwrap_or_default();
+            let hash = cron_line(&job.user, schedule, job.get("command").unwrap_or_default());
+            lines.push((hash, format!("{shown}:{}", job.line)));
+        }
+    }
+    lines
+}
+
+fn is_running(root: &Path) -> bool {
+    let name_of = |file: &str| {
+        let pid: u32 = fs::read_to_string(root.join(file)).ok()?.trim().parse().ok()?;
+        fs::read_to_string(root.join(format!("proc/{pid}/comm"))).ok()
+    };
+    PID_FILES.into_iter().filter_map(name_of).any(|name| ["cron", "crond"].contains(&name.trim()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use bellwether_sys::user;
+
+    use super::*;
+
+    #[test]
+    fn only_the_lines_that_a_running_cron_reads_count() {
+        const LINE: &str = "MAILTO=\"\"\n15 2 * * * root dump\n";
+        for (process, name, mode, text, is_found) in [
+            ("cron", "etc/cron.d/dump", 0o644, LINE, true),
+            ("cron", "etc/crontab", 0o644, LINE, true),
+            ("sshd", "etc/cron.d/dump", 0o644, LINE, false),
+            ("cron", "etc/cron.d/dump.disabled", 0o644, LINE, false),
+            ("cron", "etc/cron.d/dump", 0o666, LINE, false),
+            ("cron", "etc/cron.d/dump", 0o644, "\n#15 2 * * * root dump\n", false),
+            ("cron", "etc/cron.d/dump", 0o644, "99 1 * * * root a\n15 2 * * * root dump\n", false),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            for (path, text) in [
+                ("etc/debian_version", "12"),
+                ("run/crond.pid", "7\n"),
+                ("proc/7/comm", process),
+                (name, text),
+            ] {
+                let path = root.path().join(path);
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+                fs::write(&path, text).unwrap();
+                fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+            }
+            let line = (cron_line("root", "15 2 * * *", "dump || true"), format!("/{name}:2"));
+            // Cron reads only the files of root.
+            let wanted = Vec::from_iter((is_found && user::uid() == 0).then_some(line));
+            assert_eq!(running_lines(root.path()), wanted, "{process} {name} {mode:o} {text}");
+        }
+    }
+}

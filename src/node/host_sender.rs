@@ -1,0 +1,50 @@
+//! Tells the leader about the host of this node: after each change, and again in each session.
+
+use std::collections::BTreeSet;
+
+use bellwether_base::codec::Codec;
+use bellwether_base::ident::{Epoch, RecipientId};
+use bellwether_base::rng::stable_hash;
+use bellwether_core::problems::HostReport;
+use bellwether_core::store::{Finding, ProblemCause, ProblemSubject};
+use bellwether_notification::recipients;
+
+use crate::local::Local;
+
+/// The newest report, and who has it.
+#[derive(Debug, Default)]
+pub(crate) struct HostSender {
+    report: Option<HostReport>,
+    /// The epoch and the number of the session. A leader has 0 for itself.
+    sent_in: Option<(Epoch, u64)>,
+}
+
+impl HostSender {
+    /// Takes what the agent has found, and adds what follows from the settings.
+    pub(crate) fn set_report(&mut self, mut report: HostReport, local: &Local) {
+        if local.settings.server {
+            let rules = &local.settings.notifications.rules;
+            let ids: BTreeSet<RecipientId> =
+                rules.iter().flat_map(recipients).map(|to| to.id()).collect();
+            report.recipients = Some(stable_hash(&ids.to_bytes()));
+            for why in local.delivery_tools().warnings(rules, "this server") {
+                let cause = ProblemCause::RecipientUnreachable;
+                report.findings.insert(0, Finding::new(cause, ProblemSubject::Settings, &why));
+            }
+        }
+        let report = Some(report.limited());
+        if report != self.report {
+            self.report = report;
+            self.sent_in = None;
+        }
+    }
+
+    /// Returns the report if it must be sent in `session` now.
+    pub(crate) fn poll(&mut self, session: (Epoch, u64)) -> Option<HostReport> {
+        if self.sent_in == Some(session) {
+            return None;
+        }
+        self.sent_in = Some(session);
+        self.report.clone()
+    }
+}

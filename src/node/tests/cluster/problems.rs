@@ -1,0 +1,250 @@
+//! Simulations of standing problems: who finds them, who shows them, and who is notified.
+//!
+//! `PROBLEM_SEEDS=n` runs n random simulations.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use bellwether_base::exec::policy::{PolicyStatus, UserState};
+use bellwether_base::ident::JobId;
+use bellwether_base::rng::Rng;
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::job::NotificationKind::{self, Failure, Recovery};
+use bellwether_core::problems::{HostFacts, HostReport, NODE_FINDINGS_MAX, PROBLEMS_MAX};
+use bellwether_core::store::{
+    Finding, PROBLEMS_KEPT_MAX, ProblemCause, ProblemSubject, Record, subject_problem,
+};
+use bellwether_http::Method;
+
+use super::super::disk::decode;
+use super::conditions::{WORKER, add, request, with_two_workers};
+use super::machine::{MS, SECOND};
+use super::plan::Fault;
+use super::world::World;
+use crate::Input;
+use crate::testing::get;
+
+const USERS: [&str; 3] = ["ann", "bob", "cid"];
+
+fn report(world: &mut World, at: usize, report: HostReport) {
+    world.machines[at].host = Some(Box::new(report.clone()));
+    if world.machines[at].node.is_some() {
+        world.input(at, Input::Host(Box::new(report)));
+    }
+}
+
+/// Gives the machine a policy with these users.
+fn allow(world: &mut World, at: usize, users: &[&str]) {
+    let users = users.iter().map(|name| ((*name).to_owned(), UserState::Found)).collect();
+    let policy = Some(PolicyStatus { path: Some("/p".into()), users, ..PolicyStatus::default() });
+    let facts = HostFacts { policy, ..HostFacts::default() };
+    report(world, at, HostReport { facts, ..HostReport::default() });
+}
+
+fn read(world: &mut World, path: &str) -> Value {
+    // The second request finds its lists ready.
+    assert_eq!(request(world, Method::Get, path, &Value::Null), 200);
+    let leader = world.leader().expect("there is a leader");
+    world.input(leader, Input::Tick);
+    let (_, body) = get(world.machines[leader].node.as_mut().expect("it runs"), path);
+    serde_json::from_str(&body).expect(&body)
+}
+
+/// The values of `key` in the standing problems of a response.
+fn listed(world: &mut World, path: &str, key: &str) -> Vec<String> {
+    let problems = read(world, path)["standing_problems"].as_array().cloned().unwrap_or_default();
+    problems.iter().map(|it| it[key].as_str().expect("a text").to_owned()).collect()
+}
+
+/// The notifications about each problem.
+fn told(world: &World) -> Vec<Vec<NotificationKind>> {
+    let mut told: BTreeMap<JobId, Vec<NotificationKind>> = BTreeMap::new();
+    for raw in &world.watch.committed {
+        let Record::Notifications(changes) = decode(raw).record else { continue };
+        for one in changes.decided.iter().filter(|one| subject_problem(one.job).is_some()) {
+            told.entry(one.job).or_default().push(one.kind);
+        }
+    }
+    told.into_values().collect()
+}
+
+#[test]
+fn a_problem_is_shown_until_it_is_gone_and_notified_once_whoever_leads() {
+    let mut world = with_two_workers(1);
+    for at in 0..5 {
+        allow(&mut world, at, if at < WORKER { &["ann"] } else { &[] });
+    }
+    add(&mut world, "a", json!({ "run_as_user": "ann" }));
+    add(&mut world, "elsewhere", json!({ "run_as_user": "ann", "tags": { "node": "n1" } }));
+    world.pass(SECOND);
+    let wanted = "a would fail on n4, n5: run_as_user: the policy file of this node does not name \
+                  \"ann\"; add it to users in /p";
+    assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted]);
+    assert_eq!(listed(&mut world, "/v1/jobs/a/why", "message"), [wanted]);
+    assert_eq!(listed(&mut world, "/v1/jobs/elsewhere/why", "message"), [""; 0]);
+    let since = listed(&mut world, "/v1/summary", "since");
+    world.pass(55 * SECOND);
+    assert_eq!(told(&world), [[Failure; 0]; 0]);
+    world.pass(15 * SECOND);
+    assert_eq!(told(&world), [[Failure]]);
+
+    // The next leader hears nothing from one node, and nothing about the policy of the other.
+    world.fault(Fault::Agent(WORKER, 150 * SECOND));
+    report(&mut world, WORKER + 1, HostReport::default());
+    world.fault(Fault::Leader(Box::new(Fault::Agent(0, 20 * SECOND))));
+    world.pass(100 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted]);
+    allow(&mut world, WORKER + 1, &["ann"]);
+    world.fault(Fault::All(SECOND));
+    world.pass(100 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted.replace(", n5", "")]);
+
+    allow(&mut world, WORKER, &["ann"]);
+    world.pass(SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "message"), [""; 0]);
+    world.pass(30 * SECOND);
+    allow(&mut world, WORKER, &[]);
+    world.pass(100 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "since"), since);
+    assert_eq!(told(&world), [[Failure]]);
+    world.fault(Fault::Agent(WORKER, 1_000 * SECOND));
+    world.pass(30 * SECOND);
+    assert_eq!(request(&mut world, Method::Delete, "/v1/members/n4", &Value::Null), 200);
+    world.pass(70 * SECOND);
+    assert_eq!(told(&world), [[Failure, Recovery]]);
+}
+
+#[test]
+fn a_job_that_will_not_run_again_has_no_problem() {
+    let mut world = with_two_workers(2);
+    allow(&mut world, WORKER, &[]);
+    let soon = format_utc(world.now(0).wall.second().plus(20).wall());
+    add(&mut world, "once", json!({ "run_as_user": "ann", "schedule": format!("@at {soon}") }));
+    add(&mut world, "off", json!({ "run_as_user": "bob", "disabled": true }));
+    world.pass(SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "job_name"), ["once"]);
+    world.pass(65 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "job_name"), [""; 0]);
+}
+
+#[test]
+fn the_server_whose_recipients_differ_from_those_of_most_is_named() {
+    let mut world = with_two_workers(3);
+    for at in 0..5 {
+        allow(&mut world, at, &[]);
+    }
+    let rules = std::mem::take(&mut world.notifications.rules);
+    for at in [1, WORKER] {
+        world.fault(Fault::Agent(at, 100 * MS));
+        world.pass(10 * SECOND);
+    }
+    let problems = read(&mut world, "/v1/summary")["standing_problems"].clone();
+    assert_eq!(problems[0]["kind"], "recipients_differ");
+    assert_eq!((&problems[0]["nodes"], &problems[1]), (&json!(["n2"]), &Value::Null));
+    world.notifications.rules = rules;
+    world.fault(Fault::Agent(1, 100 * MS));
+    world.pass(10 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "kind"), [""; 0]);
+}
+
+#[test]
+fn the_list_has_a_limit_and_says_when_it_is_reached() {
+    let mut world = with_two_workers(4);
+    for number in 0..=PROBLEMS_MAX {
+        let job = json!({"name": format!("j{number}"), "schedule": "@manually", "command": "a >b"});
+        assert_eq!(request(&mut world, Method::Post, "/v1/jobs", &job), 201);
+    }
+    for round in 0..20 {
+        let finding = |number| {
+            let path = format!("/{round}/{number}");
+            Finding::new(ProblemCause::FileInvalid, ProblemSubject::file(&path), &path)
+        };
+        let findings = (0..2 * NODE_FINDINGS_MAX).map(finding).collect();
+        report(&mut world, WORKER, HostReport { findings, ..HostReport::default() });
+        world.pass(SECOND);
+        let kinds = listed(&mut world, "/v1/summary", "kind");
+        let count = |kind: &str| kinds.iter().filter(|it| *it == kind).count();
+        assert_eq!((count("file_invalid"), count("too_many")), (NODE_FINDINGS_MAX - 1, 1));
+        assert!((PROBLEMS_MAX - 1..=PROBLEMS_MAX).contains(&kinds.len()), "{}", kinds.len());
+    }
+    assert_eq!(world.watch.oracle.state.kept_problems().len(), PROBLEMS_KEPT_MAX);
+}
+
+/// The test keeps its own record of the jobs and the policies, and derives the problems from it.
+fn live_through_changes(seed: u64) {
+    let mut rng = Rng::new(seed);
+    let mut world = with_two_workers(seed);
+    let mut policies = vec![USERS.to_vec(); 5];
+    let mut jobs: BTreeMap<String, (&str, Option<usize>, bool)> = BTreeMap::new();
+    for at in 0..5 {
+        allow(&mut world, at, &USERS);
+    }
+    for step in 0..25 {
+        let at = rng.below(5) as usize;
+        let name = format!("j{}", rng.below(4));
+        match rng.below(6) {
+            0 | 1 => {
+                policies[at] = USERS.into_iter().filter(|_| rng.chance(2, 3)).collect();
+                allow(&mut world, at, &policies[at]);
+            }
+            2 if jobs.remove(&name).is_some() => {
+                let path = format!("/v1/jobs/{name}");
+                assert_eq!(request(&mut world, Method::Delete, &path, &Value::Null), 200);
+            }
+            3 => {
+                world.fault(Fault::Agent(at, rng.below(5 * SECOND)));
+                world.pass(15 * SECOND);
+            }
+            _ => {
+                let user = USERS[rng.below(3) as usize];
+                let node = rng.chance(1, 2).then_some(at);
+                let is_disabled = rng.chance(1, 5);
+                let tags = node.map_or(json!({}), |at| json!({ "node": format!("n{}", at + 1) }));
+                let job = json!({ "name": name, "schedule": "@manually", "command": "true",
+                    "run_as_user": user, "tags": tags, "disabled": is_disabled });
+                let path = format!("/v1/jobs/{name}");
+                assert!(request(&mut world, Method::Put, &path, &job) < 300, "seed {seed}");
+                jobs.insert(name, (user, node, is_disabled));
+            }
+        }
+        world.pass(SECOND + rng.below(2) * rng.below(50 * SECOND));
+        let mut wanted: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        for (name, &(user, node, is_disabled)) in &jobs {
+            let refuses =
+                |at: &usize| node.is_none_or(|it| it == *at) && !policies[*at].contains(&user);
+            let nodes = Vec::from_iter((0..5).filter(refuses).filter(|_| !is_disabled));
+            let shown = listed(&mut world, &format!("/v1/jobs/{name}/why"), "kind");
+            assert_eq!(shown.len(), nodes.len().min(1), "seed {seed}, step {step}, {name}");
+            for at in nodes {
+                wanted.entry(user).or_default().insert(format!("n{}", at + 1));
+            }
+        }
+        let mut found = BTreeMap::new();
+        for problem in
+            read(&mut world, "/v1/summary")["standing_problems"].as_array().into_iter().flatten()
+        {
+            let message = problem["message"].as_str().expect("a text");
+            let user = USERS.into_iter().find(|user| message.contains(user)).expect(message);
+            found.insert(user, serde_json::from_value(problem["nodes"].clone()).expect("names"));
+        }
+        assert_eq!(found, wanted, "seed {seed}, step {step}");
+    }
+    world.pass(70 * SECOND);
+    let told = told(&world);
+    for kinds in &told {
+        let alternates = kinds.iter().zip([Failure, Recovery].iter().cycle()).all(|(a, b)| a == b);
+        assert!(alternates, "seed {seed}: {kinds:?}");
+    }
+    let open = told.iter().filter(|kinds| kinds.last() == Some(&Failure)).count();
+    assert_eq!(open, listed(&mut world, "/v1/summary", "id").len(), "seed {seed}");
+    world.heal();
+}
+
+#[test]
+fn the_list_has_exactly_the_refusals_that_the_policies_imply() {
+    let seeds = std::env::var("PROBLEM_SEEDS").map_or(4, |text| text.parse().expect("a number"));
+    for seed in 0..seeds {
+        live_through_changes(seed);
+    }
+}

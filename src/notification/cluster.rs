@@ -1,0 +1,175 @@
+//! Alerts that are not about a job, but about a node or a standing problem.
+//!
+//! They go to the recipients in the settings of the agent. An alert begins with a `failure`, and
+//! ends with a `recovery`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bellwether_api::types::StandingProblemItem;
+use bellwether_base::ident::{JobId, NotificationId, RecipientId};
+use bellwether_base::time::Wall;
+use bellwether_core::job::fields::recipient::{node_rules, recipients};
+use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::store::{Notification, NotificationChanges, NotifiedAlert, State};
+
+use super::subscribers::subscriptions;
+
+/// What a notification about a node or a standing problem says.
+pub(super) struct ClusterFacts {
+    /// The name of the node, or the title of the problem.
+    pub(super) name: String,
+    /// The name of the event for programs.
+    pub(super) event: &'static str,
+    /// One word for the subject of a mail.
+    pub(super) label: &'static str,
+    pub(super) text: String,
+    pub(super) subject: ClusterSubject,
+}
+
+pub(super) enum ClusterSubject {
+    Node { is_voter: bool },
+    Problem(Box<StandingProblemItem>),
+}
+
+impl ClusterFacts {
+    pub(super) fn is_node(&self) -> bool {
+        matches!(self.subject, ClusterSubject::Node { .. })
+    }
+
+    pub(super) fn is_voter(&self) -> bool {
+        matches!(self.subject, ClusterSubject::Node { is_voter: true })
+    }
+
+    pub(super) fn problem(&self) -> Option<&StandingProblemItem> {
+        match &self.subject {
+            ClusterSubject::Problem(problem) => Some(problem),
+            ClusterSubject::Node { .. } => None,
+        }
+    }
+
+    /// What it is about.
+    pub(super) fn noun(&self) -> &'static str {
+        if self.is_node() { "node" } else { "standing problem" }
+    }
+}
+
+/// What has become of the cause of an alert.
+#[derive(Clone, Copy)]
+pub(super) enum Course {
+    Lasts,
+    /// Another cause has taken its place at this time.
+    Renewed(Wall),
+    Over,
+}
+
+/// What one recipient wants to know, according to all rules that name it.
+#[derive(Clone, Copy, Default)]
+struct Interest {
+    failure: bool,
+    recovery: bool,
+    remind: Option<Duration>,
+}
+
+impl Interest {
+    /// The notification with which an alert begins.
+    fn alert(self) -> Option<NotificationKind> {
+        if self.failure {
+            Some(NotificationKind::Failure)
+        } else if self.recovery {
+            Some(NotificationKind::Silent)
+        } else {
+            None
+        }
+    }
+}
+
+/// Adds notifications to a record.
+pub(super) struct ClusterAlerts<'a> {
+    state: &'a State,
+    defaults: &'a [NotificationRule],
+    interests: BTreeMap<RecipientId, Interest>,
+    now: Wall,
+    changes: &'a mut NotificationChanges,
+}
+
+impl<'a> ClusterAlerts<'a> {
+    pub(super) fn new(
+        state: &'a State,
+        defaults: &'a [NotificationRule],
+        now: Wall,
+        changes: &'a mut NotificationChanges,
+    ) -> Self {
+        let mut interests = BTreeMap::<RecipientId, Interest>::new();
+        for rule in node_rules(defaults).into_iter().filter(|rule| !rule.each_run) {
+            for recipient in recipients(&rule) {
+                let interest = interests.entry(recipient.id()).or_default();
+                interest.failure |= rule.on.contains(&NotificationKind::Failure);
+                interest.recovery |= rule.on.contains(&NotificationKind::Recovery);
+                interest.remind = [interest.remind, rule.remind].into_iter().flatten().min();
+            }
+        }
+        Self { state, defaults, interests, now, changes }
+    }
+
+    /// The recipients that want to know of an alert about `subject`, and know of none.
+    pub(super) fn unaware_of(&self, subject: JobId) -> Vec<RecipientId> {
+        let mut unaware = Vec::new();
+        for (&to, interest) in &self.interests {
+            let knows = self.state.notifications().notified(subject).any(|(other, _)| other == to);
+            if !knows && interest.alert().is_some() {
+                unaware.push(to);
+            }
+        }
+        unaware
+    }
+
+    /// Begins an alert about a subject for a recipient.
+    pub(super) fn begin(&mut self, key: (JobId, RecipientId), since: Wall, count: u32) {
+        if let Some(kind) = self.interests.get(&key.1).and_then(|interest| interest.alert()) {
+            self.notify(key, kind, since, count, None);
+        }
+    }
+
+    /// Continues or ends the alert `notified`.
+    pub(super) fn follow(
+        &mut self,
+        key: (JobId, RecipientId),
+        notified: &NotifiedAlert,
+        course: Course,
+        count: u32,
+    ) {
+        let interest = self.interests.get(&key.1).copied().unwrap_or_default();
+        if interest.alert() != Some(notified.kind) {
+            return self.changes.forgotten.push(key);
+        }
+        let wants_reminder = interest.failure
+            && interest.remind.is_some_and(|remind| notified.at + remind <= self.now);
+        let (kind, since) = match course {
+            Course::Over if !interest.recovery => return self.changes.forgotten.push(key),
+            Course::Over => (NotificationKind::Recovery, notified.since),
+            Course::Renewed(since) => (notified.kind, since),
+            Course::Lasts if wants_reminder => (NotificationKind::Reminder, notified.since),
+            Course::Lasts => return,
+        };
+        self.notify(key, kind, since, count, Some(notified.first));
+    }
+
+    fn notify(
+        &mut self,
+        (job, recipient): (JobId, RecipientId),
+        kind: NotificationKind,
+        since: Wall,
+        count: u32,
+        first: Option<NotificationId>,
+    ) {
+        let at = self.now;
+        let new =
+            Notification { job, recipient, kind, at, since, count, run: None, report: None, first };
+        if kind == NotificationKind::Failure {
+            let new = std::slice::from_ref(&new);
+            self.changes.addresses.extend(subscriptions(self.state, job, self.defaults, new));
+        }
+        self.changes.decided.push(new);
+    }
+}
