@@ -324,6 +324,15 @@ fn a_job_that_returns_is_still_disabled_and_silenced() {
     etc.write("cron.d/b", line);
     etc.run(Some(&agent), "reload", 0, &[]);
     assert_eq!(held(&agent), [both, both]);
+    for (edited, wanted) in
+        [(line.replace("a.b", "-v a.b"), both), (line.replace("purge", "x"), neither)]
+    {
+        etc.write("cron.d/b", &edited);
+        etc.run(Some(&agent), "reload", 0, &[]);
+        assert_eq!(held(&agent), [wanted, both], "{edited}");
+    }
+    etc.write("cron.d/b", line);
+    etc.run(Some(&agent), "reload", 0, &[]);
 
     let free = format!("{each} job enable $job; bellwether unsilence $job; done");
     let away = "mv jobs.d/a.conf cron.d/b .; reload; mv a.conf jobs.d; mv b cron.d; reload";

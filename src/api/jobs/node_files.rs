@@ -302,8 +302,10 @@ fn definitions(
 fn former_spec(view: &ApiView<'_>, job: &ValidJob, removed: &[&StoredJob<'_>]) -> Option<Spec> {
     let Spec { name, schedule, .. } = job.spec();
     let new = NewFileJob { name, schedule, spec: job.canonical() };
-    let renamed = removed.iter().map(|old| old.job).find(|old| new.continues(old));
-    let former = renamed.or_else(|| view.state.former_file_job(new, view.now.wall))?;
+    let removed = || removed.iter().map(|old| old.job);
+    let renamed = removed().find(|old| new.continues(old));
+    let former = renamed.or_else(|| view.state.former_file_job(new, view.now.wall));
+    let former = former.or_else(|| removed().find(|old| new.edits(old)))?;
     let has_ended = former.disabled_until().is_some_and(|until| until <= view.now.wall.second());
     if has_ended { None } else { Spec::from_bytes(&former.spec).ok() }
 }

@@ -16,6 +16,9 @@ use crate::store::State;
 /// How long after its deletion a job may be continued.
 const RETURNS_WITHIN: Duration = Duration::from_secs(30 * 86_400);
 
+/// A job takes the place of one that was deleted within this time, and so by the same change.
+const REPLACES_WITHIN: Duration = Duration::from_secs(5);
+
 /// A job of a file that does not exist yet.
 #[derive(Clone, Copy, Debug)]
 pub struct NewFileJob<'a> {
@@ -31,20 +34,33 @@ impl NewFileJob<'_> {
     /// Whether it is `former` again. A line of a crontab gets another name when a line with the
     /// same command is added or removed.
     pub fn continues(&self, former: &Job) -> bool {
-        let is_namesake = *former.name == *self.name;
-        let may_be_renamed = former.timing.schedule == self.schedule
-            && file_and_node(&former.name) == file_and_node(self.name);
-        if !is_namesake && !may_be_renamed {
-            return false;
+        if *former.name == *self.name {
+            let sources = Source::of(self.spec).zip(former.source());
+            return sources.is_some_and(|(own, other)| own.node == other.node);
         }
-        let Some((own, other)) = Source::of(self.spec).zip(former.source()) else { return false };
-        if is_namesake {
-            return own.node == other.node;
+        self.commands(former).is_some_and(|(own, other)| own == other)
+    }
+
+    /// Whether it is the line of `former` with other arguments, if it takes the place of that one.
+    pub fn edits(&self, former: &Job) -> bool {
+        let Some((own, other)) = self.commands(former) else { return false };
+        own.split_whitespace().next() == other.split_whitespace().next()
+    }
+
+    /// The commands of both, if they are lines of one crontab with the same schedule and user.
+    fn commands(&self, former: &Job) -> Option<(String, String)> {
+        if former.timing.schedule != self.schedule
+            || file_and_node(&former.name) != file_and_node(self.name)
+        {
+            return None;
         }
-        let work = |spec| {
-            (SpecReader::new(spec).command().get(), SpecReader::new(spec).run_as_user().get())
-        };
-        own == other && own.is_crontab() && work(self.spec) == work(&former.spec)
+        let source = Source::of(self.spec).filter(Source::is_crontab)?;
+        let mut own = SpecReader::new(self.spec);
+        let mut other = SpecReader::new(&former.spec);
+        let commands = (own.command().get(), other.command().get());
+        let is_alike =
+            former.source() == Some(source) && own.run_as_user().get() == other.run_as_user().get();
+        is_alike.then_some(commands)
     }
 }
 
@@ -59,9 +75,15 @@ impl State {
         if !self.supports(Feature::OwedWork) {
             return None;
         }
-        let newest_first = self.deletions.iter().rev().filter_map(|(_, id)| self.deleted.get(id));
-        let former = newest_first.map(|job| &**job).find(|job| new.continues(job))?;
-        (wall <= former.deletion()?.until + RETURNS_WITHIN).then_some(former)
+        let deleted_within = |span: Duration| {
+            let newest_first =
+                self.deletions.iter().rev().filter_map(|(_, id)| self.deleted.get(id));
+            let is_recent =
+                move |job: &&Job| job.deletion().is_some_and(|it| wall <= it.until + span);
+            newest_first.map(|job| &**job).filter(is_recent)
+        };
+        let continued = deleted_within(RETURNS_WITHIN).find(|job| new.continues(job));
+        continued.or_else(|| deleted_within(REPLACES_WITHIN).find(|job| new.edits(job)))
     }
 
     /// Gives the job `id`, which has just been created, the silences of the one that it continues.
