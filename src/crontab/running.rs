@@ -31,7 +31,7 @@ pub(crate) fn running_lines(root: &Path) -> Vec<(u64, String)> {
     paths.push(root.join("etc/crontab"));
     for path in paths.iter().filter(|path| is_read_by_cron(path, dialect)) {
         let mut bytes = Vec::new();
-        let read = |file: File| file.take(FILE_MAX_BYTES as u64).read_to_end(&mut bytes);
+        let read = |file: File| file.take(FILE_MAX_BYTES).read_to_end(&mut bytes);
         if lines.len() >= CRON_LINES_MAX || File::open(path).and_then(read).is_err() {
             continue;
         }

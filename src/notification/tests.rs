@@ -16,9 +16,10 @@ use bellwether_core::cron::civil::parse_rfc3339;
 use bellwether_core::job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
 use bellwether_core::schedule::{Scheduler, earliest_start, timing};
 use bellwether_core::store::{
-    Claim, Condition, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Impairment, Inputs,
-    JobPut, Member, MemberState, Notification, NotificationChanges, Operation, Overlap, Reason,
-    Record, Servers, Skip, SkipReason, State, StateChange, node_subject,
+    Claim, Condition, Ending, Entry, Facts, FinalState, Finding, Finished, FireTrigger, Impairment,
+    Inputs, JobPut, Member, MemberState, Notification, NotificationChanges, Operation, Overlap,
+    ProblemCause, ProblemSubject, Reason, Record, Servers, Skip, SkipReason, StandingProblem,
+    State, StateChange, node_subject, problem_subject,
 };
 
 use super::*;
@@ -1165,5 +1166,38 @@ fn one_silence_of_a_node_is_notified_once() {
         examine_nodes(&world.state, &rules, &|_| condition, at(NOW), &mut changes);
         assert_eq!(changes.decided.len(), wanted, "{later_ms} ms later");
         world.apply(NOW, Record::Notifications(Box::new(changes)));
+    }
+}
+
+#[test]
+fn a_notification_about_a_standing_problem_has_its_remedy_and_an_id_that_its_end_repeats() {
+    let mut world = World::new();
+    let mut subjects = Vec::new();
+    for user in ["ann", "bob"] {
+        let subject = ProblemSubject::User(user.into());
+        let finding = Finding::new(ProblemCause::UserRefused, subject, &format!("add {user}"));
+        let finding = Finding { job: "backup".into(), ..finding };
+        subjects.push(problem_subject(finding.id()));
+        let problem =
+            StandingProblem { finding, nodes: vec![node()], since: at("03:00"), ended: None };
+        world.apply(NOW, Record::Problem(Box::new(problem)));
+    }
+    let [begun, ended] = [NotificationKind::Failure, NotificationKind::Recovery]
+        .map(|kind| world.json(&[notification(subjects[0], kind, "03:00", None)], 0));
+    let text = begun["text"].as_str().unwrap();
+    assert!(text.starts_with("Standing problem since "), "{text}");
+    assert!(text.ends_with(": backup would fail on db1: add ann."), "{text}");
+    assert_eq!(ended["text"], "The standing problem with user ann on db1 is gone.");
+    assert_eq!([&begun["event"], &ended["event"]], ["problem", "problem_recovery"]);
+    assert_eq!((&begun["job_name"], begun.get("node_name")), (&"".into(), None));
+    assert_eq!(begun["problem"]["kind"], "user_refused");
+    assert_eq!(begun["problem"]["id"], ended["problem"]["id"]);
+    let both = Vec::from_iter(
+        subjects.iter().map(|it| notification(*it, NotificationKind::Failure, "03:00", None)),
+    );
+    assert!(world.mail(&both[..1], 0).contains("Subject: [problem] user ann on db1\n"));
+    let mail = world.mail(&both, 0);
+    for part in ["Subject: [problem] 2 standing problems", "add ann", "add bob"] {
+        assert!(mail.contains(part), "{mail}");
     }
 }
