@@ -245,7 +245,8 @@ impl Effect {
         let state = view.state;
         let mut only: Vec<&Job> = state.jobs_of_files(&member.name).collect();
         let mut shared = Vec::new();
-        for job in state.jobs().take(EXAMINED_MAX).filter(|job| job.source().is_none()) {
+        let mut others = state.jobs().filter(|job| job.source().is_none());
+        for job in others.by_ref().take(EXAMINED_MAX) {
             let Ok(spec) = stored_spec(job) else { continue };
             if !is_node_of(member, &spec) || job.runs_on_parent() {
                 continue;
@@ -268,7 +269,7 @@ impl Effect {
                 self.add(Kind::Schedules, format!("{names} {fate}"));
             }
         }
-        if state.jobs().len() > EXAMINED_MAX {
+        if others.next().is_some() {
             let text = format!("apart from its files, only {EXAMINED_MAX} jobs were examined");
             self.add(Kind::Schedules, text);
         }

@@ -67,7 +67,7 @@ impl WhyQuestion<'_> {
         };
         let Some(due) = state.awaited_due_time(parent).filter(is_meant) else { return };
         let Some((run, ending)) = due.worst() else { return };
-        let parent_due = parent.parent_due_of(&due).unwrap_or(due.scheduled_for());
+        let parent_due = parent.due_for_children(&due);
         if state.passed_over(self.job, parent_due).is_some_and(|own| own.reruns() > 0) {
             return;
         }
@@ -198,9 +198,11 @@ impl<'a> WhyQuestion<'a> {
             return None;
         }
         let spec = stored_spec(self.job).ok()?;
-        let works = |node| {
-            !view.state.is_drained(node) && !view.impairment(node).is_some_and(|it| it.stops_runs())
+        let can_start = |node| match view.leads {
+            Some(leads) => leads.dispatch.can_start(node),
+            None => !view.impairment(node).is_some_and(|it| it.stops_runs()),
         };
+        let works = |node| !view.state.is_drained(node) && can_start(node);
         awaited_catchup(
             (view.past(), view.scheduler),
             (self.job, &spec),

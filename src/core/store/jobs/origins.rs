@@ -204,7 +204,7 @@ impl State {
         for due in parent.ended_due_times() {
             let results = due.results().map(|(execution, ending)| (execution.run.node, ending));
             let others = results.clone().filter(|result| !is_excused(result));
-            let at = parent.parent_due_of(&due).unwrap_or(due.scheduled_for());
+            let at = parent.due_for_children(&due);
             if results.clone().any(|result| is_excused(&result))
                 && let Some(sequel) = self.sequel_of_results(parent, at, others)
                 && let Some((first, _)) = due.runs.first()
@@ -217,18 +217,14 @@ impl State {
 
     fn sequel_of(&self, job: &Job, due: &DueTime<'_>) -> Option<Sequel> {
         let results = due.results().map(|(execution, ending)| (execution.run.node, ending));
-        self.sequel_of_results(job, job.parent_due_of(due).unwrap_or(due.scheduled_for()), results)
+        self.sequel_of_results(job, job.due_for_children(due), results)
     }
 
     /// What followed the successes of `due`, although reruns may have replaced them.
     fn former_sequel(&self, job: &Job, due: &DueTime<'_>) -> Option<Sequel> {
         let ends = due.runs.iter().filter_map(|(it, _)| Some((it.run.node, it.run.outcome()?)));
         let successes = ends.filter(|(_, ending)| ending.end == FinalState::Succeeded);
-        self.sequel_of_results(
-            job,
-            job.parent_due_of(due).unwrap_or(due.scheduled_for()),
-            successes,
-        )
+        self.sequel_of_results(job, job.due_for_children(due), successes)
     }
 
     fn sequel_of_results(
@@ -309,6 +305,11 @@ impl Job {
     /// The due time of the parent that `due` follows, if that is known.
     pub fn parent_due_of(&self, due: &DueTime<'_>) -> Option<Wall> {
         self.inputs_of(due)?.parent_due
+    }
+
+    /// The due time that the children of this job follow: that of the first job in the chain.
+    pub fn due_for_children(&self, due: &DueTime<'_>) -> Wall {
+        self.parent_due_of(due).unwrap_or(due.scheduled_for())
     }
 
     /// Whether a rerun for the second `at` with these `inputs` may be one of `due`.
