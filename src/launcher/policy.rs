@@ -149,7 +149,8 @@ impl Policy {
         policy.settled_at = now + SETTLING;
         if policy.watch.as_ref().is_some_and(DirWatch::take_events) {
             policy.refresh();
-        } else {
+        } else if policy.check_at + CHECK_INTERVAL < now {
+            // An editor may have removed the file to write it anew.
             policy.check_at = now + CHECK_INTERVAL;
         }
     }

@@ -1,13 +1,14 @@
 //! The accounts of the users and groups that a policy names.
 //!
 //! A name service may hang, so each lookup runs in a child process with a timeout. Its response
-//! holds only for the moment, so it expires after [`LOOKUP_INTERVAL`]. A user that was found is
-//! then looked up for its next run, and everything else at once.
+//! holds only for the moment, so it expires after [`LOOKUP_INTERVAL`]. While the launcher is idle,
+//! a user that was found is looked up again only for its next run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::fs::File;
 use std::io::{self, Write};
+use std::ops::Range;
 use std::time::Duration;
 
 use bellwether_base::codec::{Codec, Decoder, fields};
@@ -23,7 +24,10 @@ use super::rights::FileRights;
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// When a failed lookup is repeated if the jobs of its user fail in the meantime.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a user that was found may stay expired while it has no run.
+/// Two steps that are so far apart show a launcher that is in use. The end of a lookup comes
+/// sooner, and the beats of an idle agent later.
+const IN_USE: Range<Duration> = Duration::from_secs(1)..LOOKUP_INTERVAL;
+/// How long a user that was found may stay expired while the launcher is idle.
 const UNUSED_INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// How long a run waits for the lookup of such a user, before it starts with the last result.
 const RENEWAL_WAIT: Duration = Duration::from_millis(500);
@@ -61,6 +65,7 @@ pub(super) struct Users {
     entries: BTreeMap<String, Entry>,
     /// The lookups in progress, and when each began.
     running: BTreeMap<String, (Task, Mono)>,
+    stepped_at: Mono,
 }
 
 #[derive(Debug)]
@@ -86,7 +91,7 @@ impl Entry {
 
 impl Users {
     pub(super) fn new(rights: FileRights) -> Self {
-        Self { rights, entries: BTreeMap::new(), running: BTreeMap::new() }
+        Self { rights, entries: BTreeMap::new(), running: BTreeMap::new(), stepped_at: Mono(0) }
     }
 
     /// Keeps track of exactly these users.
@@ -143,10 +148,13 @@ impl Users {
     /// Ends the lookups that have timed out, and begins those that are due.
     pub(super) fn step(&mut self, now: Mono) {
         self.finish(|_, began| began + LOOKUP_TIMEOUT <= now, now);
+        let is_in_use = IN_USE.contains(&now.since(self.stepped_at));
+        self.stepped_at = now;
+        let is_due = |entry: &Entry| entry.due() <= now || is_in_use && entry.expires <= Some(now);
         while self.running.len() < LOOKUPS_MAX {
             let idle = self.entries.iter().filter(|(name, _)| !self.running.contains_key(*name));
-            let due = idle.filter(|(_, entry)| entry.due() <= now);
-            let Some((name, _)) = due.min_by_key(|(_, entry)| entry.due()) else { return };
+            let due = idle.filter(|(_, entry)| is_due(entry));
+            let Some((name, _)) = due.min_by_key(|(_, entry)| entry.expires) else { return };
             self.begin(&name.clone(), now);
         }
     }
@@ -322,6 +330,9 @@ mod tests {
             assert!(users.must_wait("a", expired));
             assert!(users.next_due() <= expired);
             assert!(!users.must_wait("a", expired + RENEWAL_WAIT));
+            users.running.clear();
+            users.step(expired + Duration::from_secs(1));
+            assert_eq!(users.running.len(), 1, "a launcher that is in use does not wait for a run");
         });
         assert_eq!(code, 0);
     }
