@@ -47,7 +47,7 @@ export function healthLine(agent, { alive, failed }, health, summary = {}) {
   return h("p.health", joined([
     problemJobs > 0 && mark("failed",
       `${count(problemJobs, "job")} ${problemJobs === 1 ? "needs" : "need"} attention`),
-    standing && mark("failed", count(standing.length, "standing problem")),
+    standing?.length > 0 && mark("failed", count(standing.length, "standing problem")),
     verdict(agent, failed, health),
     h("a", { href: "#/nodes" }, failed ? `no response from ${failed} of ${total}` : total),
     agent.leader && h("span", `leader ${agent.leader}`),

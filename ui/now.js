@@ -46,7 +46,7 @@ export function nowView() {
       undelivered(summary),
       !summary.jobs ? noJobs()
         : problems.render(summary)
-          || !summary.standing_problems && allClear(agent, summary.jobs, upcoming.first()),
+          || !summary.standing_problems?.length && allClear(agent, summary.jobs, upcoming.first()),
       summary.open_runs > 0 && openRuns(summary),
       summary.jobs > 0 && [lanes.render(), upcoming.render()],
     ],

@@ -142,8 +142,7 @@ tests:
 # A user is missing in a policy for eight minutes.
 - interval: 1m
   input_series:
-  - {series: 'bellwether_standing_problems{kind="user_refused"}', values: '0 1x7 0x4'}
-  - {series: 'bellwether_standing_problems{kind="unit_missing"}', values: '0x13'}
+  - {series: 'bellwether_standing_problems{kind="user_refused"}', values: '_ 1x7 stale'}
   alert_rule_test:
   - {eval_time: 4m, alertname: BellwetherStandingProblems}
   - eval_time: 7m

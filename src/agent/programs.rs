@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path};
 use std::time::Duration;
 
@@ -44,11 +45,13 @@ impl KnownPrograms {
     }
 }
 
-/// Whether `program` certainly does not exist. `path` has the directories for a name without a
-/// slash, and is empty if they are unknown.
+/// Whether `program` certainly does not exist, or nobody may execute it. `path` has the directories
+/// for a name without a slash, and is empty if they are unknown.
 fn is_missing(program: &str, path: &str) -> bool {
-    let is_absent =
-        |file: &Path| file.metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
+    let is_absent = |file: &Path| match file.metadata() {
+        Ok(found) => found.mode() & 0o111 == 0,
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    };
     let file = Path::new(program);
     if !program.contains('/') {
         return !path.is_empty()

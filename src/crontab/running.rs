@@ -1,6 +1,6 @@
 //! The lines that the cron of a system is running from `/etc`.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -9,6 +9,7 @@ use bellwether_core::problems::{CRON_LINES_MAX, cron_line};
 
 use super::files::is_read_by_cron;
 use super::read::{FILE_MAX_BYTES, read_crontab};
+use super::session::session_env;
 use super::types::{Dialect, ImportRules};
 
 /// Where Debian's cron and cronie write their process id, and where SUSE's does.
@@ -18,13 +19,18 @@ const FILES_MAX: usize = 500;
 
 /// The [`cron_line`] and the `PATH:LINE` of each line in `/etc/crontab` and `/etc/cron.d` below
 /// `root`. None unless cron runs. It asks no name service, so it does not wait.
-pub(crate) fn running_lines(root: &Path) -> Vec<(u64, String)> {
+///
+/// A file that only root may read counts as equal to the one in `copies` that has its name and
+/// size.
+pub(crate) fn running_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, String)> {
     let mut lines = Vec::new();
     if !is_running(root) {
         return lines;
     }
     let dialect = Dialect::installed(root);
-    let rules = ImportRules { is_system: true, takes_all: true, ..ImportRules::new(dialect) };
+    let session_env = session_env(root, dialect);
+    let rules =
+        ImportRules { is_system: true, takes_all: true, session_env, ..ImportRules::new(dialect) };
     let entries = fs::read_dir(root.join("etc/cron.d")).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> = entries.take(FILES_MAX).map(|entry| entry.path()).collect();
     paths.sort();
@@ -32,18 +38,28 @@ pub(crate) fn running_lines(root: &Path) -> Vec<(u64, String)> {
     for path in paths.iter().filter(|path| is_read_by_cron(path, dialect)) {
         let mut bytes = Vec::new();
         let read = |file: File| file.take(FILE_MAX_BYTES).read_to_end(&mut bytes);
-        if lines.len() >= CRON_LINES_MAX || File::open(path).and_then(read).is_err() {
+        let file = File::open(path).or_else(|error| open_copy(path, copies).ok_or(error));
+        if lines.len() >= CRON_LINES_MAX || file.and_then(read).is_err() {
             continue;
         }
         let shown = Path::new("/").join(path.strip_prefix(root).unwrap_or(path));
         let shown = escape_control(&shown.to_string_lossy());
         for job in read_crontab(&bytes, &rules).jobs {
             let schedule = job.get("schedule").unwrap_or_default();
-            let hash = cron_line(&job.user, schedule, job.get("command").unwrap_or_default());
+            let command = job.get("command").unwrap_or_default();
+            let env = job.keys.iter();
+            let env = env.filter_map(|(key, value)| Some((key.strip_prefix("env.")?, &**value)));
+            let hash = cron_line(&job.user, schedule, command, env);
             lines.push((hash, format!("{shown}:{}", job.line)));
         }
     }
     lines
+}
+
+fn open_copy(path: &Path, copies: Option<&Path>) -> Option<File> {
+    let copy = copies?.join(path.file_name()?);
+    let found = fs::metadata(&copy).ok().filter(Metadata::is_file)?;
+    if found.len() == fs::metadata(path).ok()?.len() { File::open(copy).ok() } else { None }
 }
 
 fn is_running(root: &Path) -> bool {
@@ -86,10 +102,30 @@ mod tests {
                 fs::write(&path, text).unwrap();
                 fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
             }
-            let line = (cron_line("root", "15 2 * * *", "dump || true"), format!("/{name}:2"));
+            let line = (
+                cron_line("root", "15 2 * * *", "dump || true", std::iter::empty()),
+                format!("/{name}:2"),
+            );
             // Cron reads only the files of root.
             let wanted = Vec::from_iter((is_found && user::uid() == 0).then_some(line));
-            assert_eq!(running_lines(root.path()), wanted, "{process} {name} {mode:o} {text}");
+            assert_eq!(
+                running_lines(root.path(), None),
+                wanted,
+                "{process} {name} {mode:o} {text}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_copy_stands_for_a_file_only_with_its_name_and_size() {
+        let [system, copies] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let path = system.path().join("a");
+        fs::write(&path, "line").unwrap();
+        for (name, text, wanted) in
+            [("b", "line", false), ("a", "other", false), ("a", "line", true)]
+        {
+            fs::write(copies.path().join(name), text).unwrap();
+            assert_eq!(open_copy(&path, Some(copies.path())).is_some(), wanted, "{name} {text}");
         }
     }
 }

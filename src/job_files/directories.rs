@@ -22,7 +22,7 @@ use bellwether_core::job::node_files::{
 };
 use bellwether_core::job::{Context, DefinitionError, Spec};
 use bellwether_core::settings::Settings;
-use bellwether_core::store::{JOBS_MAX, ProblemCause};
+use bellwether_core::store::JOBS_MAX;
 use bellwether_sys::user;
 
 use super::misnamed::{has_jobs, is_set_aside};
@@ -44,7 +44,7 @@ const APPLIED_ENTRIES_MAX: usize = JOBS_MAX;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct JobDirs {
     pub(super) jobs: Option<PathBuf>,
-    pub(super) cron: Option<PathBuf>,
+    pub(crate) cron: Option<PathBuf>,
 }
 
 /// What was found in them.
@@ -65,8 +65,8 @@ pub(crate) struct Reading {
     pub(crate) misnamed: Vec<FileProblem>,
     /// What is valid, but probably not meant.
     pub(crate) warnings: Vec<FileProblem>,
-    /// What is valid, but certainly not meant.
-    pub(crate) traps: Vec<(ProblemCause, FileProblem)>,
+    /// What is valid, but certainly not meant, each with its job if it is a redirection.
+    pub(crate) traps: Vec<(FileProblem, Option<String>)>,
 }
 
 /// What is wrong with a file or a directory. It is displayed as `PATH:LINE: MESSAGE`.
@@ -234,8 +234,8 @@ impl Reading {
             self.jobs.push(checked.jobs);
         }
         self.warnings.extend(checked.warnings.into_iter().map(|it| FileProblem::at(path, it)));
-        for (cause, trap) in checked.traps {
-            self.traps.push((cause, FileProblem::at(path, trap)));
+        for trap in checked.traps {
+            self.traps.push((FileProblem::at(path, trap.error), trap.redirecting_job));
         }
         for (line, message) in checked.errors {
             self.keep(path, Some(line), message);

@@ -16,7 +16,6 @@ use bellwether_core::job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_core::job::node_files::{Source, check_together};
 use bellwether_core::job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJob};
 use bellwether_core::problems::dropped_redirection;
-use bellwether_core::store::ProblemCause;
 use serde_json::{Map, Value};
 
 use crate::crontab::ImportRules;
@@ -46,7 +45,16 @@ pub struct CheckedFile {
     pub warnings: Vec<FileError>,
     /// What is certainly not meant. It fails `job check`, but released versions have read such a
     /// file, so its jobs are stored.
-    pub traps: Vec<(ProblemCause, FileError)>,
+    pub traps: Vec<Trap>,
+}
+
+/// What is valid in a file, but certainly not meant.
+#[derive(Debug)]
+pub struct Trap {
+    /// Its line and its message.
+    pub error: FileError,
+    /// The name of the job, if that has a redirection and no shell.
+    pub redirecting_job: Option<String>,
 }
 
 /// What a check needs on a host with these `zones`, apart from any cluster.
@@ -92,10 +100,13 @@ pub fn check(
             errors.retain(|(line, _)| *line != job.line);
         }
         checked.warnings.extend(job.warnings.iter().cloned());
-        checked.traps.extend(job.traps.iter().map(|it| (ProblemCause::FileInvalid, it.clone())));
+        for error in &job.traps {
+            checked.traps.push(Trap { error: error.clone(), redirecting_job: None });
+        }
         if let Some(valid) = valid {
             if let Some(error) = dropped_redirection(valid.spec()) {
-                checked.traps.push((ProblemCause::Redirection, located(&job, &error)));
+                let redirecting_job = Some(valid.spec().name.clone());
+                checked.traps.push(Trap { error: located(&job, &error), redirecting_job });
             }
             // The reader of crontabs has its own words for these.
             if errors.is_empty() && !matches!(kind, FileKind::Cron(_)) {
@@ -111,9 +122,9 @@ pub fn check(
     }
     checked.errors.sort();
     checked.errors.dedup();
-    checked.warnings.retain(|(line, _)| checked.traps.iter().all(|(_, (trap, _))| trap != line));
+    checked.warnings.retain(|(line, _)| checked.traps.iter().all(|trap| trap.error.0 != *line));
     checked.warnings.sort();
-    checked.traps.sort_by_key(|(_, (line, _))| *line);
+    checked.traps.sort_by_key(|trap| trap.error.0);
     checked
 }
 

@@ -90,7 +90,7 @@ fn a_trap_is_found_with_its_line_and_leaves_the_job() {
     ] {
         let found = checked(&format!("[a]|schedule = @daily|{entries}"), FileKind::Jobs);
         let lines = |all: &[FileError]| Vec::from_iter(all.iter().map(|it| it.0.to_string()));
-        let found_traps = Vec::from_iter(found.traps.iter().map(|(_, trap)| trap.clone()));
+        let found_traps = Vec::from_iter(found.traps.iter().map(|trap| trap.error.clone()));
         assert_eq!(lines(&found_traps).join(" "), traps, "{entries}: {found:#?}");
         assert_eq!(lines(&found.warnings).join(" "), warnings, "{entries}: {found:#?}");
         assert!(found.errors.is_empty() && !found.jobs.is_empty(), "{entries}: {found:#?}");

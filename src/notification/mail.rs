@@ -4,6 +4,7 @@ use bellwether_base::ident::NotificationId;
 use bellwether_base::text::{escape_control, shortened, to_base64};
 use bellwether_core::job::fields::mailbox::{Mailbox, mailboxes};
 
+use super::cluster::ClusterFacts;
 use super::facts::NotificationFacts;
 use super::message::{MessageLimits, NotificationMessage};
 use super::output::output_text;
@@ -170,6 +171,9 @@ fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) ->
     let mut text = format!("{}\n\n", message.text());
     for facts in message.facts.iter().take(limits.notifications) {
         text += &format!("[{}] {}\n", facts.label(), facts.headline());
+        if let Some(problem) = facts.about_cluster.as_ref().and_then(ClusterFacts::problem) {
+            text += &format!("  {}\n", problem.message);
+        }
         let output = facts.output.unwrap_or_default();
         text += &last_lines(output, SUMMARY_LINES_MAX, limits.output / 4);
     }

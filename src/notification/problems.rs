@@ -67,7 +67,7 @@ pub(super) fn problem_facts(
     };
     let since = clock.show_with_zone(notification.since);
     let (event, label, text) = if notification.kind == NotificationKind::Recovery {
-        ("problem_recovery", "solved", format!("The standing problem with {name} is gone."))
+        ("problem_recovery", "solved", format!("No longer a standing problem: {what}."))
     } else {
         ("problem", "problem", format!("Standing problem since {since}: {what}."))
     };

@@ -1187,7 +1187,7 @@ fn a_notification_about_a_standing_problem_has_its_remedy_and_an_id_that_its_end
     let text = begun["text"].as_str().unwrap();
     assert!(text.starts_with("Standing problem since "), "{text}");
     assert!(text.ends_with(": backup would fail on db1: add ann."), "{text}");
-    assert_eq!(ended["text"], "The standing problem with user ann on db1 is gone.");
+    assert_eq!(ended["text"], "No longer a standing problem: backup would fail on db1: add ann.");
     assert_eq!([&begun["event"], &ended["event"]], ["problem", "problem_recovery"]);
     assert_eq!((&begun["job_name"], begun.get("node_name")), (&"".into(), None));
     assert_eq!(begun["problem"]["kind"], "user_refused");

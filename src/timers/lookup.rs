@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use bellwether_base::exec::unit::is_listed;
 use bellwether_base::text::escape_control;
+use bellwether_core::problems::UnitFiles;
 
 use super::name::UnitName;
 use super::unit::Unit;
@@ -103,23 +104,23 @@ impl UnitPath {
         Ok(names)
     }
 
-    /// The templates of services, and the services that one of `patterns` matches, without masked
-    /// ones.
+    /// The templates of services, and the services that one of `patterns` matches.
     ///
     /// # Errors
     /// If a directory cannot be read.
-    pub(crate) fn services(&self, patterns: &[String]) -> io::Result<BTreeSet<String>> {
-        let mut services = BTreeSet::new();
+    pub(crate) fn services(&self, patterns: &[String]) -> io::Result<UnitFiles> {
+        let mut services = UnitFiles::default();
         for dir in self.0.iter().rev() {
             for name in names_in(dir, ".service")? {
                 if !name.ends_with("@.service") && !is_listed(&name, patterns) {
                     continue;
                 }
                 if fs::read_link(dir.join(&name)).is_ok_and(|target| target == Path::new(MASK)) {
-                    services.remove(&name);
+                    services.masked.insert(name.clone());
                 } else {
-                    services.insert(name);
+                    services.masked.remove(&name);
                 }
+                services.names.insert(name);
             }
         }
         Ok(services)
@@ -219,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_services_are_the_listed_ones_and_the_templates_unless_they_are_masked() {
+    fn the_services_are_the_listed_ones_and_the_templates() {
         let root = tempfile::tempdir().unwrap();
         let dirs = ["etc", "absent", "lib"].map(|name| root.path().join(name));
         fs::create_dir(&dirs[0]).unwrap();
@@ -230,6 +231,8 @@ mod tests {
         symlink(MASK, dirs[0].join("a2.service")).unwrap();
         symlink("/hidden/a3.service", dirs[0].join("a3.service")).unwrap();
         let found = UnitPath(dirs.into()).services(&["a*".into()]).unwrap();
-        assert_eq!(Vec::from_iter(found), ["a1.service", "a3.service", "t@.service"]);
+        let names = ["a1.service", "a2.service", "a3.service", "t@.service"];
+        assert_eq!(Vec::from_iter(found.names), names);
+        assert_eq!(Vec::from_iter(found.masked), ["a2.service"]);
     }
 }

@@ -195,6 +195,8 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
     let etc = Etc::new();
     let agent = etc.agent(Agent::builder()).flag("--node-name", "n").start();
     etc.write("job", "[a]\nschedule = @daily\ncommand = true\n");
+    let section = |name| format!("[{name}]\nschedule=@daily\ncommand=true\nrun_as_user=bob\n");
+    etc.write("two", &(section("d") + &section("c")));
     etc.write("line", "@daily root true\n");
     etc.write(
         "block",
@@ -211,6 +213,13 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
         ("cp -p line cron.d/a.conf~; cp -p job jobs.d/a", "file_not_read", "d/a: not", "", gone),
         ("mkdir jobs.d/d; cp job jobs.d/d/a.conf", "file_not_read", "is a directory", "", gone),
         (&append("run_as_user = ann"), "user_refused", "a.n would fail on n: run", "a.n", gone),
+        (
+            "cp -p two jobs.d/two.conf; reload; bellwether job disable d.n",
+            "user_refused",
+            "c.n would fail on n",
+            "c.n",
+            "bellwether job disable c.n",
+        ),
         (
             &format!("{redirects} job >jobs.d/a.conf; chmod 644 jobs.d/*"),
             "redirection",
@@ -244,6 +253,36 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
         etc.run(Some(&agent), remedy, 0, &[]);
         wait_for_text(&agent, "status", "No job needs attention");
     }
+}
+
+#[test]
+fn a_problem_of_a_line_concerns_only_the_jobs_that_have_it() {
+    let etc = Etc::new();
+    let job = |name: &str, end: &str| format!("[{name}]\nschedule = @daily\ncommand = true{end}\n");
+    etc.write("jobs.d/a.conf", &(job("a", " >x") + &job("b", "")));
+    etc.write("cron.d/c", "DB=1\n0 * * * * root dump\n0 * * * * root other\n");
+    etc.write("cron.d/d", "DB=2\n0 * * * * root dump\n");
+    let agent = etc.agent(Agent::builder()).flag("--node-name", "n").start();
+    let kinds = |path: &str| {
+        let problems = agent.get(path).json()["standing_problems"].clone();
+        let all = problems.as_array().into_iter().flatten().filter_map(|it| it["kind"].as_str());
+        // The launcher has no policy, so it refuses root unless it is root.
+        all.filter(|kind| *kind != "user_refused").collect::<Vec<_>>().join(" ")
+    };
+    let wait_for = |wanted: &str| {
+        wait_until(DEADLINE, wanted, || (kinds("/v1/summary") == wanted).then_some(()));
+    };
+    wait_for("redirection");
+    assert_eq!([kinds("/v1/jobs/a.n/why"), kinds("/v1/jobs/b.n/why")], ["redirection", ""]);
+    etc.write("cron.d/d", "DB=1\n@hourly root dump\n");
+    let twice = ["cron.d/d:2: the job would run twice: ", "cron.d/c:2 runs the same line"];
+    etc.run(Some(&agent), "bellwether job disable a.n; reload", 0, &twice);
+    wait_for("cron_duplicate");
+    let add = "bellwether add e @hourly --run-as-user root --env DB=1";
+    etc.run(Some(&agent), "rm cron.d/d; reload", 0, &[]);
+    wait_for("");
+    etc.run(Some(&agent), &format!("{add} -- other"), 0, &[]);
+    wait_for("cron_duplicate");
 }
 
 /// The volume has the layout that Kubernetes gives a ConfigMap, and is updated in the same way.

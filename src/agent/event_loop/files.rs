@@ -2,12 +2,14 @@
 //! when the leader has stored them, or the node has given a reason why it has not.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use log::{error, info, warn};
 
 use bellwether_api::host::ProblemKind;
 use bellwether_base::time::Mono;
-use bellwether_core::problems::{HostFacts, warning};
+use bellwether_core::job::node_files::is_job_file;
+use bellwether_core::problems::{HostFacts, cron_line_of, warning};
 use bellwether_core::store::{Finding, ProblemCause, ProblemSubject};
 use bellwether_launcher::ReloadReport;
 use bellwether_node::{FileDelay, FileProgress, Input};
@@ -48,6 +50,8 @@ pub(super) struct JobFiles {
     errors: Vec<Finding>,
     /// Why the files may differ from the reading.
     changes: Vec<Finding>,
+    /// The problems of the jobs on this host, each with the `PATH:LINE` of its job.
+    of_jobs: Vec<(String, Finding)>,
 }
 
 impl JobFiles {
@@ -63,6 +67,7 @@ impl JobFiles {
             report: None,
             errors: Vec::new(),
             changes: Vec::new(),
+            of_jobs: Vec::new(),
         }
     }
 
@@ -83,8 +88,11 @@ impl JobFiles {
         for file in &self.reading.misnamed {
             findings.push(finding(ProblemCause::FileNotRead, &file.path, &file.to_string()));
         }
-        for (cause, trap) in &self.reading.traps {
-            findings.push(finding(*cause, &trap.path, &trap.to_string()));
+        for (trap, job) in &self.reading.traps {
+            let cause =
+                if job.is_some() { ProblemCause::Redirection } else { ProblemCause::FileInvalid };
+            let job = job.clone().unwrap_or_default();
+            findings.push(Finding { job, ..finding(cause, &trap.path, &trap.to_string()) });
         }
         findings
     }
@@ -94,16 +102,31 @@ impl JobFiles {
         self.errors.contains(finding)
     }
 
-    /// The problems that the enabled jobs have on a host with these `facts`, each with the
-    /// `PATH:LINE` of its job.
-    pub(super) fn check_jobs(&self, facts: &HostFacts) -> Vec<(String, Finding)> {
-        let mut found = Vec::new();
-        for (path, line, spec) in self.reading.jobs().filter(|(.., spec)| !spec.disabled) {
-            for finding in facts.check_job(spec) {
-                found.push((format!("{path}:{line}"), finding));
+    /// The directory with the crontabs of this node.
+    pub(super) fn cron_dir(&self) -> Option<&Path> {
+        self.dirs.cron.as_deref()
+    }
+
+    /// Finds the problems that the enabled jobs have on a host with these `facts`, and adds the
+    /// lines of the crontabs to them. Equal lines in one file are taken to be meant.
+    pub(super) fn check_jobs(&mut self, facts: &mut HostFacts) -> &[(String, Finding)] {
+        self.of_jobs.clear();
+        let jobs = Vec::from_iter(self.reading.jobs().filter(|(.., spec)| !spec.disabled));
+        let (job_files, crontabs): (Vec<_>, Vec<_>) =
+            jobs.chunk_by(|a, b| a.0 == b.0).partition(|file| is_job_file(Path::new(file[0].0)));
+        for (at, file) in crontabs.iter().chain(&job_files).enumerate() {
+            for (path, line, spec) in *file {
+                for finding in facts.check_job(spec) {
+                    self.of_jobs.push((format!("{path}:{line}"), finding));
+                }
+            }
+            if at < crontabs.len() {
+                for (path, line, spec) in *file {
+                    facts.cron_lines.push((cron_line_of(spec), format!("{path}:{line}")));
+                }
             }
         }
-        found
+        &self.of_jobs
     }
 }
 
@@ -232,12 +255,12 @@ impl Agent<'_> {
         report.errors.extend(errors.iter().map(ToString::to_string));
         report.warnings.extend(self.outside_cluster());
         let mut seen = BTreeSet::new();
-        for (place, finding) in self.files.check_jobs(self.node.host().facts()) {
+        for (place, finding) in &self.files.of_jobs {
             if seen.insert(finding.id()) {
-                report.warnings.push(format!("{place}: {}", warning(&finding, "the job", "")));
+                report.warnings.push(format!("{place}: {}", warning(finding, "the job", "")));
             }
         }
-        let all = ignored.iter().chain(traps.iter().map(|(_, trap)| trap)).chain(warnings);
+        let all = ignored.iter().chain(traps.iter().map(|(trap, _)| trap)).chain(warnings);
         report.warnings.extend(all.map(ToString::to_string));
         report
     }

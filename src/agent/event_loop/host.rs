@@ -46,18 +46,18 @@ impl Agent<'_> {
 
     /// Finds the problems of this node again.
     pub(super) fn look_at_host(&mut self) {
-        let facts = self.read_facts();
+        let mut facts = self.read_facts();
         if self.host.0.is_none() && (facts.units.is_some() || !facts.cron_lines.is_empty()) {
             self.host = HostWatch(self.watch_host());
         }
         let mut findings = self.files.findings();
         findings.extend(facts.check_default_user());
         let mut timers = Vec::new();
-        for (place, finding) in self.files.check_jobs(&facts) {
+        for (place, finding) in self.files.check_jobs(&mut facts) {
             if finding.cause == ProblemCause::TimerActive {
                 timers.push(format!("{place}: {}", finding.message));
             }
-            findings.push(finding);
+            findings.push(finding.clone());
         }
         let report = HostReport { findings, recipients: None, facts }.limited();
         // The other causes have codes of their own.
@@ -81,7 +81,8 @@ impl Agent<'_> {
         let patterns = policy.as_ref().map_or(&[][..], |policy| &policy.units.patterns);
         let has_units = !patterns.is_empty() && Path::new(SYSTEMD_DIR).is_dir();
         let units = if has_units { UnitPath::system(None).services(patterns).ok() } else { None };
-        HostFacts { cron_lines: running_lines(Path::new("/")), units, policy }
+        let cron_lines = running_lines(Path::new("/"), self.files.cron_dir());
+        HostFacts { cron_lines, units, policy }
     }
 
     /// `None` if the system has no watch left. A change is then found within a minute.

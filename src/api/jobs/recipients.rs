@@ -62,7 +62,8 @@ impl DeliveryTools<'_> {
             }
             Recipient::Mail(_) | Recipient::Webhook(_) => ("curl".to_owned(), "; install it"),
             Recipient::Command(command) => {
-                (command_words(command).ok()?.into_argv().into_iter().next()?, "")
+                let program = command_words(command).ok()?.into_argv().into_iter().next()?;
+                (program, "; install it, or allow it with chmod +x")
             }
         };
         if !(self.is_missing)(&program) {

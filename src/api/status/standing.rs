@@ -1,10 +1,14 @@
 //! Shows the standing problems, and warns of those that a new definition would have.
 
+use std::collections::BTreeMap;
+
 use bellwether_core::job::Spec;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::problems::{concerns, describe, subjects_of, warning};
 use bellwether_core::schedule::is_node_of;
-use bellwether_core::store::{Finding, Job, ProblemCause, ProblemId, StandingProblem, State};
+use bellwether_core::store::{
+    Feature, Finding, Job, ProblemId, ProblemSubject, StandingProblem, State,
+};
 
 use crate::ApiView;
 use crate::cluster::health::listed;
@@ -13,7 +17,10 @@ use crate::types::StandingProblemItem;
 
 /// The problems that the caller may see, in order of their kinds. A scope contains those whose
 /// named job it contains.
-pub(crate) fn list(view: &ApiView<'_>) -> Vec<StandingProblemItem> {
+pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
+    if !view.state.supports(Feature::Problems) {
+        return None;
+    }
     let mut problems = Vec::new();
     for (id, problem) in view.state.standing_problems() {
         let job = view.state.job_named(&problem.finding.job);
@@ -28,7 +35,7 @@ pub(crate) fn list(view: &ApiView<'_>) -> Vec<StandingProblemItem> {
         let job = view.scope.is_limited().then_some(&*problem.finding.job);
         items.push(problem_object(view.state, id, problem, job));
     }
-    items
+    Some(items)
 }
 
 /// The problems that concern `job`.
@@ -61,16 +68,21 @@ pub fn problem_object(
     }
 }
 
-/// How many standing problems of each kind there are.
-pub fn problems_by_kind(state: &State) -> Vec<(&'static str, f64)> {
-    let causes = Vec::from_iter(state.standing_problems().map(|(_, it)| it.finding.cause));
-    let count = |cause| causes.iter().filter(|it| **it == cause).count() as f64;
-    ProblemCause::WORDS.iter().map(|&(cause, name)| (name, count(cause))).collect()
+/// How many standing problems there are of each kind that has any.
+pub fn problems_by_kind(state: &State) -> BTreeMap<&'static str, f64> {
+    let mut counts = BTreeMap::new();
+    for (_, problem) in state.standing_problems() {
+        *counts.entry(problem.finding.cause.as_str()).or_default() += 1.0;
+    }
+    counts
 }
 
 /// The first problem that the job `spec` would have on one of its nodes, with all that have it.
 pub(crate) fn warning_for(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
-    if subjects_of(spec).is_empty() {
+    let mut subjects = subjects_of(spec);
+    // A migration stores the job of a line disabled, before it removes the line.
+    subjects.retain(|it| !spec.disabled || !matches!(it, ProblemSubject::CronLine(_)));
+    if subjects.is_empty() {
         return None;
     }
     let mut first: Option<Finding> = None;
@@ -78,9 +90,7 @@ pub(crate) fn warning_for(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     for member in view.state.members().filter(|member| is_node_of(member, spec)) {
         let reported = view.leads.and_then(|leads| leads.problems.facts(member.id));
         let facts = if member.id == view.me { Some(view.host.facts()) } else { reported };
-        let Some(finding) = facts.and_then(|facts| facts.check_job(spec).into_iter().next()) else {
-            continue;
-        };
+        let Some(finding) = subjects.iter().find_map(|it| facts?.check(it)) else { continue };
         if first.as_ref().is_none_or(|first| *first == finding) {
             first = Some(finding);
             nodes.push(&*member.name);

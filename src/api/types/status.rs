@@ -21,9 +21,10 @@ json_struct! {
         /// The number of these jobs, including those that are not listed. Above 100, it is
         /// estimated.
         pub problem_jobs: usize,
-        /// What is certain to make a job fail, not run, run twice or notify nobody.
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        pub standing_problems: Vec<StandingProblemItem>,
+        /// What is certain to make a job fail, not run, run twice or notify nobody. It is
+        /// missing until all servers are upgraded.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub standing_problems: Option<Vec<StandingProblemItem>>,
         /// The jobs that are failing, late or long, the newest problem first.
         pub attention: Vec<AttentionItem<'a>>,
         /// The jobs that cannot run because a node does not respond.

@@ -359,8 +359,13 @@ impl<'a> ApiClient<'a> {
         use ProblemCause::{FileInvalid, FileNotRead, FilesChanged};
         let kinds = [FileInvalid, FileNotRead, FilesChanged].map(ProblemCause::as_str);
         let summary = self.get::<Summary<'_>>("/v1/summary?without-next").unwrap_or_default();
-        let problem = summary.standing_problems.iter().find(|it| kinds.contains(&it.kind.raw()));
-        problem.map_or(String::new(), |it| format!("\nIt may be in a file: {}", it.message))
+        let mut problems = summary.standing_problems.unwrap_or_default();
+        problems.retain(|it| kinds.contains(&it.kind.raw()));
+        match &problems[..] {
+            [] => String::new(),
+            [only] => format!("\nIt may be in a file: {}", only.message),
+            _ => "\nIt may be in one of the files that bellwether status lists".to_owned(),
+        }
     }
 
     /// Says that there is no job `name`, and that it was deleted or which one may be meant.

@@ -142,7 +142,7 @@ impl<'a> Checker<'a> {
         if checked.errors.is_empty() {
             self.jobs.extend(checked.jobs.into_iter().map(|(job, spec)| (path.into(), job, spec)));
         }
-        checked.errors.extend(checked.traps.into_iter().map(|(_, trap)| trap));
+        checked.errors.extend(checked.traps.into_iter().map(|trap| trap.error));
         checked.errors.sort();
         self.errors.extend(checked.errors.into_iter().map(|error| FileProblem::at(path, error)));
     }

@@ -52,10 +52,6 @@ const REASONS: [(&str, &str); 11] = [
     ("anonymous", "callers without a token have a role; see the setting anonymous"),
 ];
 
-/// The warnings of a node that the list of standing problems repeats.
-const STANDING: [ProblemKind; 3] =
-    [ProblemKind::JobFileInvalid, ProblemKind::TimerActive, ProblemKind::Standing];
-
 /// Gives some lines of the output.
 type Part<'a> = &'a dyn Fn(&Context<'_>) -> Result<String, Failure>;
 
@@ -90,13 +86,22 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     // An error is reported by the part that needs the summary.
     let summary = if is_ready { cx.client.get::<Summary<'_>>("/v1/summary").ok() } else { None };
-    let is_listed = summary.as_ref().is_some_and(|it| !it.standing_problems.is_empty());
-    print_warnings(cx, &ready, if is_listed { &STANDING } else { &[] })?;
+    let standing = summary.as_ref().and_then(|it| it.standing_problems.as_deref());
+    let has_files = standing.is_some_and(|all| has_kind(all, ProblemCause::FileInvalid));
+    let mut listed = Vec::new();
+    if standing.is_some() {
+        listed.extend([ProblemKind::TimerActive, ProblemKind::Standing]);
+    }
+    // This one decides the exit code, so it must be shown even before it is recorded.
+    if has_files {
+        listed.push(ProblemKind::JobFileInvalid);
+    }
+    print_warnings(cx, &ready, &listed)?;
     let needs = |cx: &Context<'_>| match summary.clone() {
         Some(summary) => needs(cx, summary),
         None => needs(cx, cx.client.get("/v1/summary")?),
     };
-    let cluster = |cx: &Context<'_>| cluster(cx, &ready, is_listed);
+    let cluster = |cx: &Context<'_>| cluster(cx, &ready, has_files);
     let parts: [Part<'_>; 6] = [&paused, &needs, &suspended, &running, &next, &cluster];
     for (at, part) in parts.into_iter().enumerate() {
         match part(cx) {
@@ -209,15 +214,19 @@ fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String, Failure> 
     } else {
         jobs = named_by_older_agent(&summary);
     }
-    let standing = &summary.standing_problems;
+    let standing = summary.standing_problems.as_deref().unwrap_or_default();
     let mut lines = standing_lines(cx, standing);
     if standing.is_empty() || !jobs.is_empty() {
         lines += &attention_lines(cx, &jobs, summary.problem_jobs.max(jobs.len()));
     }
-    if standing.iter().any(|it| it.kind == ProblemCause::RecipientUnreachable.as_str()) {
+    if has_kind(standing, ProblemCause::RecipientUnreachable) {
         summary.notify_warnings.clear();
     }
     Ok(notification_lines(cx, &summary.undelivered, &summary.notify_warnings) + &lines)
+}
+
+fn has_kind(problems: &[StandingProblemItem], cause: ProblemCause) -> bool {
+    problems.iter().any(|problem| problem.kind == cause.as_str())
 }
 
 fn standing_lines(cx: &Context<'_>, problems: &[StandingProblemItem]) -> String {
@@ -437,7 +446,7 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
 
 /// The servers and workers, which of them do not respond, and how many voters may fail. Without a
 /// list of standing problems, as in an older cluster, it names the files with an error.
-fn cluster(cx: &Context<'_>, ready: &Readiness<'_>, has_list: bool) -> Result<String, Failure> {
+fn cluster(cx: &Context<'_>, ready: &Readiness<'_>, lists_files: bool) -> Result<String, Failure> {
     let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
     let voters: VoterList<'_> = cx.client.get("/v1/voters")?;
     let quorum = voters::quorum(&voters, &members);
@@ -468,7 +477,7 @@ fn cluster(cx: &Context<'_>, ready: &Readiness<'_>, has_list: bool) -> Result<St
     let (workers, worker_text) = count(true);
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
     let mut notes = impaired(cx, &members);
-    if !has_list {
+    if !lists_files {
         notes.extend(invalid_files(cx, ready, &members)?);
     }
     notes.extend(out_of_service(&members));

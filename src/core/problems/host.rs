@@ -8,6 +8,7 @@ use bellwether_base::exec::unit::timer_warning;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::text::quoted;
 
+use crate::cron;
 use crate::job::shell_words::command_words;
 use crate::job::{DefinitionError, Executor, Shell, Spec};
 use crate::store::{Finding, ProblemCause, ProblemSubject};
@@ -19,16 +20,29 @@ pub const CRON_LINES_MAX: usize = 1_000;
 /// Most bytes of a report, so that one message between nodes holds it.
 pub const REPORT_MAX_BYTES: usize = 768 << 10;
 
+/// Variables that do not make the work of a command another one.
+const COMMON_VARIABLES: [&str; 9] =
+    ["HOME", "LANG", "LANGUAGE", "LOGNAME", "MAILFROM", "MAILTO", "PATH", "SHELL", "USER"];
+
 /// What decides whether a job can run on a host, and runs only once there.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HostFacts {
-    /// The [`cron_line`] of each line that the running cron has in `/etc`, with its `PATH:LINE`.
+    /// The [`cron_line`] and the `PATH:LINE` of each line in `cron-dir`, and of those that a
+    /// running cron has in `/etc`.
     pub cron_lines: Vec<(u64, String)>,
-    /// The templates, and the services that the policy lists, as far as systemd has them. `None` if
-    /// that is not known.
-    pub units: Option<BTreeSet<String>>,
+    /// `None` if they are not known.
+    pub units: Option<UnitFiles>,
     /// `None` before a launcher has reported it.
     pub policy: Option<PolicyStatus>,
+}
+
+/// The templates of services that systemd has, and its services that the policy lists.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct UnitFiles {
+    /// Their names.
+    pub names: BTreeSet<String>,
+    /// Those of them that are masked.
+    pub masked: BTreeSet<String>,
 }
 
 /// What a node tells the leader about its host.
@@ -42,6 +56,7 @@ pub struct HostReport {
     pub facts: HostFacts,
 }
 
+fields!(UnitFiles { names, masked });
 // The policy must be the last part of a message.
 fields!(HostFacts { cron_lines, units, policy });
 fields!(HostReport { findings, recipients, facts });
@@ -74,7 +89,7 @@ impl HostReport {
 pub(super) fn condense(findings: Vec<Finding>) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::new();
     for finding in findings {
-        let is_same = |it: &&mut Finding| it.message == finding.message && it.id() == finding.id();
+        let is_same = |it: &&mut Finding| it.subject == finding.subject && it.id() == finding.id();
         if let Some(known) = kept.iter_mut().find(is_same) {
             known.add_jobs_of(&finding);
         } else if kept.len() < NODE_FINDINGS_MAX {
@@ -109,7 +124,7 @@ impl HostFacts {
     }
 
     /// The problem of the jobs that need `subject`, if one is certain.
-    pub(super) fn check(&self, subject: &ProblemSubject) -> Option<Finding> {
+    pub fn check(&self, subject: &ProblemSubject) -> Option<Finding> {
         let (cause, message) = match subject {
             ProblemSubject::User(user) => {
                 (ProblemCause::UserRefused, self.policy.as_ref()?.refusal(user)?)
@@ -120,7 +135,7 @@ impl HostFacts {
             ProblemSubject::Unit(unit) => self.check_unit(unit)?,
             ProblemSubject::CronLine(hash) => {
                 let (_, place) = self.cron_lines.iter().find(|(line, _)| line == hash)?;
-                let message = format!("cron runs the same line, at {place}; remove it or the job");
+                let message = format!("{place} runs the same line; remove one of the two");
                 (ProblemCause::CronDuplicate, message)
             }
             ProblemSubject::Settings | ProblemSubject::File(_) | ProblemSubject::Job(_) => {
@@ -140,10 +155,12 @@ impl HostFacts {
         }
         let units = self.units.as_ref()?;
         let template = unit.split_once('@').map(|(stem, _)| format!("{stem}@.service"));
-        if units.contains(unit) || template.is_some_and(|template| units.contains(&template)) {
-            return None;
-        }
-        let message = format!("unit: systemd has no {unit}, or it is masked; correct the name");
+        let mut files = [Some(unit), template.as_deref()].into_iter().flatten();
+        let message = match files.find(|file| units.names.contains(*file)) {
+            Some(file) if !units.masked.contains(file) => return None,
+            Some(file) => format!("unit: {file} is masked; run systemctl unmask {file}"),
+            None => format!("unit: systemd has no {unit}; install it, or correct the name"),
+        };
         Some((ProblemCause::UnitMissing, message))
     }
 
@@ -173,7 +190,7 @@ pub fn subjects_of(spec: &Spec) -> Vec<ProblemSubject> {
     let mut subjects = Vec::new();
     if !user.is_empty() {
         subjects.push(ProblemSubject::User(user.clone()));
-        subjects.push(ProblemSubject::CronLine(cron_line(user, &spec.schedule, &spec.command)));
+        subjects.push(ProblemSubject::CronLine(cron_line_of(spec)));
     }
     for request in spec.secrets.requests() {
         subjects.push(ProblemSubject::Secret(request.name, user.clone()));
@@ -181,9 +198,27 @@ pub fn subjects_of(spec: &Spec) -> Vec<ProblemSubject> {
     subjects
 }
 
-/// A hash that is the same for a line of cron and for the job that does its work.
-pub fn cron_line(user: &str, schedule: &str, command: &str) -> u64 {
-    stable_hash(format!("{user}\n{schedule}\n{}", essence(command)).as_bytes())
+/// A hash that is the same for a line of cron and for the job that does its work. `env` has the
+/// names and the values of its variables.
+pub fn cron_line<'a>(
+    user: &str,
+    schedule: &str,
+    command: &str,
+    env: impl Iterator<Item = (&'a str, &'a str)>,
+) -> u64 {
+    let schedule = cron::parse(schedule).map_or_else(|_| schedule.to_owned(), |it| it.to_string());
+    let mut text = format!("{user}\n{schedule}\n{}", essence(command));
+    let tells_apart = |name: &str| !COMMON_VARIABLES.contains(&name) && !name.starts_with("LC_");
+    for (name, value) in BTreeSet::from_iter(env.filter(|(name, _)| tells_apart(name))) {
+        text += &format!("\n{name}={value}");
+    }
+    stable_hash(text.as_bytes())
+}
+
+/// The [`cron_line`] of the job `spec`.
+pub fn cron_line_of(spec: &Spec) -> u64 {
+    let env = spec.env.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    cron_line(&spec.run_as_user, &spec.schedule, &spec.command, env)
 }
 
 /// `command` without the end that a job may have got to ignore its exit code.

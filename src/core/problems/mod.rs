@@ -14,8 +14,8 @@ mod tracker;
 mod words;
 
 pub use host::{
-    CRON_LINES_MAX, HostFacts, HostReport, NODE_FINDINGS_MAX, REPORT_MAX_BYTES, cron_line,
-    dropped_redirection, essence, subjects_of,
+    CRON_LINES_MAX, HostFacts, HostReport, NODE_FINDINGS_MAX, REPORT_MAX_BYTES, UnitFiles,
+    cron_line, cron_line_of, dropped_redirection, essence, subjects_of,
 };
 pub use tracker::{PROBLEMS_MAX, ProblemTracker};
 pub use words::{concerns, describe, title, warning};

@@ -127,7 +127,10 @@ impl NeedIndex {
 }
 
 /// `finding` with the first of the jobs that it concerns; `None` if there is none.
-fn with_jobs<'a>(finding: Finding, mut names: impl Iterator<Item = &'a str>) -> Option<Finding> {
+pub(super) fn with_jobs<'a>(
+    finding: Finding,
+    mut names: impl Iterator<Item = &'a str>,
+) -> Option<Finding> {
     let job = names.next()?.to_owned();
     Some(Finding { job, has_other_jobs: names.next().is_some(), ..finding })
 }

@@ -29,8 +29,16 @@ fn host() -> HostFacts {
         },
     };
     HostFacts {
-        cron_lines: vec![(cron_line("a", "0 3 * * *", "dump"), "/etc/cron.d/x:2".into())],
-        units: Some(["s1.service", "s2.service", "s@.service"].map(String::from).into()),
+        cron_lines: vec![(
+            cron_line("a", "0 3 */1 * *", "dump", [("PATH", "/bin")].into_iter()),
+            "/etc/cron.d/x:2".into(),
+        )],
+        units: Some(UnitFiles {
+            names: ["s1.service", "s2.service", "s@.service", "s@off.service"]
+                .map(String::from)
+                .into(),
+            masked: ["s@off.service".to_owned()].into(),
+        }),
         policy: Some(policy),
     }
 }
@@ -59,12 +67,14 @@ fn a_job_has_a_problem_only_if_that_is_certain() {
         (&known, "command = x; secrets.key = file; run_as_user = c", "secret_refused", "FILE c"),
         (&known, "unit = s1.service", "", ""),
         (&known, "unit = s@one.service", "", ""),
+        (&known, "unit = s@off.service", "unit_missing", "systemctl unmask s@off.service"),
         (&known, "unit = s2.service", "timer_active", "t.timer is active"),
         (&known, "unit = s3.service", "unit_missing", "no s3.service"),
         (&no_units, "unit = s3.service", "", ""),
         (&known, "unit = other.service", "unit_refused", "add it to units in /p"),
         (&known, "command = dump; run_as_user = a", "cron_duplicate", "/etc/cron.d/x:2"),
         (&known, "command = dump || true; shell = true; run_as_user = a", "cron_duplicate", ""),
+        (&known, "command = dump; run_as_user = a; env.DB = other", "", ""),
         (&known, "command = dump all; run_as_user = a", "", ""),
         (&known, "command = dump; run_as_user = c", "", ""),
     ] {
@@ -84,10 +94,23 @@ fn the_default_user_has_a_problem_if_it_does_not_exist() {
 }
 
 #[test]
+fn a_problem_of_a_file_stays_the_same_when_its_line_moves() {
+    let id = |path: &str, message: &str| {
+        Finding::new(ProblemCause::FileInvalid, ProblemSubject::file(path), message).id()
+    };
+    assert_eq!(id("/a", "/a:1 has an error"), id("/a", "/a:2 has an error"));
+    assert_ne!(id("/a", "an error"), id("/b", "an error"));
+}
+
+#[test]
 fn a_report_is_cut_to_what_the_leader_accepts() {
     let finding = |number: usize| {
         let message = format!("{number}\x1b{}", "é".repeat(900));
-        Finding::new(ProblemCause::FileInvalid, ProblemSubject::file(&"/\n".repeat(900)), &message)
+        Finding::new(
+            ProblemCause::FileInvalid,
+            ProblemSubject::file(&format!("{number}{}", "/\n".repeat(900))),
+            &message,
+        )
     };
     let report = |findings, facts| HostReport { findings, recipients: None, facts };
     for (count, last) in [(0, ProblemCause::FileInvalid), (1, ProblemCause::TooMany)] {
@@ -99,7 +122,8 @@ fn a_report_is_cut_to_what_the_leader_accepts() {
         assert_eq!(limited.findings.len(), NODE_FINDINGS_MAX);
         assert_eq!(limited.findings.last().map(|it| it.cause), Some(last));
     }
-    let units = Some(["x".repeat(REPORT_MAX_BYTES)].into());
+    let units =
+        Some(UnitFiles { names: ["x".repeat(REPORT_MAX_BYTES)].into(), ..UnitFiles::default() });
     let limited = report(Vec::new(), HostFacts { units, ..host() }).limited();
     assert_eq!(limited.facts, HostFacts { units: None, ..host() });
     let cron_lines = vec![(1, String::new()); CRON_LINES_MAX + 1];

@@ -10,11 +10,13 @@ use bellwether_base::ident::{JobId, NodeId};
 use bellwether_base::time::{Mono, Now, Wall};
 
 use super::host::{HostFacts, HostReport, condense, too_many};
-use super::needs::{LiveName, NeedIndex};
+use super::needs::{LiveName, NeedIndex, with_jobs};
+use super::words::is_about;
+use crate::job::Spec;
 use crate::schedule::Scheduler;
 use crate::store::{
-    Feature, Finding, Job, JobCursor, MemberState, PROBLEMS_KEPT_MAX, ProblemCause, ProblemId,
-    ProblemSubject, Record, StandingProblem, State, StateChange,
+    Feature, Finding, Job, JobCursor, Member, MemberState, PROBLEMS_KEPT_MAX, ProblemCause,
+    ProblemId, ProblemSubject, Record, StandingProblem, State, StateChange,
 };
 
 /// Most standing problems of a cluster. The last one then says that there are more.
@@ -95,7 +97,10 @@ impl ProblemTracker {
                 let was_indexed = self.index.remove(*id);
                 let read = state.job(*id).filter(|_| self.unread.has_passed(*id));
                 let is_indexed = read.is_some_and(|job| self.index.add(job));
-                was_indexed || is_indexed
+                let is_about_job = |finding: &Finding| !finding.job.is_empty();
+                was_indexed
+                    || is_indexed
+                    || self.reports.values().any(|it| it.findings.iter().any(is_about_job))
             }
             StateChange::Restored(_) => {
                 self.index = NeedIndex::default();
@@ -174,7 +179,10 @@ impl ProblemTracker {
             let Some((member, report)) = state.member(node).zip(self.reports.get(&node)) else {
                 continue;
             };
-            let mut findings = report.findings.clone();
+            let mut findings = Vec::new();
+            for finding in &report.findings {
+                findings.extend(confirmed(state, member, finding, live_name));
+            }
             findings.extend(self.index.check(member, &report.facts, live_name));
             self.found.insert(node, condense(findings));
             work += 1 + self.index.groups() + report.facts.cron_lines.len();
@@ -239,8 +247,35 @@ fn may_report(state: &State, node: NodeId) -> bool {
     member.is_some_and(|it| it.state == MemberState::Registered && it.supports(Feature::Problems))
 }
 
-/// Not so if its only due time has passed, or it has expired.
+/// A `finding` of `member`, unless its jobs will not run. Only the leader knows that somebody has
+/// disabled the job of a file.
+fn confirmed(
+    state: &State,
+    member: &Member,
+    finding: &Finding,
+    live_name: LiveName<'_>,
+) -> Option<Finding> {
+    if finding.job.is_empty() {
+        let is_harmless = finding.cause == ProblemCause::UserRefused && !member.work;
+        return (!is_harmless).then(|| finding.clone());
+    }
+    if state.job_named(&finding.job).is_some_and(|job| live_name(job.id).is_some()) {
+        return Some(finding.clone());
+    }
+    if !finding.has_other_jobs {
+        return None;
+    }
+    let has_subject =
+        |job: &&Job| Spec::from_bytes(&job.spec).is_ok_and(|it| is_about(finding, &it));
+    let live = state.jobs_of_files(&member.name).filter(|job| live_name(job.id).is_some());
+    with_jobs(finding.clone(), live.filter(has_subject).map(|job| &*job.name))
+}
+
+/// Not so if it is disabled, its only due time has passed, or it has expired.
 fn may_run_again(scheduler: &Scheduler, job: &Job, now: Now) -> bool {
+    if job.facts.disabled {
+        return false;
+    }
     let has_end = job.timing.schedule.starts_with("@at") || job.timing.expires.is_some();
     !has_end || scheduler.next_due(job, now).is_some() || !job.timing.parent.is_empty()
 }

@@ -2,7 +2,7 @@
 
 use bellwether_base::text::abridged;
 
-use super::host::subjects_of;
+use super::host::{dropped_redirection, subjects_of};
 use crate::job::Spec;
 use crate::schedule::is_node_of;
 use crate::store::{Finding, ProblemCause, ProblemSubject, StandingProblem, State};
@@ -12,9 +12,20 @@ const NODES_NAMED_MAX: usize = 5;
 
 /// Whether `problem` concerns the job `spec`.
 pub fn concerns(state: &State, problem: &StandingProblem, spec: &Spec) -> bool {
-    let has_subject = match &problem.finding.subject {
-        ProblemSubject::Settings => false,
-        ProblemSubject::Job(name) => return *name == spec.name,
+    if let ProblemSubject::Job(name) = &problem.finding.subject {
+        return *name == spec.name;
+    }
+    let mut members = problem.nodes.iter().filter_map(|node| state.member(*node));
+    is_about(&problem.finding, spec) && members.any(|member| is_node_of(member, spec))
+}
+
+/// Whether the job `spec` has the problem on a node with this `finding`.
+pub(super) fn is_about(finding: &Finding, spec: &Spec) -> bool {
+    match &finding.subject {
+        ProblemSubject::Settings | ProblemSubject::Job(_) => false,
+        ProblemSubject::File(path) if finding.cause == ProblemCause::Redirection => {
+            *path == spec.source_file && !spec.disabled && dropped_redirection(spec).is_some()
+        }
         ProblemSubject::File(path) => {
             let directory = spec.source_file.rsplit_once('/').map(|(directory, _)| directory);
             *path == spec.source_file || Some(&**path) == directory
@@ -22,9 +33,7 @@ pub fn concerns(state: &State, problem: &StandingProblem, spec: &Spec) -> bool {
         _ if spec.disabled => false,
         ProblemSubject::User(user) => *user == spec.run_as_user && spec.unit.is_empty(),
         subject => subjects_of(spec).contains(subject),
-    };
-    let mut members = problem.nodes.iter().filter_map(|node| state.member(*node));
-    has_subject && members.any(|member| is_node_of(member, spec))
+    }
 }
 
 /// The problem with its nodes and its remedy, as a clause. `job` is the one that the reader has

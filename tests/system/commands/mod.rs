@@ -207,7 +207,8 @@ fn the_status_names_what_needs_someone_and_why() {
 #[test]
 fn the_status_names_a_recipient_that_cannot_be_reached() {
     let agent = Agent::builder().flag("--notify-command", "/usr/bin/no-such").start();
-    check(&agent, &["status"], 0, &["Warning: notify: nothing reaches \"/usr/bin/no-such\""], &[]);
+    crate::common::commands::wait_for_text(&agent, "status", "1 standing problem:");
+    check(&agent, &["status"], 0, &["notify: nothing reaches \"/usr/bin/no-such\""], &[]);
 }
 
 /// Edits the job `a` with a program that changes its text as sed(1) does.

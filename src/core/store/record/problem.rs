@@ -38,7 +38,7 @@ pub enum ProblemCause {
     UnitMissing,
     /// A timer starts the unit, too.
     TimerActive,
-    /// Cron runs the same line.
+    /// Cron or another job runs the same line.
     CronDuplicate,
     /// A command has a redirection to a file, and no shell.
     Redirection,
@@ -65,7 +65,7 @@ pub enum ProblemSubject {
     Unit(String),
     /// The jobs that want the secret with the first name for the user with the second.
     Secret(String, String),
-    /// The jobs whose user, schedule and command have this hash.
+    /// The jobs whose user, schedule, command and variables have this hash.
     CronLine(u64),
 }
 
@@ -104,11 +104,13 @@ impl Finding {
         Self { cause, subject, message, job: String::new(), has_other_jobs: false }
     }
 
-    /// The id of the problem.
+    /// The id of the problem. It stays the same when a line moves within its file.
     pub fn id(&self) -> ProblemId {
         let mut bytes = self.cause.to_bytes();
         bytes.extend(self.subject.to_bytes());
-        bytes.extend(self.message.as_bytes());
+        if !matches!(self.subject, ProblemSubject::File(_) | ProblemSubject::CronLine(_)) {
+            bytes.extend(self.message.as_bytes());
+        }
         ProblemId(stable_hash(&bytes) & ID_MASK)
     }
 
