@@ -5,6 +5,7 @@
 
 mod audit;
 mod files;
+mod host;
 mod meet;
 mod reload;
 mod signals;
@@ -62,6 +63,7 @@ const SIGNALS: Token = Token(0);
 const ALARM: Token = Token(1);
 const DISK: Token = Token(2);
 const LAUNCHER: Token = Token(3);
+const HOST: Token = Token(4);
 
 /// Maximum number of events that one turn handles.
 const EVENTS_MAX: usize = 1_024;
@@ -122,6 +124,7 @@ pub(super) struct Agent<'a> {
     /// The setting, which overrides the time zone of the system.
     timezone: Option<String>,
     files: files::JobFiles,
+    host: host::HostWatch,
     publisher: Publisher,
     now: Now,
     manager: ServiceManager,
@@ -143,7 +146,7 @@ impl Agent<'_> {
         self.read_tokens("the tokens were read");
         self.audit_access();
         self.apply_socket_roles();
-        self.read_job_files(None);
+        self.read_job_files(files::Occasion::Start);
         self.show_sought();
         self.watch_certificate();
         self.watch_clock();
@@ -162,7 +165,7 @@ impl Agent<'_> {
             for event in &events {
                 self.event(event);
             }
-            self.turn();
+            self.turn(events.is_empty());
         }
         self.audit_stop();
         let Self { disk, audit, dir, lock, peers, failed, listeners, poll, .. } = self;
@@ -189,6 +192,7 @@ impl Agent<'_> {
             SIGNALS => self.take_signals(),
             ALARM => self.take_alarm(),
             DISK => {}
+            HOST => self.host_changed(),
             LAUNCHER => self.link_has_more = true,
             Token(number) if number >= pool::FIRST_TOKEN => {
                 self.dirty.extend(self.conns.ready(event));
@@ -207,8 +211,8 @@ impl Agent<'_> {
         }
     }
 
-    /// Everything in a turn that follows the events.
-    fn turn(&mut self) {
+    /// Everything in a turn that follows the events. An idle turn has had none.
+    fn turn(&mut self, is_idle: bool) {
         if let Some(peers) = &mut self.peers {
             peers.turn(self.poll.registry(), self.now);
         }
@@ -234,7 +238,7 @@ impl Agent<'_> {
         self.dirty.extend(self.conns.handle_timeouts(self.now));
         self.shake_hands();
         self.pump();
-        for event in self.link.flush(self.now.mono) {
+        for event in self.link.flush(is_idle, self.now.mono) {
             self.input(Input::Launcher(event));
         }
         self.tend_peers();
@@ -468,7 +472,7 @@ impl Agent<'_> {
             if let Some(status) = self.link.take_policy() {
                 has_policy = true;
                 self.input(Input::Policy(Box::new(status)));
-                self.show_active_timers();
+                self.look_at_host();
             }
             if let Some(method) = self.link.take_tracking() {
                 self.input(Input::Tracking(method));
