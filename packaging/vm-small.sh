@@ -4,6 +4,7 @@
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh
+export BELLWETHER_ADDR=/run/bellwether/api.sock
 data=/var/lib/bellwether
 
 free_mb() { df -B 1000000 --output=avail / | tail -n 1 | tr -d ' '; }
@@ -16,6 +17,9 @@ memory() {
     awk -v key="$1:" '$1 == key { printf "%s%.1f", gap, $2 * 1024 / 1e6; gap = " + " }' \
         "/proc/$agent/status" "/proc/$launcher/status"
 }
+
+# wakes PID: how often its threads have gone to sleep.
+wakes() { awk '$1 == "voluntary_ctxt_switches:" { sum += $2 } END { print sum }' "/proc/$1"/task/*/status; }
 
 # define COMMAND [SECONDS]: by default, each job is due in its own second of the minute.
 define() {
@@ -33,6 +37,20 @@ until_true 30 "the agent is ready" bellwether status --quiet
 agent=$(property bellwether MainPID)
 launcher=$(property bellwether-launcher MainPID)
 step "the package and its ballast take $((200 - $(free_mb))) MB"
+
+step "with one daily job, the agent and the launcher sleep"
+printf '%s\n' 'users = www-data, backup' 'units = fstrim.service, shop-*' >>/etc/bellwether/launcher.conf
+printf '[daily]\nschedule = 0 %s * * *\nrun_as_user = backup\ncommand = true\n' \
+    "$(date -d '12 hours' +%H)" >/etc/bellwether/jobs.d/jobs.conf
+check "reload" systemctl reload bellwether
+check "the job" prints daily bellwether jobs
+sleep 20
+of_agent=$(wakes "$agent") of_launcher=$(wakes "$launcher")
+sleep 180
+of_agent=$(($(wakes "$agent") - of_agent)) of_launcher=$(($(wakes "$launcher") - of_launcher))
+step "$(awk -v agent=$of_agent -v launcher=$of_launcher \
+    'BEGIN { printf "wakes in a minute: the agent %.1f, the launcher %.1f", agent / 3, launcher / 3 }')"
+check "at most 10 in a minute" test $((of_agent + of_launcher)) -le 30
 
 step "50 jobs print a line each minute"
 define "echo done"
