@@ -46,7 +46,7 @@ run_cluster() {
 
 [ $# -gt 0 ] ||
     set -- vm-inside.sh vm-boot.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh \
-        vm-login.sh vm-ansible.sh vm-units.sh vm-tutorial.sh vm-small.sh vm-clocks.sh
+        vm-login.sh vm-ansible.sh vm-units.sh vm-tutorial.sh vm-small.sh vm-clocks.sh vm-compare.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
         build_released 035225a
@@ -58,6 +58,8 @@ for script; do
         bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-cron.sh ]; then
         MACHINE_PACKAGES=cron bash packaging/vm-machine.sh "$work/test" "$script"
+    elif [ "$script" = vm-compare.sh ]; then
+        MACHINE_PACKAGES=cron,jq bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-ansible.sh ]; then
         MACHINE_PACKAGES=ansible-core,cron bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-units.sh ]; then
