@@ -5,18 +5,23 @@ set -euo pipefail
 
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh
+export BELLWETHER_ADDR=/run/bellwether/api.sock
+# This machine starts programs slowly.
+export ANSIBLE_GATHERING=explicit ANSIBLE_PIPELINING=true
+policy=/etc/bellwether/launcher.conf
 
 play() { ansible-playbook -i localhost, -c local "${1:-play.yml}"; }
-# changes COUNT [PLAYBOOK]: a handler counts as a change.
+# changes COUNT [PLAYBOOK]
 changes() {
     play "${2:-}" >/tmp/play 2>&1 || { cat /tmp/play; fail "the playbook"; }
     check "Ansible reports $1 changes" prints "changed=$1 " cat /tmp/play
 }
-names() { bellwether jobs -o name | xargs; }
+jobs_are() { test "$(bellwether jobs -o name | xargs)" = "$*"; }
+reload() { check "reload" systemctl reload bellwether; }
 versions() { bellwether api '/v1/jobs?fields=name,version'; }
 
 check "install" dpkg -i new.deb
-echo 'users = www-data, backup' >>/etc/bellwether/launcher.conf
+echo 'users = backup' >>$policy
 check "the policy" systemctl reload bellwether-launcher
 until_true 30 "the agent is ready" bellwether status --quiet
 node=$(bellwether nodes -o name)
@@ -27,10 +32,13 @@ for program in dump upload clean-cache; do
 done
 block files.md 'Deploy with Ansible' >play.yml
 block files.md 'Define a job' >backup.conf
+echo '15 2 * * * www-data /usr/local/bin/clean-cache' >/etc/cron.d/shop
 
 step "the playbook creates the jobs, and changes nothing the second time"
-changes 3
-check "the jobs" test "$(names)" = "$clean dump.$node upload.$node"
+changes 4
+until_true 70 "the jobs come without a reload" jobs_are "$clean" "dump.$node" "upload.$node"
+check "the old crontab is gone" test ! -e /etc/cron.d/shop
+check "nothing is wrong" prints 'No job needs attention' bellwether status
 check "a line runs" bellwether run "$clean" -f
 check "as its user" test "$(cat /tmp/clean-cache)" = www-data
 check "a parent runs" bellwether run "dump.$node" -f
@@ -46,24 +54,39 @@ step "a change keeps the history and a suspension"
 check "disable" bellwether job disable "dump.$node"
 sed -i 's/"15"/"45"/' play.yml
 sed -i 's/^schedule = 0 3/schedule = 0 4/' backup.conf
-changes 3
+changes 2
+reload
 check "the time of the line" prints '45 2 * * *' bellwether job export "$clean"
 check "its history" has "$clean" succeeded
 check "the time of the section" prints '0 4 * * *' bellwether job export "dump.$node"
 check "its suspension" prints 'disabled = true' bellwether job export "dump.$node"
 until_true 10 "the audit log" prints "$node:/etc/bellwether/cron.d/shop  change" bellwether audit
 
-step "validate keeps a bad file away, and a bad line fails the handler"
+step "validate keeps a bad file away, and a bad line is a standing problem"
 before=$(versions)
 sed -i 's/^schedule = 0 4/schedule = 61 4/' backup.conf
 check "the task fails" prints ':2: schedule' play
 sed -i 's/^schedule = 61 4/schedule = 0 4/' backup.conf
-sed 's/"45"/"61"/' play.yml >bad.yml
-check "the handler fails" fails play bad.yml
-check "status" prints '/etc/bellwether/cron.d/shop:2 has an error' bellwether status
+sed 's/hour: "2"/hour: "25"/' play.yml >bad.yml
+changes 1 bad.yml
+stands 70 file_invalid /etc/bellwether/cron.d/shop:2
 check "all jobs stay" test "$(versions)" = "$before"
-changes 2
-check "status is good again" bellwether status --quiet
+changes 1
+is_mended 70 file_invalid /etc/bellwether/cron.d/shop
+
+step "so is a user that is not in the policy"
+sed -i '/^users = www-data$/d' $policy
+stands 80 user_refused www-data
+changes 1
+is_mended 80 user_refused www-data
+
+step "so is a line that cron still runs"
+check "cron runs" systemctl is-active cron
+echo '45 2 * * * www-data /usr/local/bin/clean-cache' >/etc/cron.d/shop
+stands 80 cron_duplicate /etc/cron.d/shop
+changes 1
+is_mended 80 cron_duplicate /etc/cron.d/shop
+check "status is good again" prints 'No job needs attention' bellwether status
 
 step "a file that was left in /etc/cron.d is found"
 check "nothing yet" bellwether migrate cron --all --check
@@ -90,16 +113,11 @@ cat >remove.yml <<'YAML'
 - hosts: all
   tasks:
     - ansible.builtin.file: { path: /etc/bellwether/jobs.d/backup.conf, state: absent }
-      notify: Reload
     - ansible.builtin.cron:
         { cron_file: /etc/bellwether/cron.d/shop, name: clean cache, user: www-data, state: absent }
-      notify: Reload
-  handlers:
-    - name: Reload
-      ansible.builtin.systemd: { name: bellwether, state: reloaded }
 YAML
-changes 3 remove.yml
-check "they are gone" test "$(names)" = "bellwether-backup.$node"
+changes 2 remove.yml
+until_true 70 "they are gone" jobs_are "bellwether-backup.$node"
 changes 0 remove.yml
 
 step "removing the package names what no longer runs, and a purge keeps the files"

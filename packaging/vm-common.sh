@@ -33,3 +33,20 @@ prints() { { "${@:2}" 2>&1 || :; } | tee /dev/stderr | grep -F -- "$1"; }
 
 # block FILE HEADING: the first block of code after that heading of the manual.
 block() { sed -n "/^#* $2\$/,\$p" "$1" | awk '/^```/ { n++; next } n == 1'; }
+
+standing() { { bellwether status || :; } | sed -En '/[0-9]+ standing problem/,$p'; }
+has_kind() { bellwether api /v1/summary | grep "\"kind\":\"$1\""; }
+
+# stands SECONDS KIND TEXT: status shows this standing problem.
+stands() {
+    until_true "$1" "the standing problem $2" prints "$3" standing
+    check "its kind" has_kind "$2"
+    check "status does not reassure" fails prints 'No job needs attention' bellwether status
+}
+
+# is_mended SECONDS KIND TEXT
+is_mended() {
+    until_true "$1" "the end of the problem $2" fails prints "$3" standing
+    check "the agent responds" bellwether status --quiet
+    check "the summary agrees" fails has_kind "$2"
+}
