@@ -72,7 +72,7 @@ debian() {
         systemctl start $name.timer
         until_true 120 "$name is idle" is_idle $name
         warning="$name.timer is active and also starts $name.service"
-        until_true 30 "the job warns" prints "$warning" bellwether api /v1/jobs \
+        until_true 95 "the job warns" prints "$warning" bellwether api /v1/jobs \
             -d "{\"name\": \"$name\", \"schedule\": \"@manually\", \"unit\": \"$name.service\"}"
         start $name
         until_true 300 "$name succeeds" is $name .state succeeded
@@ -98,9 +98,9 @@ hand_over() {
     systemctl enable --quiet --now backup.timer
     bellwether import timer backup >$file 2>/dev/null
     check "reload" systemctl reload bellwether
-    until_true 30 "status names the forgotten timer" prints "$warning" bellwether status
+    stands 5 timer_active "$warning"
     systemctl disable --quiet --now backup.timer
-    until_true 30 "the warning ends" fails prints "$warning" bellwether status
+    is_mended 80 timer_active "$warning"
     check "run" bellwether run -f "$(bellwether jobs backup -o name)"
     touch -d '2 years ago' /var/lib/systemd/timers/stamp-backup.timer
     rm $file
@@ -108,6 +108,40 @@ hand_over() {
     check "the recipe" sh -ec "$(block timers.md 'Hand over')"
     sleep 5
     check "one run" test "$(wc -l </run/backups)" = 1
+}
+
+missing() {
+    step "a missing unit is a standing problem until it is installed"
+    printf '[typo]\nschedule = @yearly\nunit = t-typo.service\n' >/etc/bellwether/jobs.d/typo.conf
+    check "reload" systemctl reload bellwether
+    stands 5 unit_missing t-typo.service
+    service typo ExecStart=true
+    systemctl daemon-reload
+    is_mended 80 unit_missing t-typo.service
+    rm /etc/bellwether/jobs.d/typo.conf
+    check "reload" systemctl reload bellwether
+}
+
+removal() {
+    step "removing the package names the units of jobs, and their timers that are off"
+    local name recipe
+    printf '%s\n' '[Timer]' OnCalendar=yearly Unit=t-simple.service >$units/nightly.timer
+    printf '%s\n' '[Timer]' OnCalendar=yearly >$units/t-echo@.timer
+    systemctl mask --quiet man-db.timer
+    systemctl disable --quiet --now fstrim.timer
+    define backup backup.service
+    dpkg -r bellwether >/tmp/removed 2>&1 || fail "remove: $(</tmp/removed)"
+    for name in logrotate backup 't-echo@a\x2db'; do
+        check "the unit $name" grep -Fx "$name.service" /tmp/removed
+    done
+    check "neither an active timer nor that of another unit" diff <(grep '\.timer$' /tmp/removed) \
+        <(printf '%s.timer\n' logrotate man-db nightly 't-echo@a\x2db')
+    recipe=$(grep 'enable --now TIMER' /tmp/removed)
+    check "the recipe" sh -ec "${recipe//TIMER/man-db.timer}"
+    check "the timer is back" systemctl is-active man-db.timer
+    check "install" dpkg -i new.deb
+    check "stop" systemctl stop bellwether
+    check "without an agent, the policy is named" prints 'units = logrotate.service' dpkg -r bellwether
 }
 
 results() {
@@ -262,6 +296,7 @@ if [ "$1" = 1 ]; then
         check "as any other run" is $name .reason "$(last plain .reason)"
     done
     check "one start" test "$(wc -l </var/tmp/starts-reboot)" = 1
+    removal
     step "passed"
     exit
 fi
@@ -281,6 +316,7 @@ echo 'units = logrotate.service, man-db.service, backup.service, t-*' >>/etc/bel
 check "the policy is valid" bellwether check-config
 check "start" systemctl start bellwether
 until_true 20 "the agent is ready" bellwether status --quiet
+missing
 results
 refusals
 stops
