@@ -46,6 +46,11 @@ impl ServiceManager {
         }
     }
 
+    /// Sends the next message to the watchdog in this turn, to save a wake-up for it.
+    pub(super) fn hurry(&mut self, now: Mono) {
+        self.watchdog_at = now;
+    }
+
     /// When [`ServiceManager::tend`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
         let watchdog = self.watchdog_every.map(|_| self.watchdog_at);

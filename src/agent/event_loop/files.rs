@@ -136,6 +136,7 @@ impl Agent<'_> {
         if self.files.poll_timeout().is_none_or(|at| at > self.now.mono) {
             return;
         }
+        self.manager.hurry(self.now.mono);
         let JobFiles { dirs, node, reading, watch, follows_changes, changes, .. } = &mut self.files;
         let cause = ProblemCause::FilesChanged;
         match watch.look(dirs.fingerprint(), self.now.mono) {
