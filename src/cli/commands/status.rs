@@ -444,8 +444,8 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     Ok(cx.wrap(format!("Next:    {name} at {at}; {more} in the next 24 hours")))
 }
 
-/// The servers and workers, which of them do not respond, and how many voters may fail. Without a
-/// list of standing problems, as in an older cluster, it names the files with an error.
+/// The servers and workers, which of them do not respond, and how many voters may fail. It names
+/// the files with an error, unless the list of standing problems does.
 fn cluster(cx: &Context<'_>, ready: &Readiness<'_>, lists_files: bool) -> Result<String, Failure> {
     let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
     let voters: VoterList<'_> = cx.client.get("/v1/voters")?;

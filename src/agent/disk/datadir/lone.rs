@@ -31,6 +31,7 @@ pub(in crate::agent) fn past(found: &RecoveredData) -> Past {
             | Record::ClockSetBack(_)
             | Record::Interruption(_)
             | Record::Condition { .. }
+            | Record::Notifications(_)
             | Record::Problem(_)
             | Record::ProblemForgotten(_)
             | Record::Operation(_) => {}
