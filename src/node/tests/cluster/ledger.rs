@@ -73,6 +73,15 @@ struct Audit {
     balance: Balance,
 }
 
+/// The parent has two fires for one due time, and its child must follow each.
+#[test]
+fn a_child_follows_each_of_two_fires_for_one_due_time() {
+    const SEED: u64 = 1_792;
+    let audit = Audit::of(Trial::new(SEED));
+    audit.print_complaints(SEED);
+    assert!(audit.balance.complaints.is_empty());
+}
+
 #[test]
 fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
