@@ -36,8 +36,9 @@ const USER_FILES: [&str; 3] = ["/etc/passwd", "/etc/group", "/etc/shadow"];
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest time without a check. The beats of an agent come more often.
 const IDLE_INTERVAL: Duration = Duration::from_secs(90);
-/// How long the checks go on after a change. `systemctl disable --now` stops a timer last.
-const SETTLING: Duration = Duration::from_secs(5);
+/// How long the checks go on after a change. `systemctl enable --now` starts a timer only after a
+/// reload of systemd, which takes seconds on a busy host.
+const SETTLING: Duration = Duration::from_secs(15);
 const ENABLED_TIMERS: &str = "/etc/systemd/system/timers.target.wants";
 /// Maximum number of errors in the file that are reported.
 const ERRORS_MAX: usize = 10;
