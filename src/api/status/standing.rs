@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bellwether_core::job::Spec;
 use bellwether_core::job::fields::value::Word;
-use bellwether_core::problems::{concerns, describe, subjects_of, warning};
+use bellwether_core::problems::{describe, problems_of, subjects_of, warning};
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{
     Feature, Finding, Job, ProblemId, ProblemSubject, StandingProblem, State,
@@ -45,7 +45,7 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<StandingProblemItem> 
         return Vec::new();
     }
     let Ok(spec) = stored_spec(job) else { return Vec::new() };
-    let own = state.standing_problems().filter(|(_, problem)| concerns(state, problem, &spec));
+    let own = problems_of(state, &spec).into_iter();
     own.map(|(id, problem)| problem_object(state, id, problem, Some(&job.name))).collect()
 }
 

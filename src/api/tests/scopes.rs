@@ -2,7 +2,7 @@
 
 use bellwether_core::job::fields::recipient::Recipient;
 use bellwether_core::job::{Draft, Mode, NotificationKind};
-use bellwether_core::store::Inputs;
+use bellwether_core::store::{Finding, Inputs, ProblemCause, ProblemSubject, StandingProblem};
 
 use super::routes::ROUTES;
 use super::*;
@@ -514,5 +514,28 @@ fn the_names_of_invalid_files_are_outside_of_each_scope() {
         let mut world = as_scoped(plain(), Role::Read, scope);
         world.invalid_files.insert(node(1), vec!["/jobs.d/hidden.conf".into()]);
         world.talk(&[("GET /v1/members", wanted)]);
+    }
+}
+
+#[test]
+fn a_scope_has_only_the_standing_problems_of_its_jobs() {
+    for (scope, wanted) in [(Scope::default(), "200 | ~ hidden"), (of_ann(), "200 | ! hidden")] {
+        let mut world = planted();
+        for (subject, job, message) in [
+            (ProblemSubject::User("ann".into()), "a", "add ann"),
+            (ProblemSubject::User("bob".into()), "hidden", "add bob"),
+            (ProblemSubject::file("/hidden.conf"), "", "/hidden.conf has an error"),
+        ] {
+            let finding = Finding::new(ProblemCause::UserRefused, subject, message);
+            let finding = Finding { job: job.into(), ..finding };
+            let problem =
+                StandingProblem { finding, nodes: vec![node(1)], since: NOON, ended: None };
+            world.apply(Record::Problem(Box::new(problem)));
+        }
+        let mut world = as_scoped(world, Role::Read, scope);
+        let own = "200 | ~ a would fail on n1: add ann";
+        world.talk(&[("GET /v1/summary", wanted), ("GET /v1/summary", own)]);
+        world.talk(&[("GET /v1/jobs/a/why", &format!("{own} | ! hidden | ! bob"))]);
+        world.talk(&[("GET /v1/jobs/a?fields=standing_problems", &format!("{own} | ! bob"))]);
     }
 }

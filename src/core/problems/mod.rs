@@ -18,4 +18,4 @@ pub use host::{
     cron_line, cron_line_of, dropped_redirection, essence, subjects_of,
 };
 pub use tracker::{PROBLEMS_MAX, ProblemTracker};
-pub use words::{concerns, describe, title, warning};
+pub use words::{describe, problems_of, title, warning};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, NodeId};
 use bellwether_base::time::{Mono, Now, Wall};
 
-use super::host::{HostFacts, HostReport, condense, too_many};
+use super::host::{HostFacts, HostReport, condense, subjects_of, too_many};
 use super::needs::{LiveName, NeedIndex, with_jobs};
 use super::words::is_about;
 use crate::job::Spec;
@@ -265,8 +265,9 @@ fn confirmed(
     if !finding.has_other_jobs {
         return None;
     }
-    let has_subject =
-        |job: &&Job| Spec::from_bytes(&job.spec).is_ok_and(|it| is_about(finding, &it));
+    let has_subject = |job: &&Job| {
+        Spec::from_bytes(&job.spec).is_ok_and(|it| is_about(finding, &it, &subjects_of(&it)))
+    };
     let live = state.jobs_of_files(&member.name).filter(|job| live_name(job.id).is_some());
     with_jobs(finding.clone(), live.filter(has_subject).map(|job| &*job.name))
 }

@@ -5,22 +5,33 @@ use bellwether_base::text::abridged;
 use super::host::{dropped_redirection, subjects_of};
 use crate::job::Spec;
 use crate::schedule::is_node_of;
-use crate::store::{Finding, ProblemCause, ProblemSubject, StandingProblem, State};
+use crate::store::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem, State};
 
 /// Most nodes that a text names.
 const NODES_NAMED_MAX: usize = 5;
 
-/// Whether `problem` concerns the job `spec`.
-pub fn concerns(state: &State, problem: &StandingProblem, spec: &Spec) -> bool {
-    if let ProblemSubject::Job(name) = &problem.finding.subject {
-        return *name == spec.name;
+/// The standing problems that concern the job `spec`.
+pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s StandingProblem)> {
+    let subjects = subjects_of(spec);
+    let mut found = Vec::new();
+    for (id, problem) in state.standing_problems() {
+        let mut members = problem.nodes.iter().filter_map(|node| state.member(*node));
+        let concerns = match &problem.finding.subject {
+            ProblemSubject::Job(name) => *name == spec.name,
+            _ if is_about(&problem.finding, spec, &subjects) => {
+                members.any(|member| is_node_of(member, spec))
+            }
+            _ => false,
+        };
+        if concerns {
+            found.push((id, problem));
+        }
     }
-    let mut members = problem.nodes.iter().filter_map(|node| state.member(*node));
-    is_about(&problem.finding, spec) && members.any(|member| is_node_of(member, spec))
+    found
 }
 
-/// Whether the job `spec` has the problem on a node with this `finding`.
-pub(super) fn is_about(finding: &Finding, spec: &Spec) -> bool {
+/// Whether the job `spec`, which has these `subjects`, has the problem on a node with `finding`.
+pub(super) fn is_about(finding: &Finding, spec: &Spec, subjects: &[ProblemSubject]) -> bool {
     match &finding.subject {
         ProblemSubject::Settings | ProblemSubject::Job(_) => false,
         ProblemSubject::File(path) if finding.cause == ProblemCause::Redirection => {
@@ -32,7 +43,7 @@ pub(super) fn is_about(finding: &Finding, spec: &Spec) -> bool {
         }
         _ if spec.disabled => false,
         ProblemSubject::User(user) => *user == spec.run_as_user && spec.unit.is_empty(),
-        subject => subjects_of(spec).contains(subject),
+        subject => subjects.contains(subject),
     }
 }
 
