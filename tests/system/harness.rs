@@ -115,7 +115,10 @@ fn an_agent_is_stopped_killed_and_started_again_over_the_same_data() {
     assert_eq!(agent.wait().signal(), Some(libc::SIGKILL));
     let starts = fs::read_to_string(agent.data_dir().join("starts")).expect("it was written");
     assert_eq!(starts, "start\nstart\n");
-    assert!(agent.log().contains(r#"msg="stopped""#));
+    // Each start has a thread of its own that reads its output.
+    wait_until(DEADLINE, "the log has both starts", || {
+        agent.log().contains(r#"msg="stopped""#).then_some(())
+    });
 }
 
 #[test]
