@@ -370,6 +370,13 @@ fn a_job_that_returns_is_still_disabled_and_silenced() {
         etc.run(Some(&agent), "reload", 0, &[]);
         assert_eq!(held(&agent), [wanted, both], "{edited}");
     }
+    etc.write("cron.d/b", "0 1 * * * root cd /x && a\n");
+    etc.run(Some(&agent), &format!("reload; {hold}"), 0, &[]);
+    for (command, wanted) in [("cd /y && a -v 2>&1 | logger", both), ("cd /y && b", neither)] {
+        etc.write("cron.d/b", &format!("0 1 * * * root {command}\n"));
+        etc.run(Some(&agent), "reload", 0, &[]);
+        assert_eq!(held(&agent), [wanted, both], "{command}");
+    }
     etc.write("cron.d/b", line);
     etc.run(Some(&agent), "reload", 0, &[]);
 

@@ -44,7 +44,7 @@ impl NewFileJob<'_> {
     /// Whether it is the line of `former` with other arguments, if it takes the place of that one.
     pub fn edits(&self, former: &Job) -> bool {
         let Some((own, other)) = self.commands(former) else { return false };
-        own.split_whitespace().next() == other.split_whitespace().next()
+        programs(&own).zip(programs(&other)).all(|(own, other)| own == other)
     }
 
     /// The commands of both, if they are lines of one crontab with the same schedule and user.
@@ -62,6 +62,12 @@ impl NewFileJob<'_> {
             former.source() == Some(source) && own.run_as_user().get() == other.run_as_user().get();
         is_alike.then_some(commands)
     }
+}
+
+/// The first word of each command in a line for the shell.
+fn programs(line: &str) -> impl Iterator<Item = &str> {
+    let commands = line.split([';', '|']).flat_map(|part| part.split("&&"));
+    commands.filter_map(|command| command.split_whitespace().next())
 }
 
 /// The end of the name of a job from a crontab, which is cheaper to compare than its source.
