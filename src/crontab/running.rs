@@ -36,10 +36,16 @@ pub(crate) fn running_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, Str
     paths.sort();
     paths.push(root.join("etc/crontab"));
     for path in paths.iter().filter(|path| is_read_by_cron(path, dialect)) {
+        if lines.len() >= CRON_LINES_MAX {
+            break;
+        }
+        let Some(file) = File::open(path).ok().or_else(|| open_copy(path, copies)) else {
+            continue;
+        };
         let mut bytes = Vec::new();
-        let read = |file: File| file.take(FILE_MAX_BYTES).read_to_end(&mut bytes);
-        let file = File::open(path).or_else(|error| open_copy(path, copies).ok_or(error));
-        if lines.len() >= CRON_LINES_MAX || file.and_then(read).is_err() {
+        // The last line of a file that was cut would be another command.
+        let length = file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes);
+        if !length.is_ok_and(|length| length as u64 <= FILE_MAX_BYTES) {
             continue;
         }
         let shown = Path::new("/").join(path.strip_prefix(root).unwrap_or(path));

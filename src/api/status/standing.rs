@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bellwether_core::job::Spec;
 use bellwether_core::job::fields::value::Word;
-use bellwether_core::problems::{describe, problems_of, subjects_of, warning};
+use bellwether_core::problems::{describe, node_names, problems_of, subjects_of, warning};
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{
     Feature, Finding, Job, ProblemId, ProblemSubject, StandingProblem, State,
@@ -56,8 +56,7 @@ pub fn problem_object(
     problem: &StandingProblem,
     job: Option<&str>,
 ) -> StandingProblemItem {
-    let mut nodes: Vec<&str> = problem.nodes.iter().filter_map(|it| state.last_name(*it)).collect();
-    nodes.sort_unstable();
+    let nodes = node_names(state, problem);
     StandingProblemItem {
         id: id.to_string().into(),
         kind: problem.finding.cause.as_str().into(),

@@ -18,4 +18,4 @@ pub use host::{
     cron_line, cron_line_of, dropped_redirection, essence, subjects_of,
 };
 pub use tracker::{PROBLEMS_MAX, ProblemTracker};
-pub use words::{describe, problems_of, title, warning};
+pub use words::{describe, node_names, problems_of, title, warning};

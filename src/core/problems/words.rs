@@ -104,7 +104,12 @@ pub fn title(state: &State, problem: &StandingProblem) -> String {
 }
 
 fn place(state: &State, problem: &StandingProblem) -> String {
+    abridged(&node_names(state, problem), NODES_NAMED_MAX)
+}
+
+/// The names of the nodes that have `problem`, in order.
+pub fn node_names<'a>(state: &'a State, problem: &StandingProblem) -> Vec<&'a str> {
     let mut names: Vec<&str> = problem.nodes.iter().filter_map(|it| state.last_name(*it)).collect();
     names.sort_unstable();
-    abridged(&names, NODES_NAMED_MAX)
+    names
 }
