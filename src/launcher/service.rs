@@ -236,9 +236,11 @@ impl Service {
             }
             self.turn(&events)?;
             if let Some(program) = self.next_program.take() {
+                self.spool.flush();
                 self.hand_over(&program);
             }
         }
+        self.spool.flush();
         self.refuse_waiting();
         if !ends::is_deleted(&self.lock) {
             ends::write(&self.dir, &mut self.table);
@@ -310,6 +312,9 @@ impl Service {
         }
         self.table.handle_timeout(now);
         self.secrets.sweep(now.mono);
+        if self.spool.poll_timeout().is_some_and(|at| at <= now.mono) {
+            self.spool.flush();
+        }
     }
 
     /// How long the loop may wait for the descriptors.
@@ -329,7 +334,8 @@ impl Service {
         let cgroups = self.cgroups.poll_timeout();
         let stop = self.stop_by;
         let policy = self.surroundings.policy.poll_timeout();
-        let deadlines = [hello, idle, stop, cgroups, policy, self.report_by];
+        let deadlines =
+            [hello, idle, stop, cgroups, policy, self.report_by, self.spool.poll_timeout()];
         let deadline = deadlines.into_iter().chain(runs).flatten().min();
         deadline.map(|deadline| deadline.since(now))
     }

@@ -5,18 +5,21 @@
 //! `layout` decides which files there are; this module only writes them. Nothing waits for the
 //! disk to store them, because no decision depends on output. If a write fails, the output is
 //! dropped, and the run continues.
+//!
+//! A new file costs a disk more writes than the records of a run do. So the first output waits for
+//! a moment, and gets no file if the run ends meanwhile and the journal gets all of it.
 
 pub(super) mod directories;
 mod layout;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Permissions};
 use std::io;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bellwether_base::exec::output::SPOOL_MAX_BYTES;
+use bellwether_base::exec::output::{HELD_FOR, SPOOL_MAX_BYTES};
 use bellwether_base::ident::RunId;
 use bellwether_base::time::Mono;
 use bellwether_sys::clock;
@@ -32,6 +35,10 @@ use layout::{SpoolLayout, SpoolPlace};
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long one turn of the launcher may write output before it does everything else again.
 const WRITE_MAX: Duration = Duration::from_millis(5);
+
+/// How many bytes of the first output of a run may wait for their file, and of how many runs.
+const HELD_MAX_BYTES: u64 = 4_096;
+const HELD_RUNS_MAX: usize = 64;
 
 /// How much disk space the spool may use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,6 +69,9 @@ pub(super) struct Spool {
     rests_until: Option<Mono>,
     /// How long the writes of this turn have taken.
     written_for: Duration,
+    /// The output that has no file yet, and when all of that gets one.
+    held: BTreeMap<RunId, Vec<u8>>,
+    held_until: Mono,
 }
 
 impl Spool {
@@ -78,6 +88,8 @@ impl Spool {
             limits: None,
             rests_until: None,
             written_for: Duration::ZERO,
+            held: BTreeMap::new(),
+            held_until: Mono(0),
         };
         // The default limit of the agent depends on the link. `limit` reports a failure.
         let _ = spool.link();
@@ -139,8 +151,35 @@ impl Spool {
     }
 
     /// Writes output of a run that begins at the offset `at`. The run may keep `limit` bytes.
-    pub(super) fn write(&mut self, run: RunId, place: (u64, u64), bytes: &[u8]) {
-        self.rights.as_root(|| self.write_all(run, place, bytes));
+    pub(super) fn write(&mut self, run: RunId, (at, limit): (u64, u64), bytes: &[u8]) {
+        if self.held.is_empty() {
+            self.held_until = clock::mono() + HELD_FOR;
+        }
+        let may_wait = self.held.contains_key(&run) || at == 0 && self.held.len() < HELD_RUNS_MAX;
+        if may_wait && at + bytes.len() as u64 <= HELD_MAX_BYTES {
+            return self.held.entry(run).or_default().extend_from_slice(bytes);
+        }
+        self.write_held(run);
+        self.rights.as_root(|| self.write_all(run, (at, limit), bytes));
+    }
+
+    /// When [`Spool::flush`] must be called.
+    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+        if self.held.is_empty() { None } else { Some(self.held_until) }
+    }
+
+    /// Writes all output that has no file yet.
+    pub(super) fn flush(&mut self) {
+        while let Some(&run) = self.held.keys().next() {
+            self.write_held(run);
+        }
+    }
+
+    fn write_held(&mut self, run: RunId) {
+        if let Some(bytes) = self.held.remove(&run) {
+            // No limit removes the first file of a run.
+            self.rights.as_root(|| self.write_all(run, (0, u64::MAX), &bytes));
+        }
     }
 
     fn write_all(&mut self, run: RunId, (mut at, limit): (u64, u64), mut bytes: &[u8]) {
@@ -177,6 +216,10 @@ impl Spool {
 
     /// Notes that a run has ended. `is_copied` says whether the journal gets its whole output.
     pub(super) fn end(&mut self, run: RunId, is_copied: bool) {
+        if is_copied {
+            self.held.remove(&run);
+        }
+        self.write_held(run);
         self.layout.end(run, is_copied, seconds(clock::now().mono));
         self.rights.as_root(|| self.remove_files());
     }

@@ -10,7 +10,7 @@ mod text;
 use std::time::Duration;
 
 use bellwether_api::{self as api, OutputRequest};
-use bellwether_base::exec::output::{OutputPart, OutputQuestion};
+use bellwether_base::exec::output::{HELD_FOR, OutputPart, OutputQuestion};
 use bellwether_base::ident::{NodeId, RequestId, StreamId};
 use bellwether_base::time::Mono;
 use bellwether_core::run::launch::node_name;
@@ -30,6 +30,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client that follows a run waits for the next look at its output.
 const FOLLOW_PAUSE: Duration = Duration::from_millis(250);
+const _: () = assert!(FOLLOW_PAUSE.as_millis() > 2 * HELD_FOR.as_millis());
 /// Every so many looks, the node also looks for output after a missing part, which takes longer.
 const LOOKS_AROUND_EVERY: u32 = 8;
 
@@ -44,6 +45,8 @@ pub(super) struct OutputReader {
     step: ReaderStep,
     /// How many responses in a row had no output.
     misses: u32,
+    /// Whether the launcher has had time to write the first output.
+    has_waited: bool,
 }
 
 /// What the journal knows about the output of an ended run.
@@ -94,6 +97,7 @@ impl Responder<'_> {
             end: None,
             step: ReaderStep::Idle,
             misses: 0,
+            has_waited: false,
         };
         let id = self.requests.streams.open(Stream::Output(Box::new(reader)));
         self.read_on(id);
@@ -269,6 +273,12 @@ impl Responder<'_> {
     /// Sends the head of the response, if that is still missing, and keeps the part for the client.
     fn take_part(&mut self, id: StreamId, part: OutputPart) {
         let Some(reader) = self.requests.streams.output_mut(id) else { return };
+        let may_be_held = reader.request.is_some() && reader.end.is_none() && part.kept.is_empty();
+        if may_be_held && !reader.has_waited && !reader.wanted.follows {
+            reader.has_waited = true;
+            reader.step = ReaderStep::Rests(self.view.now.mono + FOLLOW_PAUSE);
+            return;
+        }
         if let Some(request) = reader.request.take() {
             match reader.head(&part.kept) {
                 Ok(head) => self.reply(request, Response { body: Body::Stream(id), ..head }),

@@ -264,12 +264,21 @@ fn a_client_that_follows_a_run_gets_its_output_until_it_ends() {
 
 #[test]
 fn a_client_that_does_not_follow_gets_what_there_is() {
-    for (spool, range, status, wanted) in
-        [(&[(0, 5)][..], "", 200, "ab\ncd"), (&[], "", 200, ""), (&[], "-5", 200, "")]
-    {
+    for (spool, soon, range, status, wanted) in [
+        (&[(0, 5)][..], &[][..], "", 200, "ab\ncd"),
+        (&[], &[(0, 5)], "", 200, "ab\ncd"),
+        (&[], &[], "", 200, ""),
+        (&[], &[], "-5", 200, ""),
+    ] {
         let mut node = leader(node_id(), SCHEMA);
         let mut client = Client::default();
         client.ask(&mut node, node_id(), "", range, Left { spool, tail: 0 });
+        if spool.is_empty() {
+            assert_eq!(client.status, 0, "the launcher may still hold the first output");
+            let now = later(&node, FOLLOW_PAUSE);
+            node.handle(Input::Tick, now);
+            client.step(&mut node, Left { spool: soon, tail: 0 });
+        }
         let found = (client.status, client.text.as_str(), client.end);
         assert_eq!(found, (status, wanted, Some(Produced::Done)), "{spool:?} {range}");
     }
