@@ -3,7 +3,7 @@
 //! in the same run, because only the ratio says anything on another machine. Asserts no times.
 //!
 //! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
-//! [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
+//! [burst] [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
 //! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
@@ -50,6 +50,7 @@ fn main() {
         ("idle", &|| idle::measure(runs)),
         ("single", &|| lateness::measure(&tools, lateness::SINGLE, runs)),
         ("thousand", &|| lateness::measure(&tools, lateness::THOUSAND, runs)),
+        ("burst", &|| lateness::measure_rate(&tools)),
         ("posts", &|| posts::measure_all(Path::new(env!("CARGO_TARGET_TMPDIR")), runs)),
         ("large", &|| large::measure(runs)),
         ("snapshot", &|| large::snapshot(&tools, runs)),

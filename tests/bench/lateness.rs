@@ -19,6 +19,8 @@ pub(crate) struct Load {
     /// How many seconds behind the agent's the bare loop's turns are. At the same moment the two
     /// would measure each other wherever they take longer than a moment.
     pub(crate) bare_after_s: u64,
+    /// Among how many bare loops the programs are divided.
+    pub(crate) bare_loops: usize,
 }
 
 /// One each second: what a machine feels that has little to do.
@@ -29,6 +31,7 @@ pub(crate) const SINGLE: Load = Load {
     period_s: 1,
     rounds: 20,
     bare_after_s: 0,
+    bare_loops: 1,
 };
 
 /// Midnight.
@@ -39,7 +42,19 @@ pub(crate) const THOUSAND: Load = Load {
     period_s: 10,
     rounds: 5,
     bare_after_s: 5,
+    bare_loops: 1,
 };
+
+/// One turn of [`measure_rate`].
+const BURST: Load = Load {
+    schedule: "*/4 * * * * *",
+    period_s: 4,
+    rounds: 1,
+    bare_after_s: 2,
+    bare_loops: 2,
+    ..THOUSAND
+};
+const BURST_TURNS: usize = 9;
 
 /// How late the 99th of a hundred may be: so many times the bare loop's, and so much more.
 const AIM: (f64, f64) = (1.25, 10.0);
@@ -104,6 +119,18 @@ pub(crate) fn measure(tools: &Tools, load: Load, runs: usize) {
     println!("p99 - ({} x bare p99 + {} ms), below 0 is the aim:  {over} ms", AIM.0, AIM.1);
 }
 
+/// Measures how fast 1,000 jobs start that are due at once, and prints what was found.
+pub(crate) fn measure_rate(tools: &Tools) {
+    println!("\n{}; ms until the last one has started", BURST.title);
+    let mut ratios = Vec::new();
+    for turn in 1..=BURST_TURNS {
+        let run = run(tools, BURST);
+        println!("{turn}  agent {:6.0}  two bare loops {:6.0}", run.agent.max(), run.bare.max());
+        ratios.push(run.bare.max() / run.agent.max());
+    }
+    println!("rate / bare rate, the aim is 0.9:  {}", Spread::of(ratios));
+}
+
 fn run(tools: &Tools, load: Load) -> Run {
     let agent = Agent::start();
     let stamps = agent.home().join("agent.stamps");
@@ -120,12 +147,19 @@ fn run(tools: &Tools, load: Load) -> Run {
     }
     // The next round but one: everything has come to rest by then.
     let first = (unix_time().as_secs() / load.period_s + 2) * load.period_s;
-    let status = Command::new(&tools.bare)
-        .args([load.jobs.to_string(), (first + load.bare_after_s).to_string()])
-        .args([load.period_s.to_string(), load.rounds.to_string()])
-        .args([&tools.stamp, &bare_stamps])
-        .status();
-    assert!(status.is_ok_and(|status| status.success()), "the bare loop failed");
+    let mut loops = Vec::new();
+    for _ in 0..load.bare_loops {
+        let child = Command::new(&tools.bare)
+            .arg((load.jobs / load.bare_loops).to_string())
+            .arg((first + load.bare_after_s).to_string())
+            .args([load.period_s.to_string(), load.rounds.to_string()])
+            .args([&tools.stamp, &bare_stamps])
+            .spawn();
+        loops.push(child.expect("the bare loop starts"));
+    }
+    for mut child in loops {
+        assert!(child.wait().is_ok_and(|status| status.success()), "the bare loop failed");
+    }
     let lateness = |file: &Path, first: u64| {
         let dues: Vec<u64> = (0..load.rounds as u64).map(|n| first + n * load.period_s).collect();
         wait_until(Duration::from_secs(60), "every job has run", || {
