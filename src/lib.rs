@@ -30,7 +30,7 @@
 //! - An order expires soon after the last message of its node. A run moves to another node only if
 //!   it was never ordered, or its node has given the order back.
 //! - The launcher starts no order after its deadline, however long it was suspended.
-//! - Each log keeps space in reserve, so that the commands that stop work succeed on a full disk.
+//! - Each log keeps space in reserve, so that runs go on on a full disk, and can be stopped.
 //! - A request needs its rights until its change is in the journal.
 //! - The state depends only on the journal: `apply` sees the record and the state, but not the
 //!   clock, a time zone, a schedule or a setting.

@@ -51,7 +51,7 @@ export function healthLine(agent, { alive, failed }, health, summary = {}) {
     verdict(agent, failed, health),
     h("a", { href: "#/nodes" }, failed ? `no response from ${failed} of ${total}` : total),
     agent.leader && h("span", `leader ${agent.leader}`),
-    agent.leader && health?.voters && h("span", tolerance(health.voters)),
+    agent.leader && health?.voters && alive + failed > 1 && h("span", tolerance(health.voters)),
   ], " · "));
 }
 

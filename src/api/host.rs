@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_core::problems::HostFacts;
+use bellwether_core::store::Impairment;
 
 /// The code in `/ready` of a node that cannot read the stored definition of a job.
 pub const DEFINITION_UNREADABLE: &str = "definition_unreadable";
@@ -18,6 +19,10 @@ pub struct HostStatus {
     pub any_writer: Vec<String>,
     /// The names and addresses at which this node looks for its cluster.
     pub sought: Vec<String>,
+    /// Whether its disk is full or nearly full.
+    pub disk: Option<Impairment>,
+    /// For about how many runs the reserve on its disk lasts; 0 if there is none to rely on.
+    pub runs_left: u32,
     facts: HostFacts,
     /// No list is empty.
     problems: BTreeMap<ProblemKind, Vec<String>>,

@@ -17,7 +17,7 @@ use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, SecretRequest};
 use bellwether_base::ident::RunId;
 use bellwether_base::text::BYTE_ORDER_MARK;
 use bellwether_base::time::Mono;
-use bellwether_sys::file::{self, Access, Dir};
+use bellwether_sys::file::{self, Access, Dir, TMPFS_MAGIC};
 use bellwether_sys::{process, random, user};
 
 use super::mask::OutputMask;
@@ -223,10 +223,8 @@ fn write_file<'d>(
 fn make_directory(prefix: &str) -> io::Result<String> {
     // Other users may create names in /dev/shm, but cannot guess this one.
     let name = format!("{prefix}{:016x}", random::u64()?);
-    let is_made = |place: &&str| {
-        Dir::open(Path::new(place)).is_ok_and(|it| it.is_in_memory() && it.make_dir(&name).is_ok())
-    };
-    let place = PLACES.into_iter().find(is_made);
+    let make = |dir: Dir| dir.file_system() == Some(TMPFS_MAGIC) && dir.make_dir(&name).is_ok();
+    let place = PLACES.into_iter().find(|place| Dir::open(Path::new(place)).is_ok_and(make));
     let place = place.ok_or_else(|| io::Error::other("/run or /dev/shm must be a writable tmpfs"));
     Ok(format!("{}/{name}", place?))
 }

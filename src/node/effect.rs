@@ -73,6 +73,8 @@ pub enum Input {
     /// The free space of the disk has changed. The disk reports that before it completes the
     /// batches that have waited for space.
     Space(DiskSpace),
+    /// For about how many runs the reserve of the logs lasts; 0 if there is none to rely on.
+    RunsLeft(u32),
     /// The wall clock was set, or the machine slept.
     ClockSet,
     /// The time zones on disk may have changed.
@@ -173,9 +175,9 @@ pub enum DiskSpace {
     /// Enough.
     #[default]
     Enough,
-    /// Little: it is reserved for the records of fires and of ended runs.
+    /// Little, or only the reserve of the logs: it is kept for runs.
     Low,
-    /// None: batches use up the reserve of the logs, and then wait until there is free space.
+    /// Only the last part of the reserve: batches use that up, and then wait for free space.
     Full,
 }
 

@@ -1,9 +1,10 @@
 //! The health of a node, and its behaviour while the disk is full.
 //!
-//! When the disk is nearly full, the node refuses changes but still runs jobs: the remaining space
-//! is reserved for the records of fires and of ended runs. On a full disk, the node starts nothing,
-//! and its logs have only a small reserve for the commands that stop work. Beyond that, batches
-//! wait until there is space. Then the node catches up on missed due times, as after any outage.
+//! When the disk is nearly full, the node refuses other changes than those that start or stop work.
+//! Runs go on from the remaining space, and then from the reserve of the logs. The disk counts as
+//! full when only the last part of that is left: the node starts nothing, and keeps it for the
+//! commands that stop work. Beyond that, batches wait until there is space. Then the node catches
+//! up on missed due times, as after any outage.
 
 use core::net::SocketAddr;
 use std::time::Duration;
@@ -50,7 +51,6 @@ pub(crate) enum Contact {
 #[derive(Default)]
 pub(crate) struct Health {
     host: HostStatus,
-    space: DiskSpace,
     /// When the log has last said that runs start late; `None` while they start on time.
     logged_late: Option<Mono>,
     /// The last report about this node: to the leader of which epoch, of what, and when.
@@ -69,7 +69,11 @@ impl Health {
     }
 
     pub(crate) fn space(&self) -> DiskSpace {
-        self.space
+        match self.host.disk {
+            None => DiskSpace::Enough,
+            Some(Impairment::DiskLow) => DiskSpace::Low,
+            Some(_) => DiskSpace::Full,
+        }
     }
 
     pub(crate) fn has_problem(&self, kind: ProblemKind) -> bool {
@@ -92,6 +96,10 @@ impl Health {
     /// Notes the users for whom the launcher starts the jobs of any writer.
     pub(crate) fn set_any_writer(&mut self, users: Vec<String>) {
         self.host.any_writer = users;
+    }
+
+    pub(crate) fn set_runs_left(&mut self, runs_left: u32) {
+        self.host.runs_left = runs_left;
     }
 
     pub(crate) fn set_sought(&mut self, addresses: Vec<String>) {
@@ -208,10 +216,14 @@ impl Health {
 
     /// Handles a report of the disk about its free space.
     pub(crate) fn set_space(&mut self, space: DiskSpace, effects: &mut Effects) {
-        if self.space == space {
+        if self.space() == space {
             return;
         }
-        self.space = space;
+        self.host.disk = match space {
+            DiskSpace::Enough => None,
+            DiskSpace::Low => Some(Impairment::DiskLow),
+            DiskSpace::Full => Some(Impairment::DiskFull),
+        };
         let (level, message, what) = match space {
             DiskSpace::Enough => {
                 (Level::Info, "the disk has room again", "jobs and changes resume")
@@ -219,12 +231,12 @@ impl Health {
             DiskSpace::Low => (
                 Level::Warn,
                 "the disk is nearly full",
-                "jobs still run and can be stopped; other changes are rejected",
+                "jobs still run, and can be started and stopped; other changes are rejected",
             ),
             DiskSpace::Full => (
                 Level::Error,
                 "the disk is full",
-                "no job starts, and only changes that stop jobs are made, until there is space",
+                "its reserve is used up: no job starts, and only changes that stop jobs are made",
             ),
         };
         effects.log(level, message, vec![("what", what.to_owned())]);
@@ -238,9 +250,11 @@ mod tests {
     };
     use bellwether_base::ident::{ClusterId, Epoch, Index, Instance, JobId, NodeId, RunId};
     use bellwether_consensus::cluster::{Append, EntryId, Envelope, Message};
+    use bellwether_core::cron::civil::format_utc;
     use bellwether_core::job::Spec;
     use bellwether_core::store::{
-        Claim, Ending, FinalState, Finished, FireTrigger, Inputs, Reason, Record, Servers,
+        Claim, Condition, Ending, FinalState, Finished, FireTrigger, Impairment, Inputs, Reason,
+        Record, Servers,
     };
     use bellwether_http::Method;
 
@@ -292,7 +306,6 @@ mod tests {
             for (method, path, body) in [
                 (Method::Patch, "/v1/jobs/a", NOTE),
                 (Method::Post, "/v1/jobs", DISABLED),
-                (Method::Post, "/v1/jobs/a/run", ""),
                 (Method::Post, "/v1/leave", ""),
             ] {
                 ask(&mut node, method, path, body);
@@ -309,6 +322,75 @@ mod tests {
         assert!(!get(&mut node, "/ready").1.contains("disk_full"));
         ask(&mut node, Method::Patch, "/v1/jobs/a", NOTE);
         assert_eq!(sync(&mut node).len(), 1);
+    }
+
+    #[test]
+    fn work_can_be_started_while_scheduled_runs_start() {
+        let run = (Method::Post, "/v1/jobs/a/run", "");
+        let pause = (Method::Post, "/v1/pause", "");
+        let drain = (Method::Post, "/v1/members/n/drain", "");
+        let disable = (Method::Patch, "/v1/jobs/a", r#"{"disabled": true}"#);
+        for (before, (method, path, body)) in [
+            (None, run),
+            (Some(pause), (Method::Post, "/v1/unpause", "")),
+            (Some(drain), (Method::Post, "/v1/members/n/undrain", "")),
+            (Some(disable), (Method::Patch, "/v1/jobs/a", r#"{"disabled": false}"#)),
+        ] {
+            let mut node = leader(&every_second());
+            if let Some((method, path, body)) = before {
+                ask(&mut node, method, path, body);
+                assert_eq!(sync(&mut node).len(), 1);
+            }
+            space(&mut node, DiskSpace::Full);
+            ask(&mut node, method.clone(), path, body);
+            assert_eq!(answered(&mut node), ["503 disk_full"], "{path}");
+            space(&mut node, DiskSpace::Low);
+            ask(&mut node, method, path, body);
+            let statuses: Vec<u16> = sync(&mut node).iter().map(|it| it.status).collect();
+            assert!(matches!(statuses[..], [200 | 201]), "{path}: {statuses:?}");
+        }
+    }
+
+    #[test]
+    fn the_node_says_how_long_it_can_go_on() {
+        for (room, runs_left, wanted) in [
+            (DiskSpace::Low, 4_300, "nearly full disk, so jobs cannot be changed; its reserve"),
+            (DiskSpace::Low, 4_300, "lasts for about 4300 more runs"),
+            (DiskSpace::Low, 0, "it has no reserve, so runs stop when the disk is full"),
+            (DiskSpace::Full, 1, "it starts no runs"),
+        ] {
+            let mut node = leader(&every_second());
+            node.handle(Input::RunsLeft(runs_left), at(0));
+            space(&mut node, room);
+            let ready = get(&mut node, "/ready").1;
+            assert!(ready.contains(wanted) && !ready.contains("voter"), "{ready}");
+            let shown = format!(r#""runs_left":{runs_left}"#);
+            let members = get(&mut node, "/v1/members").1;
+            assert_eq!(members.contains(&shown), room == DiskSpace::Low, "{members}");
+        }
+    }
+
+    #[test]
+    fn what_is_missed_after_a_restart_on_a_full_disk_names_the_disk() {
+        for (cause, wanted) in
+            [(Impairment::DiskFull, "disk_full"), (Impairment::DiskLow, "no_leader")]
+        {
+            let mut records = records_of(&every_second());
+            for record in &mut records {
+                if let Record::Node(member) = record {
+                    member.schema = bellwether_core::store::SCHEMA;
+                }
+            }
+            let condition = Some(Condition { cause, since: at(0).wall });
+            records.push(Record::Condition { node: node_id(), condition });
+            let mut node = node_after(records, 600);
+            sync(&mut node);
+            node.handle(Input::Tick, at(601));
+            sync(&mut node);
+            let path = format!("/v1/jobs/a/why?at={}", format_utc(at(100).wall));
+            let why = get(&mut node, &path).1;
+            assert!(why.contains(&format!(r#""{wanted}""#)), "{why}");
+        }
     }
 
     #[test]
@@ -356,6 +438,7 @@ mod tests {
     fn decisions_wait_on_a_full_disk_until_there_is_space() {
         let mut node = leader(&every_second());
         space(&mut node, DiskSpace::Full);
+        sync(&mut node);
         for second in 1..=5 {
             node.handle(Input::Tick, at(second));
             assert_eq!((node.poll_alarm(), node.replica.unapplied().len()), (None, 0), "{second}");

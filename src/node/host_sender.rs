@@ -15,6 +15,7 @@ use crate::local::Local;
 #[derive(Debug, Default)]
 pub(crate) struct HostSender {
     report: Option<HostReport>,
+    runs_left: u32,
     /// The epoch and the number of the session. A leader has 0 for itself.
     sent_in: Option<(Epoch, u64)>,
 }
@@ -39,12 +40,17 @@ impl HostSender {
         }
     }
 
+    pub(crate) fn set_runs_left(&mut self, runs_left: u32) {
+        self.runs_left = runs_left;
+        self.sent_in = None;
+    }
+
     /// Returns the report if it must be sent in `session` now.
     pub(crate) fn poll(&mut self, session: (Epoch, u64)) -> Option<HostReport> {
         if self.sent_in == Some(session) {
             return None;
         }
         self.sent_in = Some(session);
-        self.report.clone()
+        self.report.clone().map(|report| HostReport { runs_left: self.runs_left, ..report })
     }
 }

@@ -3,6 +3,8 @@
 use bellwether_api as api;
 use bellwether_http::Response;
 
+use crate::effect::DiskSpace;
+
 pub(super) fn no_leader(why: &str) -> Response {
     api::unavailable(api::ErrorCode::NoLeader, &format!("{why}; try again in a moment"))
 }
@@ -30,9 +32,14 @@ pub(super) fn clock_untrusted() -> Response {
     api::unavailable(api::ErrorCode::Starting, message)
 }
 
-pub(super) fn disk_full() -> Response {
-    let message = "the disk of this node is full, so nothing was changed; free space on it; \
-                    kill, job disable, pause and node drain still work";
+pub(super) fn disk_full(space: DiskSpace) -> Response {
+    let message = if space == DiskSpace::Full {
+        "the disk of this node is full, so nothing was changed; free space on it; kill, job \
+         disable, pause and node drain still work"
+    } else {
+        "the disk of this node is nearly full, so nothing was changed; free space on it; jobs can \
+         still be run, disabled and killed"
+    };
     api::unavailable(api::ErrorCode::DiskFull, message)
 }
 

@@ -1,6 +1,6 @@
 //! What the texts of a message are made from.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_api::Quorum;
 use bellwether_base::ident::NodeId;
@@ -24,6 +24,8 @@ pub struct MessageContext<'a> {
     pub settings: &'a NotificationSettings,
     /// The registered nodes that do not respond.
     pub failed: &'a BTreeSet<NodeId>,
+    /// For about how many runs the reserve lasts, for the nodes whose disk is nearly full.
+    pub runs_left: &'a BTreeMap<NodeId, u32>,
     /// How many voters respond.
     pub quorum: Quorum,
     /// Which attempt to deliver the message this is, from 1.

@@ -111,8 +111,11 @@ pub(super) fn node_facts(
         let cause = cause_of(notification);
         let advice = cause.remedy(&name).unwrap_or_else(|| advice_if_lost(state, node, None));
         let label = if cause == Impairment::NoResponse { "unreachable" } else { "impaired" };
-        let what = cause.lasting();
-        ("node_failure", label, format!("Node {name} {what} since {since}.{voters} {advice}."))
+        let mut what = format!("{} since {since}", cause.lasting());
+        if let Some(outlook) = cause.outlook(context.runs_left.get(&node).copied()) {
+            what += &format!("; {outlook}");
+        }
+        ("node_failure", label, format!("Node {name} {what}.{voters} {advice}."))
     } else if is_expected(state, node) {
         let time = spoken(between(notification.since, notification.at));
         // Its session may be back a moment before its vote.
@@ -133,8 +136,11 @@ fn cause_of(notification: &Notification) -> Impairment {
     cause.unwrap_or(Impairment::NoResponse)
 }
 
-/// How many voters may fail, as a sentence after a blank.
+/// How many voters may fail, as a sentence after a blank; empty if there is only one.
 pub(super) fn voters_text(context: &MessageContext<'_>) -> String {
+    if !context.quorum.is_worth_naming() {
+        return String::new();
+    }
     let mut clause = context.quorum.describe();
     if let Some(first) = clause.get_mut(..1) {
         first.make_ascii_uppercase();

@@ -34,6 +34,7 @@ struct World {
     settings: NotificationSettings,
     outputs: BTreeMap<Index, Vec<u8>>,
     failed: BTreeSet<NodeId>,
+    runs_left: BTreeMap<NodeId, u32>,
     quorum: Quorum,
 }
 
@@ -55,6 +56,7 @@ impl World {
             settings: NotificationSettings::default(),
             outputs: BTreeMap::new(),
             failed: BTreeSet::new(),
+            runs_left: BTreeMap::new(),
             quorum: Quorum { voters: 1, responding: 1, full: 0, has_leader: true },
         };
         world.apply("00:00", Record::Config(Servers::of(ClusterId(5), vec![node()])));
@@ -152,6 +154,7 @@ impl World {
             zones: &self.zones,
             settings: &self.settings,
             failed: &self.failed,
+            runs_left: &self.runs_left,
             quorum: self.quorum,
             now: at(NOW),
         }
@@ -1089,8 +1092,9 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
     let lost = "Node db1 has not responded since 11:00 (UTC). 2 of 3 voters respond; if another \
                 fails, nothing is started. If db1 will not return: bellwether voters remove db1, \
                 then bellwether node remove db1.";
-    let low = "Node db1 has had a nearly full disk since 11:00 (UTC). One of the voters may fail. \
-               Free space on the disk with the data directory of db1.";
+    let low = "Node db1 has had a nearly full disk since 11:00 (UTC); its reserve lasts for about \
+               5800 more runs. One of the voters may fail. Free space on the disk with the data \
+               directory of db1.";
     let back = "Node db1 works again, after 1h. One of the voters may fail.";
     let removed = "Node db1 has left the cluster, or was removed or replaced.";
     for (kind, responding, label, event, text) in [
@@ -1102,6 +1106,7 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
     ] {
         let mut world = World::new();
         world.quorum = Quorum { voters: 3, responding, full: 0, has_leader: true };
+        world.runs_left.insert(node(), 5_800);
         if responding == 2 {
             world.failed.insert(node());
         }

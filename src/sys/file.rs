@@ -24,7 +24,7 @@ pub const FILE_MODE: u32 = 0o600;
 /// Permissions of the directories made here.
 pub const DIRECTORY_MODE: u32 = 0o700;
 /// The type of a tmpfs in statfs(2).
-const TMPFS_MAGIC: u64 = 0x0102_1994;
+pub const TMPFS_MAGIC: u64 = 0x0102_1994;
 
 /// A directory.
 #[derive(Debug)]
@@ -268,9 +268,9 @@ impl Dir {
         Ok(found.f_blocks.saturating_mul(found.f_frsize))
     }
 
-    /// Whether this directory is on a tmpfs.
-    pub fn is_in_memory(&self) -> bool {
-        rustix::fs::fstatfs(&self.fd).is_ok_and(|found| found.f_type as u64 == TMPFS_MAGIC)
+    /// The type of its file system in statfs(2), such as [`TMPFS_MAGIC`].
+    pub fn file_system(&self) -> Option<u64> {
+        rustix::fs::fstatfs(&self.fd).ok().map(|found| found.f_type as u64)
     }
 
     /// A short path to this directory, even if its real path is long or has changed. The path is

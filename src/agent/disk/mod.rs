@@ -2,7 +2,7 @@
 //!
 //! The thread takes the node's tasks from a queue, in order. All waiting batches form one group,
 //! which needs one write and one fdatasync for each log. Batches that arrive in the meantime form
-//! the next group. If the disk is full, the thread keeps the group and tries again every second.
+//! the next group. If a write finds no space, the thread keeps the group and tries every second.
 //! Between groups, it writes the next step of a snapshot. After any other error the thread ends,
 //! and so does the process: the next start determines which data is durable.
 //!
@@ -300,7 +300,11 @@ impl Thread {
     }
 
     fn check_space(&mut self) {
+        let before = self.room.runs_left();
         let change = self.room.check(&mut self.files.storage, self.files.journal.newest_segment());
+        if self.room.runs_left() != before {
+            self.report(Ok(Input::RunsLeft(self.room.runs_left())));
+        }
         self.report_space(change);
     }
 

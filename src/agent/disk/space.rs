@@ -1,22 +1,21 @@
 //! Monitors the free disk space, and manages the ballast: a file that is deleted to free space when
-//! the disk is full. Other programs can take that space too. So each log also has a reserve beyond
-//! its end, and the disk counts as full as soon as that can't be refilled.
+//! the disk is full. Other programs can take that space too. So each log also has a `reserve`, and
+//! the disk counts as full only when little of that is left.
 //!
 //! The disk thread calls this module to check the free space, which is classified as enough, low or
 //! none. The node decides how to react.
 
+mod reserve;
+
 use log::warn;
 
-use bellwether_consensus::journal::{Blocks, RUNS_FILE, StorageError};
+use bellwether_consensus::journal::{Blocks, StorageError};
 use bellwether_node::DiskSpace;
 
-use super::storage::FileStorage;
+use reserve::Reserve;
 
 /// The file's name in the data directory.
 const BALLAST: &str = "ballast";
-/// The reserve of a log is this part of the ballast, up to [`RESERVE_MAX_BYTES`].
-const RESERVE_DIVISOR: u64 = 16;
-const RESERVE_MAX_BYTES: u64 = 1024 * 1024;
 
 /// The free space on the disk of one data directory.
 #[derive(Debug)]
@@ -27,12 +26,19 @@ pub(in crate::agent) struct Room {
     has_ballast: bool,
     /// Whether a ballast may be created: after a failure there is no second attempt.
     may_make: bool,
+    reserve: Reserve,
     space: DiskSpace,
 }
 
 impl Room {
     /// The free space on `disk`, with the ballast that an earlier start has left there.
     pub(in crate::agent) fn open(disk: &mut dyn Blocks, ballast_bytes: u64) -> Self {
+        let copies_on_write = disk.copies_on_write();
+        if copies_on_write && ballast_bytes > 0 {
+            let what = "if it fills up, neither runs nor the commands that stop them may work";
+            warn!(what; "the file system copies on write, so it keeps no reserve");
+        }
+        let reserve = Reserve::new(ballast_bytes, !copies_on_write);
         let mut has_ballast = false;
         let mut may_make = ballast_bytes > 0;
         match disk.reserved_bytes(BALLAST) {
@@ -49,7 +55,7 @@ impl Room {
                 warn!(why:% = error; "the ballast is not used");
             }
         }
-        Self { ballast_bytes, has_ballast, may_make, space: DiskSpace::Enough }
+        Self { ballast_bytes, has_ballast, may_make, reserve, space: DiskSpace::Enough }
     }
 
     /// The result of the last check.
@@ -57,18 +63,28 @@ impl Room {
         self.space
     }
 
-    /// Refills the reserves of the runs log and of the journal's newest `segment`, and checks the
-    /// free space. Returns the new classification if it has changed.
-    pub(super) fn check(&mut self, storage: &mut FileStorage, segment: &str) -> Option<DiskSpace> {
-        let logs = [segment, RUNS_FILE];
-        let bytes = (self.ballast_bytes / RESERVE_DIVISOR).min(RESERVE_MAX_BYTES);
-        let has_reserve = bytes == 0
-            || storage.keep_reserve(logs, bytes)
-            || self.release(storage) && storage.keep_reserve(logs, bytes);
-        if has_reserve { self.look(storage) } else { self.exhausted() }
+    /// For about how many runs the reserve lasts; 0 if there is none to rely on.
+    pub(super) fn runs_left(&self) -> u32 {
+        self.reserve.runs_left()
     }
 
-    /// Checks the free space of a disk that is not full.
+    /// Refills the reserves of the runs log and of the journal's newest `segment`, and checks the
+    /// free space. Returns the new classification if it has changed.
+    pub(super) fn check(&mut self, disk: &mut dyn Blocks, segment: &str) -> Option<DiskSpace> {
+        let mut is_refilled = self.reserve.refill(disk, segment);
+        if !is_refilled && self.release(disk) {
+            is_refilled = self.reserve.refill(disk, segment);
+        }
+        if is_refilled {
+            self.look(disk)
+        } else if self.reserve.is_used_up(self.space == DiskSpace::Full) {
+            self.exhausted()
+        } else {
+            self.change(DiskSpace::Low)
+        }
+    }
+
+    /// Checks the free space of a disk that has a whole reserve.
     fn look(&mut self, disk: &mut dyn Blocks) -> Option<DiskSpace> {
         // If the free space is unknown, assume that it is enough: a failed write still reports a
         // full disk.
@@ -91,8 +107,8 @@ impl Room {
         std::mem::take(&mut self.has_ballast) && release(disk)
     }
 
-    /// Records that the disk is full even without the ballast. Returns the new classification if it
-    /// has changed.
+    /// Records that the disk is full, even with the ballast and the reserve. Returns the new
+    /// classification if it has changed.
     pub(super) fn exhausted(&mut self) -> Option<DiskSpace> {
         self.change(DiskSpace::Full)
     }

@@ -4,11 +4,12 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use bellwether_base::rng::Rng;
 use bellwether_consensus::journal::storage::{Blocks, Storage, StorageError, Stored};
-use bellwether_sys::file::{Access, Dir, allocate, is_open_once};
+use bellwether_sys::file::{Access, Dir, Metadata, allocate, is_open_once};
 
 /// The directory of segments in a data directory.
 pub(in crate::agent) const SEGMENTS_DIR: &str = "journal";
@@ -19,6 +20,11 @@ const FREED_AT_ONCE: u64 = 8 * 1024 * 1024;
 
 /// Disk space is allocated in multiples of this many bytes.
 const BLOCK_BYTES: u64 = 4_096;
+/// The most that a file system takes for its own notes about the blocks of a log, in bytes.
+const EXTENTS_MAX_BYTES: u64 = 64 * 1024;
+
+/// The types of btrfs, ZFS, bcachefs and NILFS in statfs(2).
+const COPY_ON_WRITE: [u64; 4] = [0x9123_683e, 0x2fc1_2fc1, 0xca45_1a4e, 0x3434];
 
 /// One data directory.
 #[derive(Debug)]
@@ -29,7 +35,8 @@ pub(crate) struct FileStorage {
     open: BTreeMap<String, File>,
     /// Large files that were replaced, and how many bytes of each are still to be freed.
     replaced: Vec<(File, u64)>,
-    /// Files that have disk space beyond their end, and the offset at which that space ends.
+    /// The offset up to which disk space is allocated, for the files that this process has created,
+    /// truncated or allocated space for.
     allocated: BTreeMap<String, u64>,
 }
 
@@ -55,30 +62,22 @@ impl FileStorage {
         Self { top, segments, open, replaced: Vec::new(), allocated: BTreeMap::new() }
     }
 
-    /// Allocates `bytes` beyond the end of each of `logs`, so that no other program can take that
-    /// space. Other files give it back. Returns false if the disk is too full for it. On a file
-    /// system that can't do this, the logs just have no reserve.
-    pub(super) fn keep_reserve(&mut self, logs: [&str; 2], bytes: u64) -> bool {
-        let is_former = |file: &&String| !logs.contains(&file.as_str());
-        let former: Vec<String> = self.allocated.keys().filter(is_former).cloned().collect();
-        for file in former {
-            self.allocated.remove(&file);
-            let _ = self.length(&file).and_then(|length| self.truncate(&file, length));
-        }
-        logs.iter().all(|log| self.allocate_beyond(log, bytes) != Err(StorageError::NoSpace))
+    /// The length of `file`, and the offset up to which it has disk space.
+    fn extent(&self, file: &str) -> Stored<Range<u64>> {
+        let found = self.metadata(file)?;
+        // A start on a full disk keeps the files, and only their blocks tell what is left.
+        let estimate = found.taken_bytes.saturating_sub(EXTENTS_MAX_BYTES);
+        let end = self.allocated.get(file).copied().unwrap_or(estimate);
+        Ok(found.length..end.max(found.length))
     }
 
-    fn allocate_beyond(&mut self, file: &str, bytes: u64) -> Stored<()> {
-        let length = self.length(file)?;
-        let end = length.saturating_add(bytes).next_multiple_of(BLOCK_BYTES);
-        // If tmpfs fails, it frees all of the range, also what was allocated before.
-        let from = self.allocated.get(file).map_or(length, |&known| known.max(length));
-        if from < end {
-            let done = self.writable(file).and_then(|to| allocate(to, from, end - from));
-            done.map_err(|error| failed("reserve", file, &error))?;
-            self.allocated.insert(file.to_owned(), end);
+    fn metadata(&self, file: &str) -> Stored<Metadata> {
+        let (dir, name) = self.place(file);
+        match dir.metadata(name) {
+            Ok(Some(found)) => Ok(found),
+            Ok(None) => Err(StorageError::NotFound),
+            Err(error) => Err(failed("look at", file, &error)),
         }
-        Ok(())
     }
 
     /// The data directory.
@@ -113,12 +112,7 @@ impl Storage for FileStorage {
     }
 
     fn length(&self, file: &str) -> Stored<u64> {
-        let (dir, name) = self.place(file);
-        match dir.metadata(name) {
-            Ok(Some(found)) => Ok(found.length),
-            Ok(None) => Err(StorageError::NotFound),
-            Err(error) => Err(failed("look at", file, &error)),
-        }
+        Ok(self.metadata(file)?.length)
     }
 
     fn read_at(&self, file: &str, offset: u64, buffer: &mut [u8]) -> Stored<usize> {
@@ -138,6 +132,7 @@ impl Storage for FileStorage {
         let (dir, name) = self.place(file);
         let made = dir.file(name, Access::CreateNew).map_err(|e| failed("create", file, &e))?;
         self.open.insert(file.to_owned(), made);
+        self.allocated.insert(file.to_owned(), 0);
         Ok(())
     }
 
@@ -154,7 +149,7 @@ impl Storage for FileStorage {
     }
 
     fn truncate(&mut self, file: &str, length: u64) -> Stored<()> {
-        self.allocated.remove(file);
+        self.allocated.insert(file.to_owned(), 0);
         let cut = self.writable(file).and_then(|to| to.set_len(length));
         cut.map_err(|error| failed("truncate", file, &error))
     }
@@ -170,7 +165,6 @@ impl Storage for FileStorage {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Stored<()> {
-        self.allocated.remove(to);
         let old = self.open.remove(to);
         let (dir, from_name) = self.place(from);
         let (_, to_name) = self.place(to);
@@ -184,6 +178,8 @@ impl Storage for FileStorage {
         if let Some(kept) = self.open.remove(from) {
             self.open.insert(to.to_owned(), kept);
         }
+        let end = self.allocated.remove(from).unwrap_or(0);
+        self.allocated.insert(to.to_owned(), end);
         Ok(())
     }
 
@@ -200,6 +196,11 @@ impl Storage for FileStorage {
 
     fn close(&mut self, file: &str) {
         self.open.remove(file);
+    }
+
+    fn may_replace(&self, file: &str) -> bool {
+        // If this is not known, the attempt will tell.
+        self.free_bytes().unwrap_or(u64::MAX) > self.bytes_beyond(file).unwrap_or(0)
     }
 
     fn free_step(&mut self) -> bool {
@@ -233,17 +234,31 @@ impl Blocks for FileStorage {
     }
 
     fn reserved_bytes(&self, file: &str) -> Stored<u64> {
-        let (dir, name) = self.place(file);
-        match dir.metadata(name) {
-            Ok(Some(found)) if !found.is_file => {
-                let detail = "it is not a file".to_owned();
-                Err(StorageError::Other { op: "use", file: file.to_owned(), detail })
-            }
-            Ok(Some(found)) if found.taken_bytes >= found.length => Ok(found.length),
-            Ok(Some(_)) => Ok(0),
-            Ok(None) => Err(StorageError::NotFound),
-            Err(error) => Err(failed("look at", file, &error)),
+        let found = self.metadata(file)?;
+        if !found.is_file {
+            let detail = "it is not a file".to_owned();
+            return Err(StorageError::Other { op: "use", file: file.to_owned(), detail });
         }
+        Ok(if found.taken_bytes >= found.length { found.length } else { 0 })
+    }
+
+    fn bytes_beyond(&self, file: &str) -> Stored<u64> {
+        let extent = self.extent(file)?;
+        Ok(extent.end - extent.start)
+    }
+
+    fn allocate_beyond(&mut self, file: &str, bytes: u64) -> Stored<()> {
+        // If tmpfs fails, it frees all of the range, also what was allocated before.
+        let from = self.extent(file)?.end;
+        let end = (from + bytes).next_multiple_of(BLOCK_BYTES);
+        let done = self.writable(file).and_then(|to| allocate(to, from, end - from));
+        done.map_err(|error| failed("reserve", file, &error))?;
+        self.allocated.insert(file.to_owned(), end);
+        Ok(())
+    }
+
+    fn copies_on_write(&self) -> bool {
+        self.top.file_system().is_some_and(|found| COPY_ON_WRITE.contains(&found))
     }
 }
 
@@ -429,32 +444,32 @@ mod tests {
     }
 
     #[test]
-    fn only_the_current_logs_have_a_reserve_and_it_follows_their_end() {
+    fn the_space_beyond_the_end_of_a_file_is_known_and_never_overestimated() {
         const MIB: u64 = 1 << 20;
         let temp = tempfile::tempdir().unwrap();
         let dir = Dir::open(temp.path()).unwrap();
-        let mut disk = FileStorage::open(dir.try_clone().unwrap()).unwrap();
-        let files = ["old", "new", "runs"];
-        for file in files {
-            disk.create_new(file).unwrap();
-        }
-        for (step, newest, wanted) in [
-            ("append", "old", [true, false, true]),
-            ("append", "old", [true, false, true]),
-            ("truncate", "old", [true, false, true]),
-            ("replace", "old", [true, false, true]),
-            ("append", "new", [false, true, true]),
+        let open = || FileStorage::open(dir.try_clone().unwrap()).unwrap();
+        let mut disk = open();
+        disk.create_new("log").unwrap();
+        for (step, wanted) in [
+            ("allocate", MIB..=MIB),
+            ("append", MIB / 2..=MIB / 2),
+            ("restart", MIB / 2 - EXTENTS_MAX_BYTES..=MIB / 2),
+            ("truncate", 0..=0),
+            ("allocate", MIB..=MIB + BLOCK_BYTES),
+            ("replace", 0..=0),
         ] {
             match step {
-                "append" => disk.append(newest, &vec![1; MIB as usize / 2]).unwrap(),
-                "truncate" => disk.truncate(newest, 1).unwrap(),
-                _ => disk.create_new("next").and_then(|()| disk.rename("next", "runs")).unwrap(),
+                "allocate" => disk.allocate_beyond("log", MIB).unwrap(),
+                "append" => disk.append("log", &vec![1; MIB as usize / 2]).unwrap(),
+                "restart" => disk = open(),
+                "truncate" => disk.truncate("log", 1).unwrap(),
+                _ => disk.create_new("next").and_then(|()| disk.rename("next", "log")).unwrap(),
             }
-            let lengths = files.map(|file| disk.length(file));
-            assert!(disk.keep_reserve([newest, "runs"], MIB));
-            assert_eq!(files.map(|file| disk.length(file)), lengths);
-            let found = files.map(|file| dir.metadata(file).unwrap().unwrap());
-            assert_eq!(found.map(|it| it.taken_bytes >= it.length + MIB), wanted, "{step}");
+            let beyond = disk.bytes_beyond("log").unwrap();
+            assert!(wanted.contains(&beyond), "{step}: {beyond}");
+            let found = dir.metadata("log").unwrap().unwrap();
+            assert!(found.taken_bytes >= found.length + beyond, "{step}: {found:?}");
         }
     }
 

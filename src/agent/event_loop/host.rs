@@ -59,7 +59,7 @@ impl Agent<'_> {
             }
             findings.push(finding.clone());
         }
-        let report = HostReport { findings, recipients: None, facts }.limited();
+        let report = HostReport { findings, facts, ..HostReport::default() }.limited();
         // The other causes have codes of their own.
         let mut others = Vec::new();
         for finding in &report.findings {

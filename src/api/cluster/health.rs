@@ -64,6 +64,11 @@ impl Quorum {
         self.responding - self.full
     }
 
+    /// Whether messages speak of voters. With a single one, the word would explain nothing.
+    pub fn is_worth_naming(self) -> bool {
+        self.voters > 1
+    }
+
     /// How many more voters may fail before the cluster stops.
     pub fn tolerates(self) -> usize {
         if self.has_leader { self.working().saturating_sub(self.voters / 2 + 1) } else { 0 }
@@ -71,7 +76,8 @@ impl Quorum {
 
     /// Whether the cluster still works, but failures have used up its redundancy.
     pub fn is_redundancy_lost(self) -> bool {
-        self.has_leader && self.working() < self.voters && self.tolerates() == 0
+        let has_failed = self.working() < self.voters;
+        self.is_worth_naming() && self.has_leader && has_failed && self.tolerates() == 0
     }
 
     /// Whether full disks leave no majority.
@@ -143,6 +149,18 @@ impl ApiView<'_> {
             return Some(Impairment::NoResponse);
         }
         self.condition(node).map(|condition| condition.cause)
+    }
+
+    /// For about how many runs the reserve of `node` lasts, if its disk is nearly full. Only the
+    /// node and the leader know that.
+    pub fn runs_left(&self, node: NodeId) -> Option<u32> {
+        if self.impairment(node) != Some(Impairment::DiskLow) {
+            return None;
+        }
+        if node == self.me {
+            return Some(self.host.runs_left);
+        }
+        self.leads?.problems.runs_left(node)
     }
 
     /// The names of the nodes with this impairment, as a clause; `None` if there are none.
@@ -261,7 +279,9 @@ pub(crate) fn why_no_commit(view: &ApiView<'_>, has_role: bool) -> String {
     if view.leads.is_none() {
         return "the journal of this server does not advance, so its data may be stale".into();
     }
-    if causes.is_empty() {
+    if causes.is_empty() && !view.quorum().is_worth_naming() {
+        causes.push("the journal is not being written".into());
+    } else if causes.is_empty() {
         causes.push("no majority of the voters writes the journal".into());
     }
     format!("no due time can be recorded, so no run starts: {}", causes.join(", and "))

@@ -18,7 +18,7 @@ use bellwether_core::json::object::ToJson;
 use bellwether_core::run::tracking;
 use bellwether_core::schedule::clock_behind;
 use bellwether_core::schedule::tags_of;
-use bellwether_core::store::{Member, MemberState};
+use bellwether_core::store::{Feature, Member, MemberState};
 use bellwether_http::Response;
 
 use super::auth::caller::CallerOrigin;
@@ -34,7 +34,7 @@ use super::types::{
     self, AgentStatus, Health, JsonStr, MemberCounts, MemberRole, MemberStatus, NodeCondition,
     NodeStatus, Problem, Readiness,
 };
-use super::{ApiAction, ApiView, Call, Handled, Role, STARTING, conflict};
+use super::{ApiAction, ApiView, Call, DISK_FULL, Handled, Role, STARTING, conflict};
 
 /// The oldest schema of the messages between nodes that any version supports.
 const PROTOCOL_MIN: u16 = 1;
@@ -247,7 +247,7 @@ fn warnings(view: &ApiView<'_>) -> Vec<JsonStr<'static>> {
     if clock_behind(view.state, view.now.wall).is_some() {
         codes.push(CLOCK_BEHIND);
     }
-    for kind in view.host.problems().keys() {
+    for (kind, _) in host_problems(view) {
         if !view.not_ready.contains(&kind.code()) {
             codes.push(kind.code());
         }
@@ -255,12 +255,27 @@ fn warnings(view: &ApiView<'_>) -> Vec<JsonStr<'static>> {
     JsonStr::all(codes)
 }
 
+/// The problems that this node has found. Only the leader knows whether their jobs will run, so a
+/// server takes its word.
+fn host_problems<'a>(
+    view: &ApiView<'a>,
+) -> impl Iterator<Item = (&'a ProblemKind, &'a Vec<String>)> {
+    let knows =
+        view.is_server && view.not_ready.is_empty() && view.state.supports(Feature::Problems);
+    let is_refuted =
+        knows && !view.state.standing_problems().any(|(_, it)| it.nodes.contains(&view.me));
+    view.host
+        .problems()
+        .iter()
+        .filter(move |(kind, _)| **kind != ProblemKind::Standing || !is_refuted)
+}
+
 fn problems<'a>(view: &ApiView<'a>, role: Option<Role>) -> Vec<Problem<'a>> {
     let mut problems = Vec::new();
     let mut add = |code: &'a str, message: &'a str| {
         problems.push(Problem { code: code.into(), message: message.into() });
     };
-    for (kind, messages) in view.host.problems() {
+    for (kind, messages) in host_problems(view) {
         if role.is_some() {
             for message in messages {
                 add(kind.code(), message);
@@ -272,6 +287,11 @@ fn problems<'a>(view: &ApiView<'a>, role: Option<Role>) -> Vec<Problem<'a>> {
     if view.not_ready.contains(&DEFINITION_UNREADABLE) {
         let message = "a job does not run, because its definition cannot be read; see the log";
         add(DEFINITION_UNREADABLE, message);
+    }
+    if let Some(cause) = view.host.disk {
+        let outlook = cause.outlook(Some(view.host.runs_left)).unwrap_or_default();
+        let message = format!("it {}, so jobs cannot be changed; {outlook}", cause.predicate());
+        problems.push(Problem { code: DISK_FULL.into(), message: message.into() });
     }
     let no_leader = ProblemKind::NoMajority.code();
     if view.not_ready.contains(&no_leader) && role.is_some() && !view.host.sought.is_empty() {
@@ -352,9 +372,11 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         protocol_min: PROTOCOL_MIN,
         status_code: status.code(),
         tags: tags(member),
-        condition: view
-            .condition(member.id)
-            .map(|it| NodeCondition { cause: it.cause.into(), since: it.since }),
+        condition: view.condition(member.id).map(|it| NodeCondition {
+            cause: it.cause.into(),
+            runs_left: view.runs_left(member.id),
+            since: it.since,
+        }),
         drained: view.state.is_drained(member.id),
         epoch: None,
         id: member.id.to_string().into(),

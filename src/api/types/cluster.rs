@@ -173,6 +173,10 @@ json_struct! {
     pub struct NodeCondition {
         /// no_response, disk_low, disk_full or no_launcher.
         pub cause: Keyword<Impairment>,
+        /// With disk_low: for about how many runs its reserve lasts; 0 if it has none. Only the
+        /// node itself and the leader show this.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub runs_left: Option<u32>,
         /// When that began.
         #[serde(with = "rfc3339")]
         pub since: Wall,

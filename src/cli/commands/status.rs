@@ -447,7 +447,10 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
 /// The servers and workers, which of them do not respond, and how many voters may fail. It names
 /// the files with an error, unless the list of standing problems does.
 fn cluster(cx: &Context<'_>, ready: &Readiness<'_>, lists_files: bool) -> Result<String, Failure> {
-    let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
+    let mut members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
+    if members.iter().any(lacks_runs_left) {
+        members = cx.client.get("/v1/members?cluster").unwrap_or(members);
+    }
     let voters: VoterList<'_> = cx.client.get("/v1/voters")?;
     let quorum = voters::quorum(&voters, &members);
     let leader = match members.iter().find(|node| node.role.is(MemberRole::Leader)) {
@@ -481,7 +484,7 @@ fn cluster(cx: &Context<'_>, ready: &Readiness<'_>, lists_files: bool) -> Result
         notes.extend(invalid_files(cx, ready, &members)?);
     }
     notes.extend(out_of_service(&members));
-    if quorum.working() < quorum.voters {
+    if quorum.working() < quorum.voters && quorum.is_worth_naming() {
         notes.push(quorum.describe());
         notes.extend(voters.warnings.iter().map(ToString::to_string));
     }
@@ -495,6 +498,12 @@ fn cluster(cx: &Context<'_>, ready: &Readiness<'_>, lists_files: bool) -> Result
     Ok(cx.cut(format!("Cluster: {server_text}, {leader}{workers}")) + "\n" + &notes)
 }
 
+/// Whether only the leader can say how many runs `node` has left.
+fn lacks_runs_left(node: &Member<'_>) -> bool {
+    let condition = node.condition.as_ref();
+    condition.is_some_and(|it| it.cause.is(Impairment::DiskLow) && it.runs_left.is_none())
+}
+
 /// What is wrong with the nodes. The first ones that respond get a remedy.
 fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     let mut notes = Vec::new();
@@ -504,7 +513,7 @@ fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
         match node.impairment() {
             Some(Impairment::NoResponse) => failed.push(node.name.raw()),
             _ if node.status.is(MemberStatus::Failed) => failed.push(node.name.raw()),
-            Some(cause) => others.extend(node.condition.as_ref().map(|it| (node, cause, it.since))),
+            Some(cause) => others.extend(node.condition.as_ref().map(|it| (node, cause, it))),
             None => {}
         }
     }
@@ -513,10 +522,14 @@ fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
         let what = Impairment::NoResponse.said_of(failed.len());
         notes.push(format!("{} {what}", escape_control(&listed(&failed))));
     }
-    for (node, cause, since) in others.iter().take(shown_max(cx, NODES_SHOWN)) {
+    for (node, cause, condition) in others.iter().take(shown_max(cx, NODES_SHOWN)) {
         let name = node.name.to_string();
         let remedy = cause.remedy(&name).unwrap_or_default();
-        notes.push(format!("{name} {} ({}). {remedy}", cause.predicate(), cx.since(*since)));
+        let mut note = format!("{name} {} ({})", cause.predicate(), cx.since(condition.since));
+        if let Some(outlook) = cause.outlook(condition.runs_left) {
+            note += &format!("; {outlook}");
+        }
+        notes.push(format!("{note}. {remedy}"));
     }
     if let more @ 1.. = others.len().saturating_sub(shown_max(cx, NODES_SHOWN)) {
         notes.push(format!("and {more} more; see: bellwether nodes"));

@@ -10,7 +10,7 @@
 //! | 12 | 4 | chain: see below |
 //! | 16 | 8 | index: that of the previous record plus one |
 //! | 24 | 8 | epoch: at least that of the previous record |
-//! | 32 | 8 | group: the index of the first record in the same write |
+//! | 32 | 8 | group: the index of the first record that the same sync made durable |
 //! | 40 | 1 | kind: the journal does not interpret it |
 //! | 41 | 1 | flags: 1 = last record of its group; the other bits are 0 |
 //! | 42 | 2 | schema: version of the payload's layout |
@@ -19,8 +19,9 @@
 //! The chain is a CRC-32 over the index, epoch, kind, schema, length and payload crc of all records
 //! so far (0 before the first record). It leaves out group and flags, because each replica groups
 //! records as its disk allows. The chain is therefore the same on all replicas. A group is what one
-//! write and one sync made durable: either all of its records count or none. CRC-32 detects
-//! accidents, not attacks. The format is modelled on leveldb's `log_format.md`.
+//! sync made durable: either all of its records count or none, with one exception in
+//! [`super::runs_log`]. CRC-32 detects accidents, not attacks. The format is modelled on leveldb's
+//! `log_format.md`.
 
 use bellwether_base::codec::{Codec, fields};
 use bellwether_base::ident::{Epoch, Index};
@@ -168,6 +169,27 @@ impl RecordHeader {
 /// When the group is empty, exceeds a limit, or does not continue `before`. Such a mistake of the
 /// caller must not reach the disk.
 pub(crate) fn encode_group(before: LogPosition, records: &[RawRecord<&[u8]>]) -> Vec<u8> {
+    encode_part(before.next(), before, records, GroupPart::Last)
+}
+
+/// Whether some records complete their group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum GroupPart {
+    /// The next write continues the group.
+    Open,
+    Last,
+}
+
+/// Encodes `records`, which follow `before`, as a part of the group that begins at `group`.
+///
+/// # Panics
+/// As [`encode_group`].
+pub(crate) fn encode_part(
+    group: Index,
+    before: LogPosition,
+    records: &[RawRecord<&[u8]>],
+    part: GroupPart,
+) -> Vec<u8> {
     let bytes: usize = records.iter().map(RawRecord::frame_bytes).sum();
     assert!(!records.is_empty(), "a group holds a record");
     assert!(bytes <= GROUP_MAX_BYTES, "a group of {bytes} bytes is over the limit");
@@ -180,8 +202,8 @@ pub(crate) fn encode_group(before: LogPosition, records: &[RawRecord<&[u8]>]) ->
         let epoch = record.epoch;
         assert!(index.0 == position.index.0 + 1, "{index:?} must follow {position:?}");
         assert!(epoch >= position.epoch, "{epoch:?} must not follow {position:?}");
-        let is_last = at + 1 == records.len();
-        let header = RecordHeader::of(record, position, before.next(), is_last);
+        let is_last = part == GroupPart::Last && at + 1 == records.len();
+        let header = RecordHeader::of(record, position, group, is_last);
         let body = header.to_bytes();
         out.extend_from_slice(&crc32fast::hash(&body).to_le_bytes());
         out.extend_from_slice(&body);

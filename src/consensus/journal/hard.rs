@@ -94,7 +94,21 @@ impl HardFile {
         let Some(copy) = Self::read(storage)? else { return Ok(None) };
         // The newest copy may exist only in the page cache, and the next write overwrites the other
         // copy. A crash during that write would lose both, so both are written again first.
-        Ok(Some((Self::write_anew(storage, &copy.hard, copy.generation)?, copy)))
+        let file = match Self::write_anew(storage, &copy.hard, copy.generation) {
+            Err(StorageError::NoSpace) => Self::overwrite(storage, &copy)?,
+            written => written?,
+        };
+        Ok(Some((file, copy)))
+    }
+
+    /// Writes both copies again in their places, the newest first. This needs no free space.
+    fn overwrite(storage: &mut dyn Storage, copy: &HardCopy) -> Stored<Self> {
+        remove_if_there(storage, HARD_BESIDE)?;
+        let generation = copy.generation + 1;
+        write_copy(storage, &copy.hard, copy.generation)?;
+        write_copy(storage, &copy.hard, generation)?;
+        storage.sync_dir_of(HARD_FILE)?;
+        Ok(Self { generation, poison: Poison::default() })
     }
 
     /// Reads the newest valid copy without changing the file; `None` when the file does not exist.
@@ -144,14 +158,15 @@ impl HardFile {
     pub fn store(&mut self, storage: &mut dyn Storage, hard: &Hard) -> Result<(), WriteError> {
         self.poison.check()?;
         let generation = self.generation + 1;
-        let bytes = encode(hard, generation);
-        let written = storage
-            .write_at(HARD_FILE, generation % 2 * BLOCK_BYTES, &bytes)
-            .and_then(|()| storage.sync_data(HARD_FILE));
-        written.map_err(|error| self.poison.judge(error))?;
+        write_copy(storage, hard, generation).map_err(|error| self.poison.judge(error))?;
         self.generation = generation;
         Ok(())
     }
+}
+
+fn write_copy(storage: &mut dyn Storage, hard: &Hard, generation: u64) -> Stored<()> {
+    storage.write_at(HARD_FILE, generation % 2 * BLOCK_BYTES, &encode(hard, generation))?;
+    storage.sync_data(HARD_FILE)
 }
 
 /// Reads the copy in this block, with its generation.

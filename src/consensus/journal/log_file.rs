@@ -9,16 +9,18 @@
 //! A failed sync is never repeated: the kernel reports the error only once and then treats the lost
 //! pages as clean. Writing can only continue after a full disk.
 
+use std::borrow::Cow;
+
 use bellwether_base::ident::{Epoch, Index};
 
 use super::error::{Damage, OpenError, Poison, WriteError};
 use super::frame::{
-    GROUP_MAX_BYTES, LogPosition, RECORD_HEADER_BYTES, RawRecord, RecordHeader, encode_group,
-    frames, in_groups,
+    GROUP_MAX_BYTES, GroupPart, LogPosition, RECORD_HEADER_BYTES, RawRecord, RecordHeader,
+    encode_group, encode_part, frames, in_groups,
 };
 use super::header::{DirectoryOwner, FILE_HEADER_BYTES, FileHeader, Magic, seal};
 use super::reader::GroupReader;
-use super::storage::{Storage, StorageError, Stored, copy, replace};
+use super::storage::{Storage, StorageError, Stored, copy, remove_if_there, replace, rewrite};
 
 /// The temporary name of a file with the bytes of a torn group.
 pub(crate) const TORN_BESIDE: &str = "torn.tmp";
@@ -47,14 +49,29 @@ pub(crate) struct LogFile {
     pub(crate) before: LogPosition,
     /// The position after the last record.
     pub(crate) end: LogPosition,
-    /// The length of the valid part, in bytes. Only the remains of a failed write can follow it.
+    /// The length of the complete groups, in bytes. Only an open group and the remains of a failed
+    /// write can follow them.
     pub(crate) length: u64,
     /// The epoch of the first record.
     first_epoch: Epoch,
     /// Index and offset of some groups, in order. The first group is always included.
     marks: Vec<(Index, u64)>,
+    open: OpenGroup,
     /// The bytes of a torn group after the valid part.
     torn: Vec<u8>,
+}
+
+/// The first records of a group, which were written without a sync. They belong to the group of the
+/// next sync, so that a power failure can still tear only the last group.
+#[derive(Debug, Default)]
+struct OpenGroup {
+    bytes: Vec<u8>,
+    /// How many of the bytes the file has. A full disk may have taken them back.
+    written: usize,
+    /// How many of those a repair has made durable.
+    synced: usize,
+    /// The position after the last record.
+    end: Option<LogPosition>,
 }
 
 /// A group that was cut off because its write had been interrupted.
@@ -111,6 +128,7 @@ impl LogFile {
             length: FILE_HEADER_BYTES as u64,
             first_epoch: before.epoch,
             marks: Vec::new(),
+            open: OpenGroup::default(),
             torn: Vec::new(),
         }
     }
@@ -152,7 +170,8 @@ impl LogFile {
         Ok(self)
     }
 
-    /// Makes `records` durable as one group, with one write and one sync.
+    /// Appends `records` with one write. If they are the last part of their group, makes that
+    /// durable with one sync.
     ///
     /// # Errors
     /// A [`WriteError`]; then none of the records was appended.
@@ -164,24 +183,89 @@ impl LogFile {
         storage: &mut dyn Storage,
         poison: &mut Poison,
         records: &[RawRecord<&[u8]>],
+        part: GroupPart,
     ) -> Result<(), WriteError> {
         poison.check()?;
-        let group = encode_group(self.end, records);
-        let written = storage.append(&self.name, &group);
-        match written.and_then(|()| storage.sync_data(&self.name)) {
-            Ok(()) => {
-                self.add_group(&group);
-                Ok(())
-            }
-            Err(StorageError::NoSpace) => {
-                // Sync the cut before anything is appended, because a crash must not mix sectors of
-                // this group with those of the next one.
-                let cut = storage.truncate(&self.name, self.length);
-                let cut = cut.and_then(|()| storage.sync_data(&self.name));
-                Err(cut.map_or_else(|error| poison.fail(error), |()| WriteError::NoSpace))
-            }
-            Err(error) => Err(poison.fail(error)),
+        let encoded = encode_part(self.end.next(), self.position(), records, part);
+        let mut bytes = Cow::from(&encoded);
+        if self.open.written < self.open.bytes.len() {
+            bytes = [&self.open.bytes[self.open.written..], &encoded].concat().into();
         }
+        if let Err(error) = storage.append(&self.name, &bytes) {
+            return Err(self.take_back(storage, poison, error));
+        }
+        if part == GroupPart::Open {
+            self.extend_open_group(&encoded);
+            return Ok(());
+        }
+        if let Err(error) = storage.sync_data(&self.name) {
+            // The failed sync may have lost the earlier writes of the group, too.
+            self.open.written = self.open.synced;
+            return Err(self.take_back(storage, poison, error));
+        }
+        let open = std::mem::take(&mut self.open);
+        self.add_group(&open.bytes);
+        self.add_group(&encoded);
+        Ok(())
+    }
+
+    /// Removes the remains of a write that has found the disk full.
+    fn take_back(
+        &self,
+        storage: &mut dyn Storage,
+        poison: &mut Poison,
+        error: StorageError,
+    ) -> WriteError {
+        if error != StorageError::NoSpace {
+            return poison.fail(error);
+        }
+        // Sync the cut before anything is appended, because a crash must not mix sectors of this
+        // write with those of the next one.
+        let cut = storage.truncate(&self.name, self.length + self.open.written as u64);
+        match cut.and_then(|()| storage.sync_data(&self.name)) {
+            Ok(()) => WriteError::NoSpace,
+            Err(error) => poison.fail(error),
+        }
+    }
+
+    /// The position after the last record, even if its group is open.
+    pub(crate) fn position(&self) -> LogPosition {
+        self.open.end.unwrap_or(self.end)
+    }
+
+    /// The length of the open group, in bytes.
+    pub(crate) fn open_bytes(&self) -> usize {
+        self.open.bytes.len()
+    }
+
+    fn extend_open_group(&mut self, records: &[u8]) {
+        self.open.bytes.extend_from_slice(records);
+        self.open.written = self.open.bytes.len();
+        self.open.end = frames(records).last().map(|(header, _)| header.position());
+    }
+
+    /// Takes the whole records of `kind` with which a torn group begins for an open group, and
+    /// passes them to `visit`.
+    ///
+    /// # Errors
+    /// That of `visit`.
+    pub(crate) fn read_open_group(
+        &mut self,
+        kind: u8,
+        visit: &mut RecordVisit<'_>,
+    ) -> Result<(), OpenError> {
+        let torn = std::mem::take(&mut self.torn);
+        for (header, payload) in frames(&torn) {
+            // The reader has verified all records before the first one that is not whole.
+            if header.kind != kind || crc32fast::hash(payload) != header.payload_crc {
+                break;
+            }
+            let offset = self.open_bytes();
+            visit(self.length + offset as u64, &header, payload)?;
+            self.extend_open_group(&torn[offset..offset + header.frame_bytes()]);
+        }
+        self.torn = torn[self.open_bytes()..].to_vec();
+        Ok(())
     }
 
     /// Verifies the file and passes its records to `visit`, with their offsets. Stops at the first
@@ -230,41 +314,57 @@ impl LogFile {
     /// What was read, and what is wrong with the rest.
     pub(crate) fn summary(&self, storage: &dyn Storage, wrong: Option<OpenError>) -> FileSummary {
         let first = self.before.next();
-        let last = self.end;
+        let last = self.position();
         let has_records = last.index >= first;
         FileSummary {
             records: last.index.0 - self.before.index.0,
             indexes: if has_records { Some((first, last.index)) } else { None },
             epochs: if has_records { Some((self.first_epoch, last.epoch)) } else { None },
-            torn: if self.torn.is_empty() { None } else { Some(self.length) },
+            torn: if self.torn.is_empty() { None } else { Some(self.valid_bytes()) },
             wrong,
             ..FileSummary::new(storage, &self.name)
         }
     }
 
-    /// Durably replaces the file by a copy of its valid part. If a torn group follows, first saves
-    /// its bytes in the file `kept_as`.
+    /// Durably writes the valid part of the file again. If a torn group follows, first saves its
+    /// bytes in the file `kept_as`.
     ///
-    /// The copy is needed because bytes that are read at a start may exist only in the page cache,
-    /// and the kernel does not report a failed fsync of an earlier process again. Only data that
-    /// this process has synced is known to be on the disk.
+    /// This is needed because bytes that are read at a start may exist only in the page cache, and
+    /// the kernel does not report a failed fsync of an earlier process again. Only data that this
+    /// process has written and synced is known to be on the disk.
     pub(crate) fn repair(
         &mut self,
         storage: &mut dyn Storage,
         kept_as: String,
     ) -> Stored<Option<Torn>> {
         let torn = std::mem::take(&mut self.torn);
-        if !torn.is_empty() {
-            replace(storage, TORN_BESIDE, &kept_as, &mut |storage| {
-                storage.append(TORN_BESIDE, &torn)
-            })?;
+        self.open.synced = self.open.written;
+        if torn.is_empty() {
+            self.write_again(storage)?;
+            return Ok(None);
         }
-        self.replace_by_start(storage, &[])?;
-        let index = self.end.next();
+        replace(storage, TORN_BESIDE, &kept_as, &mut |storage| storage.append(TORN_BESIDE, &torn))?;
+        self.replace_by_start(storage, &self.open.bytes)?;
+        let index = self.position().next();
         let file = self.name.clone();
-        let offset = self.length;
-        let bytes = torn.len() as u64;
-        Ok((bytes > 0).then_some(Torn { index, file, offset, bytes, kept_as }))
+        let offset = self.valid_bytes();
+        Ok(Some(Torn { index, file, offset, bytes: torn.len() as u64, kept_as }))
+    }
+
+    /// A copy is preferred, because a cheap device may damage the sector that it is writing when
+    /// the power fails.
+    fn write_again(&self, storage: &mut dyn Storage) -> Stored<()> {
+        if storage.may_replace(&self.name) {
+            match self.replace_by_start(storage, &self.open.bytes) {
+                Err(StorageError::NoSpace) => remove_if_there(storage, self.log_type.beside)?,
+                done => return done,
+            }
+        }
+        rewrite(storage, &self.name, self.valid_bytes())
+    }
+
+    fn valid_bytes(&self) -> u64 {
+        self.length + self.open_bytes() as u64
     }
 
     /// Durably removes the record at `index` and all later ones. If this cuts a group, the rest of

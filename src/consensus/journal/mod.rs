@@ -34,14 +34,14 @@ pub use header::DirectoryOwner;
 pub use inspect::{Inspection, Visit, owner_in};
 pub use log_file::{FileSummary, Torn};
 pub use recovery::RecoveryReport;
-pub use runs_log::{RUNS_FILE, RunsLog};
+pub use runs_log::{RUNS_FILE, RunsLog, UNSYNCED_KIND};
 pub use snapshot::{CHUNK_MAX_BYTES, SnapshotMeta, SnapshotOrigin, SnapshotReader};
 pub use storage::{Blocks, Storage, StorageError};
 pub use tails::{Extract, Outputs, TAILS_MAX_BYTES};
 
 use bellwether_base::ident::{Digest, Index};
 use error::Poison;
-use frame::RecordHeader;
+use frame::{GroupPart, RecordHeader};
 use inspect::{SEGMENT, new_segment, parse_segment_name};
 use install::PendingSnapshot;
 use log_file::LogFile;
@@ -57,7 +57,8 @@ pub const SEGMENT_BYTES_DEFAULT: u64 = 8 * 1024 * 1024;
 pub struct JournalSettings {
     /// The cluster and the data directory that the files must belong to.
     pub owner: DirectoryOwner,
-    /// Maximum length of a segment, in bytes. A group that would exceed it goes to a new segment.
+    /// Maximum length of a segment, in bytes. A group that would exceed it goes to a new segment,
+    /// unless the disk is too full for one.
     pub segment_bytes: u64,
     /// Maximum size of all tail files, in bytes; usually [`TAILS_MAX_BYTES`]. Beyond it, the oldest
     /// are thinned out.
@@ -166,14 +167,26 @@ impl Journal {
         let bytes = records.iter().map(RawRecord::frame_bytes).sum::<usize>() as u64;
         let is_empty = self.newest.end == self.newest.before;
         if self.newest.length + bytes > self.settings.segment_bytes && !is_empty {
-            let created = new_segment(self.last()).create(storage, self.settings.owner, &[]);
-            let undo =
-                |error: StorageError| self.poison.undo(storage, &[SEGMENT.beside], error.into());
-            let newest = created.map_err(undo)?;
-            self.older.push(std::mem::replace(&mut self.newest, newest));
+            match self.begin_segment(storage) {
+                Ok(()) | Err(WriteError::NoSpace) => {}
+                Err(error) => return Err(error),
+            }
         }
-        self.newest.append(storage, &mut self.poison, records)?;
+        self.newest.append(storage, &mut self.poison, records, GroupPart::Last)?;
         self.bytes_since_snapshot += bytes;
+        Ok(())
+    }
+
+    fn begin_segment(&mut self, storage: &mut dyn Storage) -> Result<(), WriteError> {
+        if !storage.may_replace(&self.newest.name) {
+            return Err(WriteError::NoSpace);
+        }
+        let created = new_segment(self.last()).create(storage, self.settings.owner, &[]);
+        let undo = |error: StorageError| self.poison.undo(storage, &[SEGMENT.beside], error.into());
+        let newest = created.map_err(undo)?;
+        let complete = std::mem::replace(&mut self.newest, newest);
+        storage.close(&complete.name);
+        self.older.push(complete);
         Ok(())
     }
 

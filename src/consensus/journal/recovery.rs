@@ -1,7 +1,7 @@
 //! Repairs a journal when it is opened, after [`super::inspect`] has verified it.
 //!
 //! A torn last group is cut off and its bytes are kept in a separate file. Removals that a crash
-//! interrupted are completed, and the last segment is copied and synced. This happens only if no
+//! interrupted are completed, and the last segment is written again. This happens only if no
 //! error was found: a start that fails does not change any valid file. Modelled on the journal
 //! recovery of fjall.
 

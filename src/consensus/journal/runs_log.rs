@@ -5,17 +5,25 @@
 //! only the records that the caller still needs; the log itself does not interpret records. A torn
 //! end is cut off by the same rule as in the journal. If the file is missing or damaged, the caller
 //! must report it: a run whose `Accepted` record is lost could start twice.
+//!
+//! Records of [`UNSYNCED_KIND`] need no sync of their own. They begin a group that the next other
+//! record completes, and count even if it is never completed.
 
 use bellwether_base::ident::{ClusterId, Index, StoreId};
 
 use super::error::{OpenError, Poison, WriteError};
-use super::frame::{LogPosition, RawRecord};
+use super::frame::{GROUP_MAX_BYTES, GroupPart, LogPosition, RawRecord, RecordHeader};
 use super::header::DirectoryOwner;
 use super::log_file::{FileSummary, LogFile, LogType, Torn};
 use super::storage::{Storage, StorageError, remove_if_there};
 
 /// The name of the file.
 pub const RUNS_FILE: &str = "runs";
+
+/// The kind of the records that must survive the end of the agent, but not that of the system.
+pub const UNSYNCED_KIND: u8 = 3;
+/// Maximum length of an open group, in bytes. It leaves room for the records that complete it.
+const OPEN_MAX_BYTES: usize = GROUP_MAX_BYTES / 4;
 
 const RUNS: LogType = LogType { magic: *b"bwrunlog", beside: "runs.tmp" };
 const TORN_FILE: &str = "torn-runs";
@@ -85,7 +93,8 @@ impl RunsLog {
         }
     }
 
-    /// Makes `records` durable, either all of them or none, with one write and one sync.
+    /// Makes `records` durable with one write and one sync. If all are of [`UNSYNCED_KIND`], only
+    /// writes them.
     ///
     /// # Errors
     /// A [`WriteError`]; after [`WriteError::NoSpace`] the call may be repeated.
@@ -98,7 +107,11 @@ impl RunsLog {
         records: &[RawRecord<&[u8]>],
     ) -> Result<(), WriteError> {
         let records = self.numbered(records);
-        self.log.append(storage, &mut self.poison, &records)
+        let bytes: usize = records.iter().map(RawRecord::frame_bytes).sum();
+        let may_wait = records.iter().all(|record| record.kind == UNSYNCED_KIND)
+            && self.log.open_bytes() + bytes <= OPEN_MAX_BYTES;
+        let part = if may_wait { GroupPart::Open } else { GroupPart::Last };
+        self.log.append(storage, &mut self.poison, &records, part)
     }
 
     /// Replaces the file by one that contains only the records `live`, in that order.
@@ -114,7 +127,10 @@ impl RunsLog {
         live: &[RawRecord<&[u8]>],
     ) -> Result<(), WriteError> {
         self.poison.check()?;
-        let log = LogFile::new(&RUNS, RUNS_FILE.to_owned(), self.log.end);
+        if !storage.may_replace(RUNS_FILE) {
+            return Err(WriteError::NoSpace);
+        }
+        let log = LogFile::new(&RUNS, RUNS_FILE.to_owned(), self.log.position());
         let created = log.create(storage, self.owner, &self.numbered(live));
         let undo = |error| self.poison.undo(storage, &[RUNS.beside], OpenError::Storage(error));
         self.log = created.map_err(undo)?;
@@ -128,7 +144,7 @@ impl RunsLog {
 
     /// Numbers `records` with the indexes after the last record.
     fn numbered<'a>(&self, records: &[RawRecord<&'a [u8]>]) -> Vec<RawRecord<&'a [u8]>> {
-        let indexes = (self.log.end.next().0..).map(Index);
+        let indexes = (self.log.position().next().0..).map(Index);
         indexes.zip(records).map(|(index, &record)| RawRecord { index, ..record }).collect()
     }
 }
@@ -151,8 +167,10 @@ fn read(
     storage: &dyn Storage,
     visit: &mut RunsVisit<'_>,
 ) -> Result<(), OpenError> {
-    log.read(storage, true, &mut |offset, header, payload| {
+    let mut visit = |offset: u64, header: &RecordHeader, payload: &[u8]| {
         let refused = |what| OpenError::Unread { file: RUNS_FILE.to_owned(), offset, what };
         visit(header.record(payload)).map_err(refused)
-    })
+    };
+    log.read(storage, true, &mut visit)?;
+    log.read_open_group(UNSYNCED_KIND, &mut visit)
 }

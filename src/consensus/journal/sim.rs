@@ -65,6 +65,14 @@ struct SimFile {
     live: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<UnsyncedChange>,
+    /// The offset up to which space is allocated, if that is beyond the end.
+    allocated: usize,
+}
+
+impl SimFile {
+    fn taken_bytes(&self) -> usize {
+        self.live.len().max(self.allocated)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -164,7 +172,7 @@ impl SimStorage {
     /// directory.
     pub fn plant(&mut self, file: &str, bytes: &[u8]) {
         let image = bytes.to_vec();
-        let planted = SimFile { live: image.clone(), durable: image, pending: Vec::new() };
+        let planted = SimFile { live: image.clone(), durable: image, ..SimFile::default() };
         let id = self.live.get(file).copied().unwrap_or(self.files.len());
         match self.files.get_mut(id) {
             Some(there) => *there = planted,
@@ -227,8 +235,9 @@ impl SimStorage {
     }
 
     fn room(&self, id: usize, at: Option<u64>, wanted: usize) -> usize {
-        let overwritten = at.map_or(0, |at| self.files[id].live.len().saturating_sub(at as usize));
-        wanted.min(self.free().saturating_add(overwritten))
+        let file = &self.files[id];
+        let at = at.map_or(file.live.len(), |at| at as usize);
+        wanted.min(self.free().saturating_add(file.taken_bytes().saturating_sub(at)))
     }
 
     /// The remaining capacity. A removed file takes up space until its removal is durable.
@@ -236,13 +245,13 @@ impl SimStorage {
         let Some(capacity) = self.capacity else { return usize::MAX };
         let named: BTreeSet<usize> =
             self.live.values().chain(self.durable.values()).copied().collect();
-        let used: usize = named.iter().map(|&id| self.files[id].live.len()).sum();
+        let used: usize = named.iter().map(|&id| self.files[id].taken_bytes()).sum();
         (capacity as usize).saturating_sub(used)
     }
 
     /// The total size of all files, in bytes.
     pub fn used_bytes(&self) -> u64 {
-        self.live.values().map(|&id| self.files[id].live.len() as u64).sum()
+        self.live.values().map(|&id| self.files[id].taken_bytes() as u64).sum()
     }
 
     /// Does a step that changes a name or a length, which happens completely or not at all.
@@ -309,6 +318,7 @@ impl Storage for SimStorage {
         let id = self.find(file)?;
         self.whole("truncate", file, |disk| {
             disk.files[id].live.resize(length as usize, 0);
+            disk.files[id].allocated = 0;
             disk.files[id].pending.push(UnsyncedChange::Truncate(length));
             Ok(())
         })
@@ -372,6 +382,10 @@ impl Storage for SimStorage {
             Ok(())
         })
     }
+
+    fn may_replace(&self, file: &str) -> bool {
+        self.free() as u64 > self.bytes_beyond(file).unwrap_or(0)
+    }
 }
 
 impl Blocks for SimStorage {
@@ -394,6 +408,22 @@ impl Blocks for SimStorage {
 
     fn reserved_bytes(&self, file: &str) -> Stored<u64> {
         self.length(file)
+    }
+
+    fn bytes_beyond(&self, file: &str) -> Stored<u64> {
+        let file = &self.files[self.find(file)?];
+        Ok((file.taken_bytes() - file.live.len()) as u64)
+    }
+
+    fn allocate_beyond(&mut self, file: &str, bytes: u64) -> Stored<()> {
+        let id = self.find(file)?;
+        if self.free() < bytes as usize {
+            return Err(StorageError::NoSpace);
+        }
+        self.whole("allocate for", file, |disk| {
+            disk.files[id].allocated = disk.files[id].taken_bytes() + bytes as usize;
+            Ok(())
+        })
     }
 }
 

@@ -59,6 +59,12 @@ pub trait Storage {
     /// Says that `file` is not written for some time, so that it need not stay open.
     fn close(&mut self, _file: &str) {}
 
+    /// Whether the free space would give a new file the reserve that `file` has. If not, the log
+    /// must stay in `file`, because other programs may take the space that it gives back.
+    fn may_replace(&self, _file: &str) -> bool {
+        true
+    }
+
     /// Releases a part of the disk space of files that were replaced. Returns true when nothing is
     /// left to release. If that costs nothing on a disk, the rename already does it.
     fn free_step(&mut self) -> bool {
@@ -66,7 +72,7 @@ pub trait Storage {
     }
 }
 
-/// A [`Storage`] that can reserve disk space for later, as a file.
+/// A [`Storage`] that can reserve disk space for later: as a file, or beyond the end of a file.
 pub trait Blocks: Storage {
     /// The free disk space, in bytes.
     ///
@@ -81,6 +87,18 @@ pub trait Blocks: Storage {
     /// The disk space that `file` reserves, in bytes: its length, or 0 if the space is not fully
     /// allocated. An error if `file` is not a regular file.
     fn reserved_bytes(&self, file: &str) -> Stored<u64>;
+
+    /// The disk space that is allocated beyond the end of `file`, in bytes. [`Storage::append`]
+    /// uses it up, and [`Storage::truncate`] gives it back.
+    fn bytes_beyond(&self, file: &str) -> Stored<u64>;
+
+    /// Allocates `bytes` more beyond the end of `file`.
+    fn allocate_beyond(&mut self, file: &str, bytes: u64) -> Stored<()>;
+
+    /// Whether even a write into allocated space needs free space.
+    fn copies_on_write(&self) -> bool {
+        false
+    }
 }
 
 /// The result of a [`Storage`] operation.
@@ -173,6 +191,26 @@ pub fn replace(
 
 /// Appends the first `length` bytes of the file `from` to the file `to`.
 pub(crate) fn copy(storage: &mut dyn Storage, from: &str, to: &str, length: u64) -> Stored<()> {
+    in_steps(storage, from, length, &mut |storage, _, bytes| storage.append(to, bytes))
+}
+
+/// Overwrites the first `length` bytes of `file` with themselves, and makes the file and its name
+/// durable. This needs no free space, unless the file system copies on write.
+pub(crate) fn rewrite(storage: &mut dyn Storage, file: &str, length: u64) -> Stored<()> {
+    in_steps(storage, file, length, &mut |storage, at, bytes| storage.write_at(file, at, bytes))?;
+    storage.sync_data(file)?;
+    storage.sync_dir_of(file)
+}
+
+/// Writes the bytes that a file has at an offset.
+type WriteStep<'w> = dyn FnMut(&mut dyn Storage, u64, &[u8]) -> Stored<()> + 'w;
+
+fn in_steps(
+    storage: &mut dyn Storage,
+    from: &str,
+    length: u64,
+    write: &mut WriteStep<'_>,
+) -> Stored<()> {
     let mut at = 0;
     let mut buffer = vec![0; STEP_BYTES.min(length) as usize];
     while at < length {
@@ -182,7 +220,7 @@ pub(crate) fn copy(storage: &mut dyn Storage, from: &str, to: &str, length: u64)
             let detail = format!("it ends at byte {} while it is copied", at + read as u64);
             return Err(StorageError::Other { op: "read", file: from.to_owned(), detail });
         }
-        storage.append(to, &buffer[..step])?;
+        write(storage, at, &buffer[..step])?;
         at += step as u64;
     }
     Ok(())

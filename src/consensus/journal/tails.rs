@@ -2,8 +2,8 @@
 //!
 //! Before a segment is removed, the output in its records is copied to a *tail file*. The tail file
 //! is named after the first index of the segment, and is complete and durable when it gets that
-//! name. The total size of tail files is limited. Beyond the limit, the oldest are merged into one
-//! that contains only selected outputs. No decision depends on tail files, so unreadable output
+//! name. The size and number of tail files are limited. Beyond a limit, the oldest are merged into
+//! one that contains only selected outputs. No decision depends on tail files, so unreadable output
 //! simply counts as missing.
 //!
 //! A tail file starts with a [`super::header`]. Frames in order of index follow: crc (4) of the
@@ -20,6 +20,10 @@ use std::ops::ControlFlow;
 
 /// Maximum size of all tail files, in bytes. Beyond it, the oldest are thinned out.
 pub const TAILS_MAX_BYTES: u64 = 64 * 1024 * 1024;
+
+/// Maximum number of tail files. Beyond it, the oldest are thinned out, too. The records of some
+/// eight million runs fill so many segments.
+pub const TAIL_FILES_MAX: usize = 256;
 
 /// The temporary name of a new tail file.
 pub(crate) const TAILS_BESIDE: &str = "journal/tails.tmp";
@@ -92,17 +96,20 @@ impl Tails {
         Ok(tails)
     }
 
-    /// The index before which output should be thinned out; 0 while the files are within the limit.
+    /// The index before which output should be thinned out; 0 while the files are within the
+    /// limits.
     pub(crate) fn old(&self) -> Index {
         let mut bytes: u64 = self.files.iter().map(|file| file.bytes).sum();
-        if bytes <= self.max_bytes {
+        let mut count = self.files.len();
+        if bytes <= self.max_bytes && count <= TAIL_FILES_MAX {
             return Index(0);
         }
         let mut after = Index(0);
         for pair in self.files.windows(2) {
             bytes -= pair[0].bytes;
+            count -= 1;
             after = pair[1].first;
-            if bytes <= self.max_bytes / 2 {
+            if bytes <= self.max_bytes / 2 && count <= TAIL_FILES_MAX / 2 {
                 break;
             }
         }
@@ -267,6 +274,7 @@ impl Tails {
         let name = tails_name(first);
         storage.sync_data(TAILS_BESIDE)?;
         storage.rename(TAILS_BESIDE, &name)?;
+        storage.close(&name);
         self.add(first, written);
         storage.sync_dir_of(&name)
     }

@@ -30,6 +30,8 @@ enum Act {
     /// has this many others.
     Peer(usize, u64),
     Runs(u64, usize),
+    /// The same with records that need no sync.
+    Unsynced(u64, usize),
     /// Compact the runs log, keeping every second record.
     Compact,
     Hard,
@@ -47,6 +49,8 @@ const SCENARIO: &[Act] = &[
     Act::Hard,
     Act::Append(1, 10, 1),
     Act::Append(3, 300, 0),
+    Act::Unsynced(2, 300),
+    Act::Unsynced(1, 500),
     Act::Runs(2, 40),
     Act::Append(2, 700, 1),
     Act::Append(1, 5_000, 0),
@@ -56,7 +60,9 @@ const SCENARIO: &[Act] = &[
     Act::Snapshot(2),
     Act::Hard,
     Act::Append(4, 300, 0),
+    Act::Unsynced(1, 50),
     Act::Compact,
+    Act::Unsynced(3, 200),
     Act::Truncate(3),
     Act::Append(4, 350, 2),
     Act::Peer(2, 3),
@@ -135,6 +141,17 @@ impl Rig {
                 with_text_error(open.runs.append_group(&mut self.disk, &records))?;
                 self.runs.drain(..self.runs.len() - 1);
                 Ok(())
+            }
+            Act::Unsynced(count, size) => {
+                let made: Vec<Vec<u8>> = (0..count).map(|_| self.bytes(size)).collect();
+                // A power failure may keep any first part of them.
+                for payload in &made {
+                    let longer = [self.runs.last().unwrap().clone(), vec![payload.clone()]];
+                    self.runs.push(longer.concat());
+                }
+                let unsynced = |made| RawRecord { kind: UNSYNCED_KIND, ..run_record(made) };
+                let records: Vec<_> = made.iter().map(|made| unsynced(made)).collect();
+                with_text_error(open.runs.append_group(&mut self.disk, &records))
             }
             Act::Compact => {
                 let now = self.runs.last().unwrap().clone();
@@ -251,7 +268,9 @@ impl Rig {
             Err(OpenError::Missing { .. }) if self.runs.is_empty() => return None,
             opened => opened.unwrap_or_else(|error| panic!("{scenario}: {error}")).0,
         };
-        assert!(read.is_empty() || self.runs.contains(&read), "{scenario}: other runs");
+        let is_known = read.is_empty() || self.runs.contains(&read);
+        let lengths: Vec<usize> = self.runs.iter().map(Vec::len).collect();
+        assert!(is_known, "{scenario}: {} runs of {lengths:?}", read.len());
         self.runs = vec![read];
 
         let (journal, report, read) = match read_all(&mut self.disk) {
@@ -486,7 +505,7 @@ fn a_full_disk_at_any_step_loses_nothing() {
 #[test]
 fn a_crash_at_any_step_of_recovery_loses_nothing() {
     let mut rig = Rig::new();
-    rig.live(&SCENARIO[..15]).unwrap();
+    rig.live(&SCENARIO[..19]).unwrap();
     // Each crash tears the group that is being appended, and another one interrupts the restart.
     for survival in survivals(12) {
         let mut torn = rig.clone();
@@ -527,6 +546,7 @@ fn crash_during_start(rig: &Rig, scenario: &str) {
         for second in survivals(3) {
             let mut again = again.clone();
             again.disk.crash(second);
+            again.disk.set_capacity(None);
             check_restart(again, &format!("{scenario}, then {second:?} at {step}"));
         }
     }
@@ -535,7 +555,7 @@ fn crash_during_start(rig: &Rig, scenario: &str) {
 /// A journal with a snapshot, three segments and a last group of two records. Nothing is unsynced.
 fn at_rest() -> Rig {
     let mut rig = Rig::new();
-    let mut open = rig.live(&SCENARIO[..10]).unwrap();
+    let mut open = rig.live(&SCENARIO[..12]).unwrap();
     for act in [
         Act::Append(2, 600, 0),
         Act::Append(2, 400, 0),
@@ -793,6 +813,113 @@ fn a_group_is_one_write_and_one_sync() {
 }
 
 #[test]
+fn unsynced_records_survive_the_process_and_join_the_next_sync() {
+    for last in [Act::Unsynced(1, 10), Act::Runs(1, 10), Act::Compact] {
+        let mut rig = Rig::new();
+        let mut open = rig.live(&[Act::Runs(1, 10)]).unwrap();
+        // Each start must keep the records for the next one.
+        for _ in 0..3 {
+            let syncs = rig.disk.syncs();
+            rig.act(&mut open, Act::Unsynced(2, 700)).unwrap();
+            assert_eq!(rig.disk.syncs(), syncs);
+            rig.act(&mut open, last).unwrap();
+            rig.runs.drain(..rig.runs.len() - 1);
+            let summary = RunsLog::inspect(&rig.disk, OWNER.store, &mut |_| Ok(()));
+            assert_eq!((summary.records as usize, summary.torn), (rig.runs[0].len(), None));
+            rig.disk.restart();
+            open = rig.start(&format!("{last:?}")).unwrap().0;
+        }
+        assert!(!rig.disk.list().unwrap().iter().any(|name| name.starts_with("torn")));
+    }
+}
+
+#[test]
+fn unsynced_records_get_a_sync_before_their_group_is_too_long() {
+    let mut rig = Rig::new();
+    let mut open = rig.live(&[Act::Unsynced(1, 200_000); 12]).unwrap();
+    rig.act(&mut open, Act::Runs(1, PAYLOAD_MAX_BYTES)).unwrap();
+    rig.disk.crash(Survival::Nothing);
+    check_restart(rig, "many unsynced records");
+}
+
+/// The disk is full at the start, and the last process was killed or has seen an error at any step.
+#[test]
+fn a_start_without_a_tear_needs_no_space_and_relies_on_no_cache() {
+    let mut starts = 0;
+    for fault in [DiskFault::Crash, DiskFault::Error] {
+        at_every_step(fault, |rig, step, _| {
+            let mut rig = rig.clone();
+            rig.disk.restart();
+            let mut roomy = rig.clone();
+            let Some((open, _)) = roomy.start("with space") else { return };
+            // Only an interrupted installation of the leader's snapshot needs a new segment.
+            let needs_file = rig.disk.length(open.journal.newest_segment()).is_err()
+                || open.journal.last().index == open.journal.newest.before.index;
+            if needs_file {
+                return;
+            }
+            rig.disk.set_capacity(Some(0));
+            let scenario = format!("{fault:?} at step {step}");
+            if step % 5 == 0 {
+                crash_during_start(&rig, &scenario);
+            }
+            rig.start(&scenario).unwrap();
+            starts += 1;
+            rig.disk.crash(Survival::Nothing);
+            rig.disk.set_capacity(None);
+            check_restart(rig, &scenario);
+        });
+    }
+    assert!(starts > 100, "{starts}");
+}
+
+#[test]
+fn the_logs_stay_in_their_files_while_new_ones_would_get_no_reserve() {
+    let mut rig = Rig::new();
+    let mut open = rig.live(&[Act::Append(1, 10, 1), Act::Runs(2, 10)]).unwrap();
+    let segment = open.journal.newest_segment().to_owned();
+    for log in [&segment, RUNS_FILE] {
+        rig.disk.allocate_beyond(log, 20_000).unwrap();
+    }
+    rig.disk.set_capacity(Some(rig.disk.used_bytes() + 5_000));
+    for _ in 0..5 {
+        rig.act(&mut open, Act::Append(1, 1_000, 0)).unwrap();
+    }
+    assert_eq!(open.runs.compact(&mut rig.disk, &[]), Err(WriteError::NoSpace));
+    assert_eq!(open.journal.newest_segment(), segment);
+    rig.disk.set_capacity(None);
+    rig.act(&mut open, Act::Append(1, 10, 0)).unwrap();
+    assert_ne!(open.journal.newest_segment(), segment);
+    check_restart(rig, "a long segment");
+}
+
+#[test]
+fn the_number_of_tail_files_is_limited() {
+    let mut rig = Rig::new();
+    let mut open = rig.live(&[]).unwrap();
+    open.journal.tails = Tails::open(&mut rig.disk, OWNER, u64::MAX).unwrap();
+    let mut most = 0;
+    for _ in 0..8 {
+        for _ in 0..50 {
+            rig.append(&mut open, 2, 700, 0).unwrap();
+        }
+        let last = open.journal.last().index;
+        open.journal.snapshot_begin(&mut rig.disk, last).unwrap();
+        open.journal.snapshot_chunk(&mut rig.disk, b"state").unwrap();
+        let outputs = Outputs { keep: &[Index(2)], keep_before: open.journal.outputs_old(), ..ALL };
+        rig.finish_keeping(&mut open, &outputs).unwrap();
+        let files = rig.disk.list().unwrap();
+        most = most.max(files.iter().filter(|name| name.starts_with("journal/tails-")).count());
+    }
+    let limit = tails::TAIL_FILES_MAX;
+    assert!((limit..=limit + 50).contains(&most), "{most}");
+    for (index, is_kept) in [(2, true), (4, false), (790, true)] {
+        let output = open.journal.output(&rig.disk, Index(index), &output_of).unwrap();
+        assert_eq!(output.is_some(), is_kept, "{index}");
+    }
+}
+
+#[test]
 fn a_write_can_be_retried_after_a_full_disk() {
     let acts = [
         Act::Append(3, 300, 0),
@@ -809,15 +936,18 @@ fn a_write_can_be_retried_after_a_full_disk() {
         for step in 0.. {
             let mut rig = at_rest();
             let (mut open, _) = rig.start("before").unwrap();
+            rig.act(&mut open, Act::Unsynced(2, 400)).unwrap();
             rig.disk.set_fault(rig.disk.steps() + step, fault);
             let scenario = format!("{act:?} with {fault:?} at its step {step}");
             let salt = rig.salt;
             let before = rig.clone();
             match rig.act(&mut open, act) {
-                Ok(()) => {
+                Ok(()) if rig.disk.steps() <= before.disk.steps() + step => {
                     assert!(step > 1, "{scenario}");
                     break;
                 }
+                // There was no room for a new segment.
+                Ok(()) => {}
                 Err(outcome) if outcome == WriteError::NoSpace.to_string() => {
                     rig.salt = salt;
                     if matches!(act, Act::Snapshot(_)) {
@@ -845,7 +975,7 @@ fn a_write_can_be_retried_after_a_full_disk() {
 #[test]
 fn writing_continues_when_a_full_disk_has_space_again() {
     let mut rig = Rig::new();
-    let mut open = rig.live(&SCENARIO[..4]).unwrap();
+    let mut open = rig.live(&SCENARIO[..6]).unwrap();
     let used: usize =
         rig.disk.list().unwrap().iter().map(|name| rig.disk.bytes(name).unwrap().len()).sum();
     for room in [0, 1, 63, 64, 65, 400, 999] {
@@ -866,7 +996,7 @@ fn after_a_failed_sync_every_write_is_refused() {
     for fault in [DiskFault::Error, DiskFault::ShortError] {
         for step in 0..2 {
             let mut rig = Rig::new();
-            let mut o = rig.live(&SCENARIO[..4]).unwrap();
+            let mut o = rig.live(&SCENARIO[..6]).unwrap();
             for act in [Act::Append(1, 9, 0), Act::Runs(1, 9), Act::Hard] {
                 rig.disk.set_fault(rig.disk.steps() + step, fault);
                 rig.act(&mut o, act).unwrap_err();
@@ -1208,13 +1338,14 @@ fn live_at_random(seed: u64) {
         let kept = rig.now().len() as u64;
         let free = kept - node.journal.snapshot().map_or(0, |meta| meta.position.index.0);
         let size = rng.below(900) as usize;
-        let act = match rng.below(9) {
+        let act = match rng.below(10) {
             0 if free > 0 => Act::Truncate(rng.below(free) as usize),
             1 if free > 1 => Act::Snapshot(rng.below(free - 1) as usize),
             2 if free > 2 => Act::Peer(rng.below(free - 2) as usize, rng.below(4)),
             3 => Act::Compact,
             4 => Act::Hard,
             5 => Act::Runs(1 + rng.below(4), size),
+            6 => Act::Unsynced(1 + rng.below(4), size),
             _ => Act::Append(1 + rng.below(4), size, rng.below(2)),
         };
         if rig.act(node, act).is_ok() && !rng.chance(1, 20) {

@@ -52,6 +52,8 @@ pub struct HostReport {
     pub findings: Vec<Finding>,
     /// A hash of the recipients in its settings, if it is a server.
     pub recipients: Option<u64>,
+    /// For about how many runs the reserve on its disk lasts; 0 if there is none to rely on.
+    pub runs_left: u32,
     /// What the leader compares the other jobs with.
     pub facts: HostFacts,
 }
@@ -59,7 +61,7 @@ pub struct HostReport {
 fields!(UnitFiles { names, masked });
 // The policy must be the last part of a message.
 fields!(HostFacts { cron_lines, units, policy });
-fields!(HostReport { findings, recipients, facts });
+fields!(HostReport { findings, recipients, runs_left, facts });
 
 impl HostReport {
     /// Whether the leader accepts it.

@@ -112,7 +112,7 @@ fn a_report_is_cut_to_what_the_leader_accepts() {
             &message,
         )
     };
-    let report = |findings, facts| HostReport { findings, recipients: None, facts };
+    let report = |findings, facts| HostReport { findings, facts, ..HostReport::default() };
     for (count, last) in [(0, ProblemCause::FileInvalid), (1, ProblemCause::TooMany)] {
         let findings = (0..NODE_FINDINGS_MAX + count).map(finding);
         let whole = report(findings.clone().chain(findings).collect(), host());

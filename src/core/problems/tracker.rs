@@ -82,6 +82,11 @@ impl ProblemTracker {
         self.reports.get(&node).map(|report| &report.facts)
     }
 
+    /// For about how many runs the reserve of `node` lasts, if it has reported that.
+    pub fn runs_left(&self, node: NodeId) -> Option<u32> {
+        self.reports.get(&node).map(|report| report.runs_left)
+    }
+
     /// Takes the newest report of `node`.
     pub fn receive(&mut self, node: NodeId, report: HostReport, now: Mono) {
         self.reports.insert(node, report);

@@ -516,7 +516,11 @@ impl Dispatch {
                 let decided = Ending::decided(FinalState::Failed, reason, now.wall);
                 self.finish(run, Ending { output_bytes, ..decided }, TOO_OLD.into());
             }
-            Some(spawn) => {
+            Some(mut spawn) => {
+                // The result of a request is read from its output.
+                if self.may_use_reserve(state, run.node) && !spawn.program.sends_request() {
+                    spawn.tail_max_bytes = launch::TAIL_MIN_BYTES as u32;
+                }
                 let order = Order { epoch: self.epoch, deadline, spawn };
                 let message = SessionBody::Order(Box::new(order));
                 self.tasks.push_back(DispatchTask::Send(run.node, message));

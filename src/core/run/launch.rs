@@ -27,8 +27,10 @@ use crate::store::{Fire, Job, Queue, Run, RunState, Skip, State};
 
 /// Most bytes of output that the runs of one fire write to the journal together.
 const TAILS_PER_FIRE_BYTES: usize = 256 * 1024;
-/// Every run may write this much, however many there are.
-const TAIL_MIN_BYTES: usize = 512;
+/// Every run may write this much, however many there are and however full the disk is.
+pub(super) const TAIL_MIN_BYTES: usize = 512;
+/// Most bytes that a run with so much output adds to the journal, or to the runs log.
+pub const SHORT_RUN_BYTES: u64 = TAIL_MIN_BYTES as u64 + 388;
 const _: () = assert!(http::OPTIONS_MAX_BYTES <= INPUT_MAX_BYTES);
 /// The value of `BELLWETHER_TRIGGER` in a retry.
 const RETRY: &str = "retry";

@@ -6,6 +6,7 @@ use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder, variants};
 use bellwether_base::exec::order::{OutputTail, Process};
 use bellwether_base::ident::{Epoch, Instance, RunId};
 use bellwether_base::time::Wall;
+use bellwether_consensus::journal::UNSYNCED_KIND;
 
 use super::reported_end;
 use crate::store::Ending;
@@ -26,7 +27,8 @@ pub enum RunsRecord {
         /// The launcher.
         instance: Instance,
     },
-    /// The run has a process. Nothing waits until this record is on disk.
+    /// The run has a process. The record is written at once, but needs no sync: only the end of the
+    /// system can lose it, and the process does not survive that.
     Spawned {
         /// The run.
         run: RunId,
@@ -62,6 +64,11 @@ variants!(RunsRecord "kind" {
 });
 
 impl RunsRecord {
+    /// Whether the runs log syncs for this record.
+    pub fn needs_sync(&self) -> bool {
+        self.kind() != UNSYNCED_KIND
+    }
+
     /// Its payload.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Encoder::new();
@@ -103,6 +110,7 @@ mod tests {
             RunsRecord::Exited { run, ending, tail: b"out".to_vec() },
             RunsRecord::Forgotten { run },
         ] {
+            assert_eq!(record.needs_sync(), !matches!(record, RunsRecord::Spawned { .. }));
             let kind = record.kind();
             let bytes = record.encode();
             assert_eq!(RunsRecord::decode(kind, SCHEMA, &bytes), Ok(record));

@@ -73,6 +73,8 @@ pub struct Launcher {
 pub enum WorkerTask {
     /// Append this to the runs log, and report when it is on disk.
     Append(RunsRecord),
+    /// Append this together with the next record that needs a sync. A crash may lose it.
+    AppendLater(RunsRecord),
     /// Send this to the launcher.
     Launcher(LauncherCommand),
     /// Watch the process of this run, whose launcher may be gone, and report its end.
@@ -132,7 +134,10 @@ pub fn step(run: RunId, phase: RunPhase, event: RunEvent, now: Wall) -> Transiti
         RunPhase::Ended(ending, tail) => match event {
             // The launcher has missed the first acknowledgement.
             RunEvent::Listed(_) => (Some(RunPhase::Ended(ending, tail)), vec![ack(run)]),
-            RunEvent::Settled => (None, vec![WorkerTask::Append(RunsRecord::Forgotten { run })]),
+            // Without the record, the end is only reported and settled once more.
+            RunEvent::Settled => {
+                (None, vec![WorkerTask::AppendLater(RunsRecord::Forgotten { run })])
+            }
             RunEvent::Durable(_)
             | RunEvent::Unlisted(_)
             | RunEvent::Refused

@@ -38,9 +38,9 @@ pub struct TargetChoice {
 /// Chooses the nodes for a fire of `job`. Candidates are all registered nodes that run jobs, are
 /// not drained and have all tags of `spec`. If the job runs on all candidates, unreachable ones are
 /// chosen, too. Otherwise the requested number of nodes is chosen from those for which
-/// `is_reachable` returns true, unable ones last. The choice depends on a hash of the job, `salt`
-/// and the node, so that fires are spread over the nodes. `salt` is the due time or the journal
-/// index of the parent job's end.
+/// `is_reachable` returns true: those that lack disk space later, and unable ones last. The choice
+/// depends on a hash of the job, `salt` and the node, so that fires are spread over the nodes.
+/// `salt` is the due time or the journal index of the parent job's end.
 pub fn choose(
     state: &State,
     spec: &Spec,
@@ -60,7 +60,7 @@ pub fn choose(
     };
     let missing = known.min(count).saturating_sub(targets.len());
     if targets.len() > count {
-        targets.sort_by_cached_key(|&node| (state.is_unable(node), rank(job, salt, node)));
+        targets.sort_by_cached_key(|&node| preference(state, job, salt, node));
         targets.truncate(count);
         targets.sort_unstable();
     }
@@ -98,7 +98,7 @@ pub fn choose_other(
     let is_free = |node| is_free(node) && !busy.contains(&node);
     let may_run =
         state.members().filter(|member| may_run(state, member, spec) && is_free(member.id));
-    may_run.map(|member| member.id).min_by_key(|&node| rank(job, salt, node))
+    may_run.map(|member| member.id).min_by_key(|&node| preference(state, job, salt, node))
 }
 
 /// What keeps each node that has all tags of a job from running it, as a clause such as `n1 is
@@ -195,6 +195,11 @@ pub fn tags_of(member: &Member) -> impl Iterator<Item = (&str, &str)> {
 /// Whether a new server has this tag without any setting.
 pub fn is_common_tag(key: &str, value: &str) -> bool {
     key.starts_with("bellwether.") || DKRON_TAGS.iter().any(|tag| (tag.0, tag.1) == (key, value))
+}
+
+/// The node with the lowest value is chosen.
+fn preference(state: &State, job: JobId, salt: i64, node: NodeId) -> (bool, bool, u64) {
+    (state.is_unable(node), state.lacks_space(node), rank(job, salt, node))
 }
 
 fn rank(job: JobId, salt: i64, node: NodeId) -> u64 {

@@ -367,8 +367,9 @@ settings! {
     ) => snapshot_bytes: Option<u64>;
     size("ballast", 0..=TIB).or("16MiB").help(
         "Keeps a file of SIZE in the data directory, which is deleted to make room when the disk \
-         is full. Changes are rejected while less than SIZE is free in addition to it. 0 turns \
-         both off.",
+         is full. Jobs cannot be changed while less than SIZE is free in addition to it. Three \
+         quarters of SIZE, at most 96MiB, are also allocated as a reserve, from which runs go on \
+         when the disk is full. 0 turns all this off.",
     ) => ballast_bytes: u64 = 16 * MIB;
     duration("audit-age", DAY..=DAY.saturating_mul(36_500))
         .or("366d")

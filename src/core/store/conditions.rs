@@ -32,6 +32,11 @@ impl State {
         }
     }
 
+    /// Whether `node` is recorded as lacking disk space.
+    pub fn lacks_space(&self, node: NodeId) -> bool {
+        self.condition(node).is_some_and(|condition| condition.cause.is_about_disk())
+    }
+
     /// Whether `node` is recorded as failed or unable.
     pub fn is_stuck(&self, node: NodeId) -> bool {
         self.condition(node).is_some_and(|condition| condition.cause.stops_runs())

@@ -347,7 +347,7 @@ impl Leader {
             waiting.key.as_ref().is_none_or(|key| !keys.contains_key(key))
         };
         for refused in waiting.extract_if(.., is_new) {
-            cx.reply(refused.request, disk_full());
+            cx.reply(refused.request, disk_full(cx.health.space()));
         }
     }
 

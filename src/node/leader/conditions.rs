@@ -13,7 +13,7 @@ use bellwether_core::store::{Condition, Feature, Impairment, Member, MemberState
 
 use super::{Context, Leader};
 use crate::BY_NODE;
-use crate::effect::Level;
+use crate::effect::{DiskSpace, Level};
 use crate::health::REPORT_EVERY;
 use crate::view::View;
 
@@ -79,7 +79,8 @@ impl Leader {
         let me = view.local.me();
         let has_others = view.state().members().len() > 1;
         let is_unrecorded = self.dispatch.condition(me) != view.state().condition(me);
-        let is_wanted = has_others || is_unrecorded && may_record(view);
+        let is_applied = self.conditions.recorded <= view.state().applied();
+        let is_wanted = has_others || is_unrecorded && is_applied && may_record(view);
         is_wanted.then_some(self.conditions.examine_at)
     }
 
@@ -208,12 +209,14 @@ impl Leader {
 }
 
 /// Whether a record can be written, and another node or a recipient would learn from it. The state
-/// needs it to tell a run that is stuck from one that is at work.
+/// needs it to tell a run that is stuck from one that is at work, and the next leader to tell why
+/// due times were missed.
 fn may_record(view: View<'_>) -> bool {
     let state = view.state();
     let has_reader = state.members().len() > 1
         || !view.local.settings.notifications.rules.is_empty()
         || state.conditions().next().is_some()
+        || view.health.space() == DiskSpace::Full
         || state.open_runs().len() > 0 && state.supports(Feature::OwedWork);
     has_reader
         && state.supports(Feature::Conditions)

@@ -32,7 +32,7 @@ use bellwether_core::run::leased;
 use bellwether_core::run::session::{SessionBody, SessionMessage, Sessions};
 use bellwether_core::run::table::WorkerTask;
 use bellwether_core::schedule::{CatchupView, NodeCatchups, PastTimes};
-use bellwether_core::store::{InterruptionCause, StateChange};
+use bellwether_core::store::{Impairment, InterruptionCause, State, StateChange};
 
 use crate::effect::{DiskSpace, Level, PeerMessage};
 use crate::requests::LeaderData;
@@ -137,6 +137,9 @@ impl Leader {
         };
         for (from, message) in early_messages {
             leader.receive(cx, from, message);
+        }
+        if let Some(since) = stalled_since(cx.replica.state()) {
+            leader.note_interruption(cx, since, InterruptionCause::DiskFull);
         }
         leader.follow_space(cx);
         leader.forget_files_of_former_nodes(cx.view());
@@ -399,6 +402,16 @@ impl Leader {
     fn api_view<'a>(&'a self, cx: &'a Context<'_>) -> ApiView<'a> {
         cx.requests.api_view(cx.view(), Some(self.view()))
     }
+}
+
+/// Since when full disks have left no majority, as the last leader has recorded it.
+fn stalled_since(state: &State) -> Option<Wall> {
+    let voters = &state.servers().voters;
+    let conditions = voters.iter().filter_map(|voter| state.condition(*voter));
+    let full: Vec<Wall> =
+        conditions.filter(|it| it.cause == Impairment::DiskFull).map(|it| it.since).collect();
+    let has_majority = voters.len() - full.len() > voters.len() / 2;
+    if has_majority { None } else { full.into_iter().max() }
 }
 
 /// Names the jobs that can't run because of their time zone or their definition in the log.

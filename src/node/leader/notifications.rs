@@ -10,7 +10,8 @@ use bellwether_base::ident::{Index, NodeId, RecipientId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::store::{
-    Feature, Notification, NotificationChanges, Record, SettledNotifications, StateChange,
+    Execution, Feature, Notification, NotificationChanges, Record, SettledNotifications,
+    StateChange,
 };
 use bellwether_notification as notification;
 use bellwether_notification::{
@@ -48,6 +49,7 @@ const NODES_EVERY: Duration = Duration::from_secs(5);
 /// Which nodes respond, for the texts of messages.
 pub(super) struct ClusterHealth {
     failed: BTreeSet<NodeId>,
+    runs_left: BTreeMap<NodeId, u32>,
     quorum: Quorum,
 }
 
@@ -192,7 +194,11 @@ impl Leader {
 
     pub(super) fn health(&self, cx: &Context<'_>) -> ClusterHealth {
         let view = self.api_view(cx);
-        ClusterHealth { failed: view.failed_nodes(), quorum: view.quorum() }
+        let mut runs_left = BTreeMap::new();
+        for member in view.state.members() {
+            runs_left.extend(view.runs_left(member.id).map(|runs| (member.id, runs)));
+        }
+        ClusterHealth { failed: view.failed_nodes(), runs_left, quorum: view.quorum() }
     }
 
     /// When a job may become late or a run take too long, so that somebody must be notified.
@@ -213,7 +219,10 @@ impl Leader {
         let rules = &cx.local.settings.notifications.rules;
         let now = cx.now;
         if self.notifier.watch.has_events(now.wall.second()) {
-            let starts = |run: &_| self.dispatch.running_since(run);
+            let starts = |run: &Execution| {
+                let is_sure = self.dispatch.has_reported_ends(run.run.node, now.mono);
+                self.dispatch.running_since(run).filter(|_| is_sure)
+            };
             let of_jobs = self.notifier.watch.decide(state, cx.scheduler, &starts, rules, now.wall);
             // The next records may have the same time as the last applied one.
             let unseen = cx.replica.unapplied().first_wall().map(|wall| Wall(wall.0 - 1));
@@ -508,6 +517,7 @@ pub(super) fn notification_context<'a>(
         zones: &*view.local.zones,
         settings: &view.local.settings.notifications,
         failed: &health.failed,
+        runs_left: &health.runs_left,
         quorum: health.quorum,
         now: view.now.wall,
     }

@@ -96,7 +96,7 @@ impl Restoring {
             return Err(stopping());
         }
         if cx.health.space() != DiskSpace::Enough {
-            return Err(disk_full());
+            return Err(disk_full(cx.health.space()));
         }
         if matches!(self.phase, RestorePhase::Waiting(until) if until <= cx.now.mono) {
             let message =
@@ -947,9 +947,11 @@ mod tests {
 
     #[test]
     fn a_node_that_cannot_restore_refuses_the_body_before_it_arrives() {
-        for (what, status, part) in
-            [("follows", 503, "there is no leader"), ("full", 503, "is full"), ("stops", 503, "")]
-        {
+        for (what, status, part) in [
+            ("follows", 503, "there is no leader"),
+            ("full", 503, "nearly full"),
+            ("stops", 503, ""),
+        ] {
             let mut node = leading(&every_second(), 0);
             sync(&mut node);
             let now = node.now;

@@ -19,6 +19,9 @@ const SYNC_TIMES: [f64; 7] = [0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 1.0];
 /// The data that is not durable yet.
 pub(super) struct Batches {
     next: Batch,
+    /// Records of the runs log that are not worth a sync. Each follows one that was, so there are
+    /// no more of them than runs in the worker.
+    later: Vec<RunsRecord>,
     last_ticket: Ticket,
     /// The batches that the disk has, oldest first.
     pending: VecDeque<PendingBatch>,
@@ -50,6 +53,7 @@ impl Batches {
     pub(super) fn new() -> Self {
         Self {
             next: Batch::default(),
+            later: Vec::new(),
             last_ticket: Ticket(0),
             pending: VecDeque::new(),
             generation: 0,
@@ -106,7 +110,26 @@ impl Batches {
 impl Replica {
     /// Adds a record of the runs log to the next batch.
     pub(crate) fn append_run(&mut self, record: RunsRecord) {
+        if record.needs_sync() {
+            self.append_later_runs();
+        }
         self.batches.next.runs.push(record);
+    }
+
+    /// Keeps a record of the runs log until another one needs a sync.
+    pub(crate) fn append_run_later(&mut self, record: RunsRecord) {
+        self.batches.later.push(record);
+    }
+
+    /// Adds the kept records to the next batch.
+    pub(crate) fn append_later_runs(&mut self) {
+        self.batches.next.runs.append(&mut self.batches.later);
+    }
+
+    /// The records of the runs log that wait for another one.
+    #[cfg(test)]
+    pub(crate) fn later_runs(&self) -> &[RunsRecord] {
+        &self.batches.later
     }
 
     /// Sends all new data to the disk as one batch.

@@ -10,6 +10,8 @@ mod messages;
 mod requests;
 mod stop;
 
+use core::net::SocketAddr;
+
 use bellwether_api as api;
 use bellwether_api::host::ProblemKind;
 use bellwether_base::exec::order::LauncherEvent;
@@ -62,6 +64,7 @@ impl Node {
             Input::Launcher(event) => self.launcher_event(event, now),
             Input::Tracking(method) => self.set_tracking(method),
             Input::Space(space) => self.space_changed(space),
+            Input::RunsLeft(runs) => self.reserve_changed(runs),
             Input::ProcessGone(run, end) => self.runner.process_gone(run, end, now),
             Input::ZonesChanged => {
                 self.lifecycle.set_zones_tried(None);
@@ -80,10 +83,7 @@ impl Node {
             Input::Policy(status) => self.health.set_policy(*status),
             Input::Problems(kind, messages) => self.health.set_problems(kind, messages),
             Input::Peer(from, message) => self.receive(from, message),
-            Input::Superseded(by) => {
-                self.health.superseded(by, &mut self.effects);
-                self.runner.retire();
-            }
+            Input::Superseded(by) => self.superseded(by),
             Input::TurnedAway(why) => self.health.turned_away(&why, self.now.mono),
             Input::Sought(addresses) => self.health.set_sought(addresses),
             Input::PeerGone(node) => self.peer_gone(node),
@@ -237,6 +237,9 @@ impl Node {
     pub(crate) fn end_turn(&mut self) {
         self.carry_out_tasks();
         self.runner.log_deferred_ends(&self.local, &self.health, &self.replica, &mut self.effects);
+        if self.lifecycle.is_leaving() {
+            self.replica.append_later_runs();
+        }
         self.replica.settle();
         self.poll_replica();
         self.replica.flush(&mut self.effects);
@@ -289,9 +292,19 @@ impl Node {
         self.host.set_report(report, &self.local);
     }
 
+    fn superseded(&mut self, by: SocketAddr) {
+        self.health.superseded(by, &mut self.effects);
+        self.runner.retire();
+    }
+
     fn space_changed(&mut self, space: DiskSpace) {
         self.health.set_space(space, &mut self.effects);
         self.runner.set_disk_full(space == DiskSpace::Full, self.now);
+    }
+
+    fn reserve_changed(&mut self, runs_left: u32) {
+        self.health.set_runs_left(runs_left);
+        self.host.set_runs_left(runs_left);
     }
 
     /// Handles a report of the archive of the audit log.

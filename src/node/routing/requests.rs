@@ -53,8 +53,11 @@ impl Node {
             ApiAction::Restore(_) => self.leads(),
             _ => false,
         };
-        let has_space = self.health.space() == DiskSpace::Enough
-            || matches!(action, ApiAction::Change(it) if stops_work(&it.record, self.state()));
+        let space = self.health.space();
+        let has_space = match action {
+            ApiAction::Change(change) => has_space_for(&change.record, self.state(), space),
+            _ => space == DiskSpace::Enough,
+        };
         let is_leave = matches!(action, ApiAction::Leave);
         let is_transfer = matches!(action, ApiAction::Transfer(_));
         if (is_change || is_leave || is_transfer) && self.lifecycle.is_leaving() {
@@ -62,7 +65,7 @@ impl Node {
         } else if is_change && self.lifecycle.is_handing_over() {
             Some(handing_over())
         } else if (is_change || is_leave) && !has_space {
-            Some(disk_full())
+            Some(disk_full(space))
         } else {
             None
         }
@@ -182,6 +185,27 @@ impl Node {
                 }
             }
         }
+    }
+}
+
+fn has_space_for(record: &Record, state: &State, space: DiskSpace) -> bool {
+    match space {
+        DiskSpace::Enough => true,
+        DiskSpace::Low => stops_work(record, state) || starts_work(record, state),
+        DiskSpace::Full => stops_work(record, state),
+    }
+}
+
+/// Whether a change starts runs or lets them start again. A job may be what frees the disk.
+fn starts_work(record: &Record, state: &State) -> bool {
+    match record {
+        Record::Claim(_) | Record::Operation(Operation::Unpause | Operation::Drain(_, false)) => {
+            true
+        }
+        Record::JobPut(put) => {
+            !put.facts.disabled && state.job_named(&put.name).is_some_and(|job| job.facts.disabled)
+        }
+        _ => false,
     }
 }
 

@@ -195,6 +195,7 @@ impl Runner {
         self.end_log.track(&task, Background { local, health, replica }, effects);
         match task {
             WorkerTask::Append(record) => replica.append_run(record),
+            WorkerTask::AppendLater(record) => replica.append_run_later(record),
             WorkerTask::Launcher(command) => effects.push(Effect::Launcher(command)),
             WorkerTask::Watch(run, process) => effects.push(Effect::Watch(run, process)),
             WorkerTask::Publish(logged, lines) => effects.push(Effect::Publish(logged, lines)),

@@ -131,7 +131,8 @@ impl RunEndLog {
                     self.deferred.insert(*run, (*ending, tail.clone()));
                 }
             }
-            WorkerTask::Append(RunsRecord::Forgotten { run }) => {
+            WorkerTask::Append(RunsRecord::Forgotten { run })
+            | WorkerTask::AppendLater(RunsRecord::Forgotten { run }) => {
                 if let Some((ending, tail)) = self.deferred.remove(run) {
                     self.log_end(*run, &ending, &tail, background, effects);
                 }

@@ -18,7 +18,7 @@ use bellwether_core::run::runs_log::{self, RunsRecord};
 use bellwether_core::store::{Entry, SCHEMA, SnapshotLoader, State, output_in};
 
 use crate::{
-    Batch, DirectoryIdentity, DiskSpace, Durable, Input, RecoveredData, SnapshotEvent,
+    Batch, DirectoryIdentity, DiskSpace, Durable, Input, Node, RecoveredData, SnapshotEvent,
     SnapshotPart, SnapshotWork,
 };
 
@@ -47,6 +47,8 @@ pub(super) struct Disk {
     snapshot_bytes: u64,
     behind: Vec<RawRecord>,
     runs: Vec<RunsRecord>,
+    /// How many of the last records of the runs log have had no sync.
+    runs_unsynced: usize,
     /// All durable records from index 1 on, including those that the snapshot has replaced.
     pub(super) history: Vec<RawRecord>,
     /// The last record in a snapshot from another node, whose records were never on this disk.
@@ -107,6 +109,7 @@ impl Disk {
             snapshot_bytes: 0,
             behind: first.iter().cloned().collect(),
             runs: Vec::new(),
+            runs_unsynced: 0,
             history: first.into_iter().collect(),
             covered: EntryId::default(),
             queue: VecDeque::new(),
@@ -150,6 +153,7 @@ impl Disk {
             snapshot_bytes: self.snapshot_bytes,
             behind: self.behind.clone(),
             runs: self.runs.iter().map(reread).collect(),
+            runs_unsynced: 0,
             history: self.history.clone(),
             covered: self.covered,
             queue: VecDeque::new(),
@@ -267,7 +271,7 @@ impl Disk {
                         self.told_later.push_back(Input::SnapshotPart(to, part));
                     }
                 }
-                Some(Work::CompactRuns(live)) => self.runs = live,
+                Some(Work::CompactRuns(live)) => self.compact(live),
                 Some(Work::Commit(_)) => unreachable!("would be a group"),
                 None => {}
             }
@@ -310,7 +314,7 @@ impl Disk {
             }
             if group.is_empty() {
                 match self.queue.pop_front() {
-                    Some(Work::CompactRuns(live)) => self.runs = live,
+                    Some(Work::CompactRuns(live)) => self.compact(live),
                     Some(Work::ReadRecords(_) | Work::ReadSnapshot(..)) => {}
                     Some(Work::Commit(_) | Work::Snapshot(..) | Work::ReadOutputs(..)) | None => {
                         break;
@@ -325,9 +329,23 @@ impl Disk {
         self.told_later.clear();
     }
 
+    /// Loses some of the records that have had no sync, because the machine has stopped.
+    pub(super) fn lose_power(&mut self, rng: &mut Rng) {
+        let unsynced = std::mem::take(&mut self.runs_unsynced);
+        if unsynced > 0 {
+            self.runs.truncate(self.runs.len() - rng.below(unsynced as u64 + 1) as usize);
+        }
+    }
+
+    fn compact(&mut self, live: Vec<RunsRecord>) {
+        self.runs = live;
+        self.runs_unsynced = 0;
+    }
+
     /// The data that a new start finds.
     pub(super) fn open(&mut self) -> RecoveredData {
         self.starts += 1;
+        self.runs_unsynced = 0;
         self.identity.found = self.identity.found.and(self.identity.boot);
         self.identity.boot = Boot(self.starts);
         let state = match &self.snapshot {
@@ -357,10 +375,10 @@ impl Disk {
         })
     }
 
-    /// The number of runs that are still in the runs log.
-    pub(super) fn runs_held(&self) -> usize {
+    /// The number of runs that are still in the runs log after the next write of `node`.
+    pub(super) fn runs_held(&self, node: &Node) -> usize {
         let mut held = std::collections::BTreeSet::new();
-        for record in &self.runs {
+        for record in self.runs.iter().chain(node.replica.later_runs()) {
             match record {
                 RunsRecord::Epoch(_) => {}
                 RunsRecord::Forgotten { run } => {
@@ -417,6 +435,10 @@ impl Disk {
                 for record in &batch.runs {
                     self.check_promise(record);
                     self.runs.push(record.clone());
+                    self.runs_unsynced += 1;
+                    if record.needs_sync() {
+                        self.runs_unsynced = 0;
+                    }
                 }
             }
         }

@@ -206,7 +206,8 @@ impl World {
         assert!(open.is_empty(), "runs stay open: {open:?}");
         assert!(self.asked.is_empty(), "a request has no answer");
         self.pass(Duration::from_secs(5));
-        assert_eq!(self.disk.runs_held(), 0, "the runs log is not cleared");
+        let node = self.node.as_ref().expect("runs");
+        assert_eq!(self.disk.runs_held(node), 0, "the runs log is not cleared");
         self.ask(Method::Get, "/ready".into(), String::new());
         self.pass(Duration::from_secs(1));
         let node = self.node.as_ref().expect("runs");
@@ -280,6 +281,7 @@ impl World {
             7 if faults.machine => {
                 self.crash();
                 self.launcher.reboot();
+                self.disk.lose_power(&mut self.rng);
                 self.mono = self.rng.below(100 * SECOND);
                 self.wall += self.rng.below(HOUR_MS as u64) as i64;
             }

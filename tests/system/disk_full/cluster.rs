@@ -1,19 +1,27 @@
 //! Tests a cluster in which a server has a full disk.
 
 use std::fs;
+use std::path::Path;
 
 use serde_json::{Value, json};
 
 use super::small_disk::SmallDisk;
-use super::{BALLAST, DISK_KIB, FULL};
-use crate::commands::{check, run};
+use super::{BALLAST, DISK_KIB, FULL, NEARLY_FULL, status_of};
+use crate::commands::check;
 use crate::common::{Agent, DEADLINE, Net, leader_of, make_key, program, wait_until};
 
 fn wait_for_status(agent: &Agent, part: &str) {
-    wait_until(DEADLINE, part, || {
-        let text = String::from_utf8_lossy(&run(agent, &["status"]).stdout).into_owned();
-        text.split_whitespace().collect::<Vec<_>>().join(" ").contains(part).then_some(())
+    wait_until(DEADLINE, part, || status_of(agent).contains(part).then_some(()));
+}
+
+fn check_that_others_get_the_runs(witness: &Path) {
+    let lines =
+        || fs::read_to_string(witness).unwrap_or_default().lines().map(String::from).collect();
+    let before: Vec<String> = lines();
+    let after = wait_until(DEADLINE, "eight more runs have started", || {
+        Some(lines()).filter(|after: &Vec<String>| after.len() >= before.len() + 8)
     });
+    assert!(after[before.len()..].iter().all(|node| node == "n1" || node == "n2"), "{after:?}");
 }
 
 #[test]
@@ -36,13 +44,23 @@ fn a_server_with_a_full_disk_is_named_gets_no_runs_and_does_not_count_as_a_voter
         "shell": true});
     servers[0].post("/v1/jobs", job).expect(201);
     let mut number = 0;
-    wait_until(DEADLINE, "the disk of n3 is full", || {
-        disk.fill();
-        // The journal has to outgrow its last page.
-        number += 1;
-        servers[0].patch("/v1/jobs/a", json!({"note": format!("{number:0500}")}));
-        servers[2].log().contains(FULL).then_some(())
-    });
+    let mut grow_journal_until = |message: &str| {
+        wait_until(DEADLINE, message, || {
+            disk.fill();
+            for _ in 0..5 {
+                number += 1;
+                servers[0].patch("/v1/jobs/a", json!({"note": format!("{number:04000}")}));
+            }
+            servers[2].log().contains(message).then_some(())
+        });
+    };
+    grow_journal_until(NEARLY_FULL);
+    for server in &servers {
+        wait_for_status(server, "n3 has a nearly full disk");
+        wait_for_status(server, "more runs. Free space");
+    }
+    check_that_others_get_the_runs(&witness);
+    grow_journal_until(FULL);
     wait_for_status(&servers[0], "n3 has a full disk");
     wait_for_status(&servers[0], "2 of 3 voters can write; if another fails, nothing is started");
     check(&servers[0], &["nodes"], 0, &["alive, disk full"], &[]);
@@ -55,13 +73,7 @@ fn a_server_with_a_full_disk_is_named_gets_no_runs_and_does_not_count_as_a_voter
         &["n3 has a full disk, so it cannot"],
     );
 
-    let lines =
-        || fs::read_to_string(&witness).unwrap_or_default().lines().map(String::from).collect();
-    let before: Vec<String> = lines();
-    let after = wait_until(DEADLINE, "eight more runs have started", || {
-        Some(lines()).filter(|after: &Vec<String>| after.len() >= before.len() + 8)
-    });
-    assert!(after[before.len()..].iter().all(|node| node == "n1" || node == "n2"), "{after:?}");
+    check_that_others_get_the_runs(&witness);
     wait_until(DEADLINE, "the backup of n3 is marked", || {
         (servers[2].get("/v1/backup").header("x-stale") == Some("no_commit")).then_some(())
     });

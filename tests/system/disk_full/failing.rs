@@ -1,5 +1,5 @@
 //! A disk that fails in other ways than by being full: the agent ends at once and says why, and
-//! what it had answered is there when it starts again.
+//! what it had answered is there when it starts again. The same shim counts the syncs of a run.
 
 use crate::common::Agent;
 use std::fs;
@@ -7,7 +7,8 @@ use std::path::Path;
 use std::process::Command;
 
 /// Stands before the C library in the agent: while the file that `DISK_FAILS` names is there, what
-/// that names first fails with the error number that comes second.
+/// that names first fails with the error number that comes second. The file that `DISK_SYNCS` names
+/// gets a line for each sync.
 const SHIM: &str = r#"
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -16,6 +17,7 @@ const SHIM: &str = r#"
 #include <stdlib.h>
 #include <string.h>
 #include <sys/types.h>
+#include <unistd.h>
 
 static int fails(const char *call) {
     const char *path = getenv("DISK_FAILS");
@@ -36,8 +38,19 @@ ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t at) {
     return real(fd, bytes, count, at);
 }
 
+static void note(int fd) {
+    const char *path = getenv("DISK_SYNCS");
+    FILE *file = path ? fopen(path, "ae") : NULL;
+    if (!file) return;
+    char link[32], name[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    if (readlink(link, name, sizeof name - 1) > 0) fprintf(file, "%s\n", name);
+    fclose(file);
+}
+
 int fdatasync(int fd) {
     if (fails("sync")) return -1;
+    note(fd);
     int (*real)(int) = dlsym(RTLD_NEXT, "fdatasync");
     return real(fd);
 }
@@ -87,4 +100,27 @@ fn a_disk_that_fails_ends_the_agent_and_costs_nothing_that_was_answered() {
         agent.wait_until_ready_again();
         agent.get("/v1/jobs/kept").expect(200);
     }
+}
+
+#[test]
+fn a_run_needs_four_syncs_and_a_short_output_no_file() {
+    const RUNS: usize = 10;
+    let home = tempfile::tempdir().expect("a directory");
+    let notes = home.path().join("syncs");
+    let builder = Agent::builder().env("LD_PRELOAD", &compile(home.path()));
+    let agent = builder.env("DISK_SYNCS", notes.to_str().expect("a plain path")).start();
+    // It takes long enough for the launcher to report its process.
+    let job = r#"{"name":"a","schedule":"@manually","shell":true,"command":"sleep 0.1; echo a"}"#;
+    agent.post("/v1/jobs", job).expect(201);
+    let syncs = |log: &str| fs::read_to_string(&notes).expect("it is there").matches(log).count();
+    let run = || agent.post("/v1/jobs/a/run?wait=20s", "").expect(200);
+    run();
+    let before = [syncs("/journal/"), syncs("/runs\n")];
+    for _ in 0..RUNS {
+        run();
+    }
+    let after = [syncs("/journal/"), syncs("/runs\n")];
+    assert_eq!([after[0] - before[0], after[1] - before[1]], [2 * RUNS, 2 * RUNS]);
+    let files = fs::read_dir(agent.data_dir().join("spool")).map_or(0, Iterator::count);
+    assert!(files < RUNS, "only a run that is held up after its output gets a file: {files}");
 }

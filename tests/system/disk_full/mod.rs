@@ -9,6 +9,7 @@ mod cluster;
 mod failing;
 mod small_disk;
 
+use crate::commands::run;
 use crate::common::{Agent, DEADLINE, Reply, wait_until};
 use books::Ticking;
 use serde_json::json;
@@ -25,6 +26,7 @@ const FULL: &str = r#"msg="the disk is full""#;
 const ROOM_AGAIN: &str = r#"msg="the disk has room again""#;
 
 const KEPT: &str = r#"{"name":"kept","schedule":"@manually","command":"true"}"#;
+const LOUD: &str = r#"{"name":"loud","schedule":"@manually","command":"seq 5000"}"#;
 const OTHER: &str = r#"{"name":"other","schedule":"@manually","command":"true"}"#;
 
 #[track_caller]
@@ -38,7 +40,6 @@ fn refused_for_room(reply: Reply) {
 #[track_caller]
 fn check_full(agent: &Agent) {
     refused_for_room(agent.post("/v1/jobs", OTHER));
-    refused_for_room(agent.post("/v1/jobs/tick/run", ""));
     refused_for_room(agent.patch("/v1/jobs/tick", r#"{"note":"other"}"#));
     let ready = agent.get("/ready").expect(503).json();
     let reasons = ready["reasons"].as_array().expect("reasons");
@@ -59,27 +60,78 @@ fn check_recovered(agent: &mut Agent, disk: &SmallDisk) {
     wait_until(DEADLINE, "there is a ballast", || disk.has_ballast(BALLAST).then_some(()));
 }
 
+/// What `status` prints, as one line.
+fn status_of(agent: &Agent) -> String {
+    let address = format!("http://{}", agent.address());
+    // The socket on a small disk is in another mount namespace.
+    let has_socket = agent.data_dir().join("api.sock").exists();
+    let line: &[&str] = if has_socket { &["status"] } else { &["status", "--addr", &address] };
+    let output = run(agent, line);
+    String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Fills the disk, and the space of the ballast, too. Returns how many runs the agent promises.
+fn take_all_space(agent: &Agent, disk: &SmallDisk) -> usize {
+    wait_until(DEADLINE, "the ballast is gone", || {
+        disk.fill();
+        (!disk.has_ballast(BALLAST)).then_some(())
+    });
+    disk.fill();
+    wait_until(DEADLINE, "the agent counts the runs", || {
+        let members = agent.get("/v1/members").json();
+        members[0]["condition"]["runs_left"].as_u64().map(|runs| runs as usize)
+    })
+}
+
+/// Runs the job [`LOUD`] until that is refused. Returns the number of its runs.
+fn use_up_reserve(agent: &Agent) -> usize {
+    let count = |key: &str| agent.get("/v1/jobs/loud").json()[key].as_u64().expect("a count");
+    let mut runs = 0;
+    loop {
+        let reply = agent.post("/v1/jobs/loud/run", "");
+        if reply.status != 200 {
+            refused_for_room(reply);
+            wait_until(DEADLINE, "it says so", || agent.log().contains(FULL).then_some(()));
+            return runs as usize;
+        }
+        runs += 1;
+        wait_until(DEADLINE, "the runs end", || {
+            (count("success_count") + 20 >= runs || agent.log().contains(FULL)).then_some(())
+        });
+    }
+}
+
 #[test]
 fn a_disk_that_fills_up_stops_changes_then_runs_and_loses_nothing() {
     let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
     let mut agent = disk.agent().flag("--ballast", BALLAST).start();
+    agent.post("/v1/jobs", LOUD).expect(201);
     let tick = Ticking::create(&agent);
     tick.wait_for_fires(&agent, 2);
     assert!(disk.has_ballast(BALLAST));
 
-    // The agent deletes the ballast, and uses its space only for the records of fires and ended
-    // runs.
     disk.fill();
     agent.wait_for_log(NEARLY_FULL);
-    wait_until(DEADLINE, "the ballast is gone", || (!disk.has_ballast(BALLAST)).then_some(()));
     check_full(&agent);
     tick.wait_for_fires(&agent, 2);
 
     // Another program uses this space, too.
-    while !agent.log().contains(FULL) {
-        disk.fill();
-    }
+    let promised = take_all_space(&agent, &disk);
+    tick.wait_for_fires(&agent, 2);
+    let status = status_of(&agent);
+    assert!(status.contains("more runs") && !status.contains("voter"), "{status}");
+    let loud_runs = use_up_reserve(&agent);
+    let output = agent.get("/v1/jobs/loud/executions?state=succeeded").json()[0]["id"].clone();
+    let output = format!("/v1/jobs/loud/executions/{}/output", output.as_str().expect("an id"));
+    let output = agent.get(&output).expect(200).text();
+    assert!(output.starts_with("[23381 bytes of the output are not kept]\n"), "{output}");
+    assert!(output.ends_with("\n5000\n"), "{output}");
+    let runs = loud_runs + tick.claimed(&agent);
+    assert!(runs >= promised && promised >= 600, "{runs} of {promised} runs");
+    let status = status_of(&agent);
+    assert!(status.contains("no runs") && !status.contains("voter"), "{status}");
     check_full(&agent);
+    refused_for_room(agent.post("/v1/jobs/tick/run", ""));
     let stands = tick.claimed(&agent);
     wait_until(DEADLINE, "two seconds have passed", || {
         check_full(&agent);
@@ -93,7 +145,7 @@ fn a_disk_that_fills_up_stops_changes_then_runs_and_loses_nothing() {
     tick.wait_for_fires(&agent, 2);
     tick.check_books(&agent);
     let audited = agent.get("/v1/audit/changes").expect(200).text();
-    assert!(audited.lines().count() == 3 && !audited.contains("\"gap\""), "{audited}");
+    assert!(audited.lines().count() == 4 && !audited.contains("\"gap\""), "{audited}");
     let log = agent.log();
     for state in [NEARLY_FULL, FULL, ROOM_AGAIN] {
         assert!(log.matches(state).count() <= 3, "a flood: {log}");
@@ -141,71 +193,59 @@ fn an_agent_that_is_killed_on_a_full_disk_restarts_without_loss() {
     let mut agent = disk.agent().flag("--ballast", BALLAST).start();
     let tick = Ticking::create(&agent);
     agent.post("/v1/jobs", KEPT).expect(201);
-    for round in 0..3 {
-        tick.wait_for_fires(&agent, 1);
-        disk.fill();
-        agent.wait_for_log(NEARLY_FULL);
-        if round > 0 {
-            while !agent.is_running() || !agent.log().contains(FULL) {
-                disk.fill();
-            }
-        }
+    agent.post("/v1/jobs", LOUD).expect(201);
+    tick.wait_for_fires(&agent, 1);
+    let promised = take_all_space(&agent, &disk);
+    for _ in 0..2 {
         agent.kill9();
-        // On such a full disk, the start may fail.
         agent.relaunch();
-        let listens = wait_until(DEADLINE, "it starts or ends", || {
-            match (agent.is_listening(), agent.is_running()) {
-                (true, _) => Some(true),
-                (false, false) => Some(false),
-                (false, true) => None,
-            }
-        });
-        if !listens {
-            assert_eq!(agent.wait().code(), Some(1));
-            agent.wait_for_log("its disk is full");
-        }
-        disk.free();
-        if !listens {
-            agent.relaunch();
-        }
-        agent.wait_until_ready_again();
-        agent.get("/v1/jobs/kept").expect(200);
+        agent.wait_until_listening();
+        tick.wait_for_fires(&agent, 2);
+        // The estimate after a start is a little lower.
+        let left = take_all_space(&agent, &disk);
+        assert!(left + 150 >= promised, "{left} of {promised} runs are left");
     }
+    use_up_reserve(&agent);
+    agent.kill9();
+    agent.relaunch();
+    agent.wait_until_listening();
+    wait_until(DEADLINE, "it leads", || (agent.get("/v1/jobs/kept").status == 200).then_some(()));
+    refused_for_room(agent.post("/v1/jobs/kept/run", ""));
+    disk.free();
     check_recovered(&mut agent, &disk);
     tick.check_books(&agent);
 }
 
 #[test]
-fn a_job_that_fills_the_disk_stops_the_other_jobs_only_while_it_runs() {
+fn a_due_job_frees_the_disk_that_another_keeps_filling() {
     let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
     let mut agent = disk.agent().flag("--ballast", BALLAST).start();
     let tick = Ticking::create(&agent);
     let hog = agent.data_dir().join("hog");
-    let go_on = agent.home().join("go-on");
     let hog = hog.display();
-    let go_on = go_on.display();
+    let [is_due, stop] = ["is-due", "stop"].map(|name| agent.home().join(name));
+    let stop = stop.display();
+    let command = format!("if test -e {}; then touch {stop}; fi", is_due.display());
+    let job = json!({"name": "clean", "schedule": "@every 1s", "shell": true, "command": command});
+    agent.post("/v1/jobs", job).expect(201);
     // The job uses all space that becomes free until a file tells it to stop. Then it frees
     // everything.
     let command = format!(
-        "until test -e {go_on}; do cat /dev/zero >>{hog}; sleep 0.05; done 2>/dev/null; rm {hog}"
+        "until test -e {stop}; do cat /dev/zero >>{hog}; sleep 0.05; done 2>/dev/null; rm {hog}"
     );
-    // The record of each ended run needs a new block, so the agent soon detects that there is no
-    // space.
-    let loud = json!({"name": "loud", "schedule": "@every 1s", "shell": true,
-                      "command": "head -c 4096 /dev/zero | tr '\\0' x"});
-    agent.post("/v1/jobs", loud).expect(201);
     let job = json!({"name": "hog", "schedule": "@manually", "shell": true, "command": command});
     agent.post("/v1/jobs?runoncreate", job).expect(201);
-    agent.wait_for_log(FULL);
+    wait_until(DEADLINE, "the ballast is gone", || (!disk.has_ballast(BALLAST)).then_some(()));
+    tick.wait_for_fires(&agent, 5);
     check_full(&agent);
-    fs::write(agent.home().join("go-on"), "").expect("it can be written");
+    fs::write(is_due, "").expect("it can be written");
     agent.wait_for_log(ROOM_AGAIN);
     check_recovered(&mut agent, &disk);
     wait_until(DEADLINE, "the job has ended well", || {
         let hog = agent.get("/v1/jobs/hog").expect(200).json();
         (hog["success_count"] == json!(1)).then_some(())
     });
-    tick.wait_for_fires(&agent, 2);
+    assert!(!agent.log().contains(FULL), "runs have never stopped");
     tick.check_books(&agent);
 }
 
@@ -213,14 +253,12 @@ fn a_job_that_fills_the_disk_stops_the_other_jobs_only_while_it_runs() {
 fn a_job_that_takes_every_free_byte_can_be_stopped() {
     let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
     let mut agent = disk.agent().flag("--ballast", BALLAST).start();
-    let loud = json!({"name": "loud", "schedule": "@every 1s", "shell": true,
-                      "command": "head -c 4096 /dev/zero | tr '\\0' x"});
-    agent.post("/v1/jobs", loud).expect(201);
+    agent.post("/v1/jobs", LOUD).expect(201);
     let file = agent.data_dir().join("hog");
     let command = format!("while :; do printf %4096s >>{}; done 2>/dev/null", file.display());
     let job = json!({"name": "hog", "schedule": "@manually", "shell": true, "command": command});
     agent.post("/v1/jobs?runoncreate", job).expect(201);
-    agent.wait_for_log(FULL);
+    use_up_reserve(&agent);
     refused_for_room(agent.post("/v1/jobs", OTHER));
     // Together these records are too long for the rest of a page.
     for letter in ["a", "b", "c"] {
@@ -297,7 +335,7 @@ fn a_stop_does_not_wait_for_disk_space() {
 }
 
 #[test]
-fn a_start_on_a_full_disk_deletes_the_ballast_or_reports_the_disk() {
+fn a_start_on_a_full_disk_needs_the_ballast_only_after_a_torn_write() {
     let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
     let mut agent = disk.agent().flag("--ballast", BALLAST).start();
     let tick = Ticking::create(&agent);
@@ -306,18 +344,26 @@ fn a_start_on_a_full_disk_deletes_the_ballast_or_reports_the_disk() {
 
     assert!(disk.has_ballast(BALLAST));
     disk.fill();
+    disk.tear_runs_log();
     agent.relaunch();
     agent.wait_for_log("the ballast was deleted");
     agent.wait_until_listening();
-    disk.take(512 * 1024);
-    agent.wait_for_log(NEARLY_FULL);
-    agent.wait_for_log(r#"msg="leading""#);
+    take_all_space(&agent, &disk);
     check_full(&agent);
     tick.wait_for_fires(&agent, 2);
     assert!(agent.stop().success());
 
-    assert!(!disk.has_ballast(BALLAST));
+    // As after a reboot, a launcher must start, too.
+    agent.kill9_launcher_at(&disk.inside("launcher.pid"));
+    fs::remove_file(disk.inside("launcher.pid")).expect("it is there");
     disk.fill();
+    agent.relaunch();
+    agent.wait_until_listening();
+    tick.wait_for_fires(&agent, 2);
+    assert!(agent.stop().success());
+
+    disk.fill();
+    disk.tear_runs_log();
     let before = disk.journal();
     agent.relaunch();
     let status = agent.wait();
@@ -333,7 +379,7 @@ fn a_start_on_a_full_disk_deletes_the_ballast_or_reports_the_disk() {
     agent.relaunch();
     agent.wait_until_ready_again();
     check_recovered(&mut agent, &disk);
-    tick.check_books(&agent);
+    tick.check_seconds(&agent);
 }
 
 #[test]

@@ -94,9 +94,10 @@ impl SmallDisk {
         }
     }
 
-    /// Takes so many bytes.
-    pub(crate) fn take(&self, bytes: usize) {
-        self.filler().write_all(&vec![b'x'; bytes]).expect("there is room for them");
+    /// Leaves the runs log as a write does that a power failure has interrupted.
+    pub(crate) fn tear_runs_log(&self) {
+        let file = OpenOptions::new().append(true).open(self.inside("runs"));
+        file.expect("it is there").write_all(&[1; 30]).expect("its reserve has room");
     }
 
     fn filler(&self) -> File {

@@ -110,7 +110,7 @@ impl<'a> Soak<'a> {
             let agent = Agent::builder()
                 .through(&network.script(at))
                 .data_dir(network.disk(at).join("data"))
-                .flag("--ballast", "2MiB")
+                .flag("--ballast", "256KiB")
                 .flag("--node-name", &format!("n{}", at + 1))
                 .flag("--bind-addr", &address(at))
                 .flag("--join", &(0..SERVERS).map(address).collect::<Vec<_>>().join(","))

@@ -5,7 +5,9 @@
 use bellwether_base::ident::{ClusterId, Epoch, Index, Lineage, NodeId, StoreId, Ticket};
 use bellwether_consensus::cluster::Promise;
 use bellwether_consensus::journal::sim::{DiskFault, SimStorage, Survival};
-use bellwether_consensus::journal::{Hard, HardFile, Journal, RawRecord, RunsLog, WriteError};
+use bellwether_consensus::journal::{
+    Hard, HardFile, Journal, RUNS_FILE, RawRecord, RunsLog, Storage, WriteError,
+};
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::store::{Facts, JobPut};
 use bellwether_node::Batch;
@@ -20,6 +22,8 @@ use crate::agent::disk::group_commit::WriteGroup;
 const BALLAST_BYTES: u64 = 16 * 1024;
 const LEFT_BYTES: u64 = 10 * 1024;
 const SPEC_BYTES: usize = 2_000;
+/// A ballast whose reserve has 40 KiB for runs.
+const LARGE_BALLAST_BYTES: u64 = 128 * 1024;
 
 /// What was acknowledged: the end of the journal, and the epoch in promise and runs log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -167,6 +171,31 @@ impl Life {
         if is_whole { End::Recovered } else { End::Failed }
     }
 
+    /// Starts on a disk that has no free block, and writes from the reserve until runs must stop,
+    /// and then once more. Returns how many groups were written before that.
+    fn live_on_reserve(&mut self) -> Option<u64> {
+        let mut files = start(&mut self.disk).ok()?.files.on(std::mem::take(&mut self.disk));
+        let mut room = Room::open(&mut files.storage, LARGE_BALLAST_BYTES);
+        let mut groups = 0;
+        let result = loop {
+            room.check(&mut files.storage, files.journal.newest_segment());
+            assert_ne!(room.space(), DiskSpace::Enough);
+            let next = files.journal.last().index.0 + 1;
+            self.given = Acked { index: next, epoch: next };
+            let mut group = WriteGroup::new(vec![batch(next, next)]);
+            if group.write_or_make_room(&mut files, &mut room, false).0.is_err() {
+                break None;
+            }
+            self.acked = self.given;
+            if room.space() == DiskSpace::Full {
+                break Some(groups);
+            }
+            groups += 1;
+        };
+        self.disk = files.storage;
+        result
+    }
+
     /// All that was acknowledged is there, in order, and nothing that was never given.
     fn check(&mut self, what: &str) {
         // As full as it was; there may be no start then, but only if there is nothing to give up.
@@ -174,7 +203,7 @@ impl Life {
         let contents = start(&mut self.disk).unwrap_or_else(|error| {
             assert!(matches!(error, BootError::Full), "{what}: {error}");
             assert!(!had_ballast, "{what}: a ballast lets a full node start");
-            let more = 2 * (BALLAST_BYTES + LEFT_BYTES);
+            let more = 4 * (BALLAST_BYTES + LEFT_BYTES);
             self.disk.set_capacity(Some(self.disk.used_bytes() + more));
             start(&mut self.disk).unwrap_or_else(|error| panic!("{what}: {error}"))
         });
@@ -249,17 +278,52 @@ fn a_crash_at_any_step_of_a_full_disk_loses_nothing_that_was_acknowledged() {
     }
 }
 
+#[test]
+fn a_crash_at_any_step_on_the_reserve_loses_neither_a_record_nor_the_reserve() {
+    let mut disk = born();
+    let segment = start(&mut disk).unwrap().files.journal.newest_segment().to_owned();
+    Room::open(&mut disk, LARGE_BALLAST_BYTES).check(&mut disk, &segment);
+    // Root has taken so much that the ballast frees nothing.
+    disk.set_capacity(Some(0));
+    let mut whole = Life::new(&disk);
+    assert_eq!(whole.live_on_reserve(), Some(20));
+    let mut torn = 0;
+    for step in disk.steps()..whole.disk.steps() {
+        for survival in [Survival::Nothing, Survival::Everything, Survival::Some(step)] {
+            let what = format!("step {step}, {survival:?} survives");
+            let mut life = Life::new(&disk);
+            life.disk.set_fault(step, DiskFault::Crash);
+            assert_eq!(life.live_on_reserve(), None, "{what}");
+            life.disk.crash(survival);
+            // Only the piece of a torn write needs a new file.
+            if start(&mut life.disk).is_err() {
+                assert_eq!(survival, Survival::Some(step), "{what}");
+                torn += 1;
+            } else if life.disk.bytes_beyond(&segment).unwrap() > 2 * SPEC_BYTES as u64 {
+                assert!(life.live_on_reserve().is_some(), "{what}");
+                assert!(life.acked.index >= whole.acked.index, "{what}: {:?}", life.acked);
+            }
+            life.check(&what);
+        }
+    }
+    assert!(torn > 0);
+}
+
 /// Somebody else takes all room, at any moment at which there is a ballast.
 #[test]
-fn a_ballast_lets_a_full_node_start() {
-    let mut starts = 0;
-    for left in (0..2 * LEFT_BYTES).step_by(61) {
-        let mut life = Life::new(&born());
-        let used = life.disk.used_bytes();
-        life.disk.set_capacity(Some(used + left));
-        let why = start(&mut life.disk).err();
-        assert!(why.is_none(), "{left} bytes are left: {why:?}");
-        starts += u64::from(life.disk.reserved_bytes(BALLAST).is_err());
+fn a_full_node_starts_and_needs_its_ballast_only_for_a_torn_write() {
+    for is_torn in [false, true] {
+        let mut given_up = 0;
+        for left in (0..2 * LEFT_BYTES).step_by(61) {
+            let mut disk = born();
+            if is_torn {
+                disk.append(RUNS_FILE, &[1; 100]).unwrap();
+            }
+            disk.set_capacity(Some(disk.used_bytes() + left));
+            let why = start(&mut disk).err();
+            assert!(why.is_none(), "{left} bytes are left: {why:?}");
+            given_up += u64::from(disk.reserved_bytes(BALLAST).is_err());
+        }
+        assert_eq!(given_up > 0, is_torn);
     }
-    assert!(starts > 0, "it was given up for some");
 }

@@ -1,8 +1,12 @@
 //! The ballast on a real disk, and how much room is enough.
 
+use bellwether_consensus::journal::sim::{DiskFault, SimStorage};
+use bellwether_consensus::journal::{RUNS_FILE, Storage};
+use bellwether_core::settings::Settings;
 use bellwether_sys::file::{Access, Dir};
 
 use super::*;
+use crate::agent::disk::storage::FileStorage;
 use crate::cli::tests::logged;
 
 const MIB: u64 = 1024 * 1024;
@@ -41,6 +45,66 @@ fn a_ballast_never_makes_the_disk_full_by_itself() {
         // Nor is the node at the edge of too little from then on.
         assert!(left >= ballast + ballast / 2, "{yes} and {ballast}");
     }
+}
+
+/// A disk with both logs, and the `Room` of a `ballast` on it.
+fn with_logs(ballast: u64) -> (SimStorage, Room) {
+    let mut disk = SimStorage::new();
+    for log in ["old", "new", RUNS_FILE] {
+        disk.create_new(log).unwrap();
+    }
+    let mut room = Room::open(&mut disk, ballast);
+    assert_eq!(room.check(&mut disk, "old"), None);
+    (disk, room)
+}
+
+#[test]
+fn the_reserve_grows_with_the_ballast_and_lasts_for_5000_runs_by_default() {
+    let default = Settings::default().ballast_bytes;
+    for (ballast, bytes, runs) in [(0, 0, 0), (MIB, 384 << 10, 360), (default, 6 * MIB, 5_800)] {
+        let (mut disk, mut room) = with_logs(ballast);
+        assert_eq!(room.runs_left(), runs, "{ballast}");
+        assert_eq!(room.check(&mut disk, "new"), None);
+        let reserves = ["old", "new", RUNS_FILE].map(|log| disk.bytes_beyond(log).unwrap());
+        assert_eq!(reserves, [0, bytes, bytes], "{ballast}");
+    }
+}
+
+#[test]
+fn runs_stop_at_the_last_part_of_the_reserve_and_go_on_with_room_for_many() {
+    use DiskSpace::{Enough, Full, Low};
+    const KIB: u64 = 1024;
+    let (mut disk, mut room) = with_logs(MIB);
+    for (log, written, freed, space, runs) in [
+        (RUNS_FILE, 8, 0, Low, 350),
+        ("old", 300, 0, Low, 22),
+        ("old", 20, 0, Low, 1),
+        ("old", 1, 0, Full, 1),
+        ("old", 0, 64, Full, 71),
+        ("old", 0, 16, Low, 89),
+        ("old", 0, 600, Low, 360),
+        ("old", 0, 4_096, Enough, 360),
+    ] {
+        // Root has taken more than the agent can free.
+        disk.set_capacity(Some(if freed == 0 { 0 } else { disk.used_bytes() + freed * KIB }));
+        disk.append(log, &vec![0; (written * KIB) as usize]).unwrap();
+        room.check(&mut disk, "old");
+        assert_eq!((room.space(), room.runs_left()), (space, runs), "{written} KiB, {freed} KiB");
+    }
+}
+
+#[test]
+fn nothing_is_promised_where_a_write_needs_new_space() {
+    let (mut disk, _) = with_logs(MIB);
+    let mut reserve = Reserve::new(MIB, false);
+    assert!(reserve.refill(&mut disk, "old"));
+    assert_eq!(reserve.runs_left(), 0);
+    // This file system allocates nothing in advance.
+    let mut reserve = Reserve::new(MIB, true);
+    disk.set_fault(disk.steps(), DiskFault::Error);
+    let (is_refilled, messages) = logged(|| reserve.refill(&mut disk, "new"));
+    assert_eq!(messages, "there is no reserve, so runs stop on a full disk\n");
+    assert!(is_refilled && !reserve.is_used_up(true) && reserve.runs_left() == 0);
 }
 
 fn data_dir() -> (tempfile::TempDir, Dir, FileStorage) {

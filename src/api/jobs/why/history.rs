@@ -450,7 +450,8 @@ impl<'a> WhyQuestion<'a> {
     fn interrupted(&self, due: Second, decided: Wall) -> (&'static str, String) {
         let covers = |from: Wall, until: Wall| from.second() <= due && due <= until.second();
         let mut all = self.view.state.interruptions();
-        let found = all.find(|one| {
+        // A new leader adds that the disk was full to the time without a leader.
+        let found = all.rfind(|one| {
             covers(one.from, one.until) && !matches!(one.cause, InterruptionCause::Pause(_))
         });
         let Some(found) = found else {

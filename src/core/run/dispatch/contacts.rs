@@ -22,6 +22,9 @@ const WAITING_MAX: usize = 65_536;
 /// nobody can keep schedules from being followed.
 pub const BY_HAND_MAX: usize = 4_096;
 
+/// How long a node that is back needs to ask its launcher, and to record what has ended.
+const ENDS_REPORTED_WITHIN: Duration = Duration::from_secs(3);
+
 /// How many open runs one call of [`Dispatch::count_runs`] looks at.
 const COUNTED_AT_ONCE: usize = 4_096;
 
@@ -157,6 +160,14 @@ impl Dispatch {
             && self.condition(node).is_none_or(|condition| !condition.cause.stops_runs())
     }
 
+    /// Whether a run on `node` can be recorded only on a disk that lacks space.
+    pub(super) fn may_use_reserve(&self, state: &State, node: NodeId) -> bool {
+        let lacks_space =
+            |node: &NodeId| self.condition(*node).is_some_and(|it| it.cause.is_about_disk());
+        let voters = &state.servers().voters;
+        lacks_space(&node) || voters.iter().filter(|it| lacks_space(it)).count() > voters.len() / 2
+    }
+
     /// Why `node` starts no runs although it responds.
     pub(super) fn inability(&self, node: NodeId) -> Option<Condition> {
         self.condition(node).filter(|condition| condition.cause.is_inability())
@@ -202,6 +213,13 @@ impl Dispatch {
         let RunContact::Running(since) = self.contact(execution.id()) else { return None };
         // The clock of the node may be behind.
         self.is_reachable(execution.run.node).then(|| since.max(execution.recorded_start()))
+    }
+
+    /// Whether `node` has had time to report the runs that have ended while it or its leader was
+    /// away. Its first reports come from its runs log.
+    pub fn has_reported_ends(&self, node: NodeId, now: Mono) -> bool {
+        let back = self.returned.get(&node).copied().unwrap_or(self.began);
+        now.since(back) >= ENDS_REPORTED_WITHIN
     }
 
     /// Begins to keep what the leader knows about `run`.

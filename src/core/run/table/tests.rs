@@ -142,6 +142,8 @@ fn told(from: &RunPhase, (next, actions): Transition) -> String {
             WorkerTask::Append(RunsRecord::Spawned { .. }) => " +Spawned",
             WorkerTask::Append(RunsRecord::Exited { .. }) => " +Exited",
             WorkerTask::Append(RunsRecord::Forgotten { .. }) => " +Forgotten",
+            WorkerTask::AppendLater(RunsRecord::Forgotten { .. }) => " +Forgotten-later",
+            WorkerTask::AppendLater(other) => panic!("{other:?} must not wait"),
             WorkerTask::Append(RunsRecord::Epoch(_)) => " +Epoch",
             WorkerTask::Launcher(LauncherCommand::Spawn(_)) => " spawn",
             WorkerTask::Launcher(LauncherCommand::Kill(_)) => " kill",
@@ -213,7 +215,7 @@ const CELLS: [(&str, &str, &str); 49] = [
     ("ended", "exit 0", "- ack"),
     ("ended", "exit 3", "- ack"),
     ("ended", "failed", "- ack"),
-    ("ended", "settled", "forgotten +Forgotten"),
+    ("ended", "settled", "forgotten +Forgotten-later"),
     // If no launcher was asked for the process, it is not started any more. Otherwise, the launcher
     // ends it.
     ("accepted", "killed", "forgotten +Forgotten tell-never"),

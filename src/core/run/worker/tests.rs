@@ -96,7 +96,7 @@ impl Told {
         let mut tasks = Vec::new();
         while let Some(work) = self.worker.poll() {
             tasks.push(match work {
-                WorkerTask::Append(record) => {
+                WorkerTask::Append(record) | WorkerTask::AppendLater(record) => {
                     let text = match &record {
                         RunsRecord::Epoch(epoch) => format!("+epoch {epoch}"),
                         RunsRecord::Accepted { run, instance } => {
@@ -538,7 +538,8 @@ mod ends {
             assert_eq!(reports(&mut worker), [RunReport::Ended(ending, b"out".to_vec())]);
         }
         worker.receive(SessionBody::Settle(run()), NOW);
-        assert_eq!(appended(&mut worker), [RunsRecord::Forgotten { run: run() }]);
+        let forget = WorkerTask::AppendLater(RunsRecord::Forgotten { run: run() });
+        assert_eq!(worker.poll(), Some(forget));
         assert_eq!(worker.live_records(), [RunsRecord::Epoch(Epoch(3))]);
     }
 
@@ -565,14 +566,6 @@ mod ends {
         worker.restore(RunsRecord::Epoch(Epoch(1)));
         records.into_iter().for_each(|record| worker.restore(record));
         worker
-    }
-
-    fn appended(worker: &mut Worker) -> Vec<RunsRecord> {
-        let all = std::iter::from_fn(|| worker.poll());
-        all.filter_map(
-            |work| if let WorkerTask::Append(record) = work { Some(record) } else { None },
-        )
-        .collect()
     }
 
     fn reports(worker: &mut Worker) -> Vec<RunReport> {

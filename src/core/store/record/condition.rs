@@ -1,6 +1,7 @@
 //! What may be wrong with a node.
 
 use bellwether_base::codec::{fields, variants};
+use bellwether_base::english::counted;
 use bellwether_base::time::Wall;
 
 use crate::job::fields::value::Word;
@@ -11,9 +12,10 @@ use crate::json::object::JsonSchema;
 pub enum Impairment {
     /// The leader gets no messages from it.
     NoResponse,
-    /// Its disk is nearly full. It still works.
+    /// Its disk is nearly full, or only the reserve of its logs is left. It still works.
     DiskLow,
-    /// Its disk is full, so it starts no runs, and stores only a few more records.
+    /// Its disk is full, and most of its reserve, too. It starts no runs, and stores only a few
+    /// more records.
     DiskFull,
     /// It has no launcher, so it starts no runs.
     NoLauncher,
@@ -69,6 +71,26 @@ impl Impairment {
     /// Whether the node responds, but starts no runs.
     pub fn is_inability(self) -> bool {
         matches!(self, Self::DiskFull | Self::NoLauncher)
+    }
+
+    /// Whether the node lacks disk space.
+    pub fn is_about_disk(self) -> bool {
+        matches!(self, Self::DiskLow | Self::DiskFull)
+    }
+
+    /// How long the node can still start runs, as a clause; `None` unless it lacks disk space.
+    /// `runs_left` is what its reserve lasts for, if that is known.
+    pub fn outlook(self, runs_left: Option<u32>) -> Option<String> {
+        match (self, runs_left) {
+            (Self::DiskLow, Some(0)) => {
+                Some("it has no reserve, so runs stop when the disk is full".into())
+            }
+            (Self::DiskLow, Some(runs)) => {
+                Some(format!("its reserve lasts for about {}", counted(runs, "more run")))
+            }
+            (Self::DiskFull, _) => Some("it starts no runs".into()),
+            (Self::DiskLow, None) | (Self::NoResponse | Self::NoLauncher, _) => None,
+        }
     }
 
     /// What is wrong, as the words after the name of the node.

@@ -515,6 +515,28 @@ fn long_runs_and_missed_due_times_are_told() {
     assert_eq!(office.events(), ["missed"]);
 }
 
+/// After a restart, the runs log says that a run has a process, until the launcher is asked.
+#[test]
+fn a_run_that_has_ended_while_the_agent_was_down_is_not_long() {
+    for (has_ended, wanted) in [(true, &[][..]), (false, &["long"])] {
+        let slow = Spec { warn_after: Some(Duration::from_secs(30)), ..job("a") };
+        let mut office = Office::new(&[slow]);
+        let run = office.begin("a");
+        let started = office.node.now.wall;
+        office.second += 40;
+        office.restart(office.journal.len());
+        let (leader, cx) = office.node.leading().expect("it leads");
+        leader.dispatch.session_began(cx.replica.state(), run.node, cx.now);
+        leader.dispatch.report(cx.replica.state(), run, RunReport::Running(started), cx.now);
+        office.wait(2);
+        if has_ended {
+            office.end(run, FinalState::Succeeded);
+        }
+        office.wait(20);
+        assert_eq!(office.events(), wanted);
+    }
+}
+
 #[test]
 fn a_new_leader_that_knows_only_of_a_younger_run_does_not_resolve_a_long_one() {
     let mut office = Office::new(&[Spec { warn_after: Some(Duration::from_secs(30)), ..job("a") }]);

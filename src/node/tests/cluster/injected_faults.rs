@@ -125,7 +125,9 @@ fn the_invariant_of_locks_detects_each_of_their_faults() {
 fn the_oracle_of_views_detects_each_of_their_faults() {
     for (fault, rule) in OF_VIEWS {
         let _injection = Injection::new(Some(fault));
-        let found = (0..WORLDS_MAX).find(|seed| views::breaks(*seed, rule));
+        // In some worlds, the oracle of the journal objects first.
+        let breaks = |seed: &u64| catch_unwind(|| views::breaks(*seed, rule)).unwrap_or(false);
+        let found = (0..WORLDS_MAX).find(breaks);
         assert!(found.is_some(), "{fault:?} is not caught");
         println!("{fault:?} is caught with seed {found:?}");
     }

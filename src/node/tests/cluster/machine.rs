@@ -172,9 +172,15 @@ impl Machine {
     /// Reboots the machine. Its monotonic clock begins again.
     pub(super) fn reboot(&mut self, t: u64) {
         self.launcher.reboot();
+        self.disk.lose_power(&mut self.rng);
         let wall = self.clock.read(t).wall;
         (self.clock.booted, self.clock.mono_at_boot) = (t, self.rng.below(100 * SECOND));
         assert_eq!(self.clock.read(t).wall, wall, "the wall clock goes on");
+    }
+
+    /// The number of runs that its runs log still needs.
+    pub(super) fn runs_held(&self) -> usize {
+        self.disk.runs_held(self.node.as_ref().expect("it runs"))
     }
 
     /// The identity that it presents at the beginning of a stream.

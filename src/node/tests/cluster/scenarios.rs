@@ -423,7 +423,7 @@ fn a_forgotten_run_stays_lost_whatever_its_result() {
     world.pass(60 * SECOND);
     assert!(world.machines[WORKER].launcher.ends.contains_key(&run), "its process has ended");
     assert_eq!(world.watch.oracle.ending(run), Some(&ending));
-    assert_eq!(world.machines[WORKER].disk.runs_held(), 0, "it is settled");
+    assert_eq!(world.machines[WORKER].runs_held(), 0, "it is settled");
     world.heal();
 }
 
@@ -450,7 +450,7 @@ fn a_lost_run_that_is_alive_can_be_killed() {
         assert_eq!(ask(&mut world, leader, (Method::Post, &of_run(run, "kill")), ""), 200);
         world.pass(20 * SECOND);
         assert!(world.machines[WORKER].launcher.ends.contains_key(&run), "its process has ended");
-        assert!(!is_found(&world) && world.machines[WORKER].disk.runs_held() == 0);
+        assert!(!is_found(&world) && world.machines[WORKER].runs_held() == 0);
         assert_eq!(world.watch.oracle.ending(run).map(|ending| ending.end), Some(FinalState::Lost));
         world.heal();
     }

@@ -869,7 +869,7 @@ impl World {
                 continue;
             }
             let node = machine.node.as_ref().expect("it runs");
-            assert_eq!(machine.disk.runs_held(), 0, "the runs log of {id} is not cleared");
+            assert_eq!(machine.runs_held(), 0, "the runs log of {id} is not cleared");
             assert_eq!(node.requests.open_count(), 0, "{id} has not closed all requests");
             if !keeps(id) {
                 continue;

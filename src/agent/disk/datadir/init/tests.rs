@@ -123,7 +123,9 @@ fn strike(
                 let what = format!("{fault:?} at step {step}, {survival:?} survives");
                 let mut disk = before.clone();
                 disk.set_fault(step, fault);
-                assert!(act(&mut disk).is_err(), "{what}: it was not noticed");
+                // Without space for a copy, a start writes its files in place.
+                let is_noticed = act(&mut disk).is_err();
+                assert!(is_noticed || fault == DiskFault::NoSpace, "{what}: it was not noticed");
                 match survival {
                     Some(survival) => disk.crash(survival),
                     None => disk.restart(),

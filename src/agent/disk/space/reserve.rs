@@ -1,0 +1,98 @@
+//! The reserve: disk space beyond the ends of the journal and the runs log, which no other program
+//! can take. On a full disk, runs go on from it, until only the part for stopping them is left.
+
+use log::warn;
+
+use bellwether_consensus::journal::{Blocks, RUNS_FILE, StorageError};
+use bellwether_core::run::launch::SHORT_RUN_BYTES;
+
+/// The part for stopping runs is this fraction of the ballast, up to [`LAST_PART_MAX_BYTES`].
+const BALLAST_DIVISOR: u64 = 16;
+const LAST_PART_MAX_BYTES: u64 = 8 * 1024 * 1024;
+/// The whole reserve of a log is so many times its last part.
+const PARTS: u64 = 6;
+/// Each allocation makes the file system write its own tables, so one refills many records.
+const STEPS_PER_PART: u64 = 4;
+
+/// The reserves of both logs.
+#[derive(Debug)]
+pub(super) struct Reserve {
+    /// The bytes of each log that are kept for the ends of runs and the commands that stop them. 0
+    /// if there is no reserve.
+    last_part: u64,
+    /// Whether a write into allocated space needs no further space.
+    is_reliable: bool,
+    /// The smaller reserve at the last refill, in bytes.
+    left: u64,
+    /// The segment that has the reserve of the journal.
+    segment: Option<String>,
+}
+
+impl Reserve {
+    pub(super) fn new(ballast_bytes: u64, is_reliable: bool) -> Self {
+        let last_part = (ballast_bytes / BALLAST_DIVISOR).min(LAST_PART_MAX_BYTES);
+        Self { last_part, is_reliable, left: 0, segment: None }
+    }
+
+    /// Allocates what the runs log and the newest `segment` lack. Returns false if the disk is too
+    /// full for all of it.
+    pub(super) fn refill(&mut self, disk: &mut dyn Blocks, segment: &str) -> bool {
+        if self.last_part == 0 {
+            return true;
+        }
+        self.move_to(disk, segment);
+        loop {
+            let of_journal = disk.bytes_beyond(segment).unwrap_or(0);
+            let of_runs = disk.bytes_beyond(RUNS_FILE).unwrap_or(0);
+            self.left = of_journal.min(of_runs);
+            if self.left >= self.whole_bytes() {
+                return true;
+            }
+            // A run needs both logs, so they share what little there is.
+            let log = if of_journal <= of_runs { segment } else { RUNS_FILE };
+            match disk.allocate_beyond(log, self.last_part.div_ceil(STEPS_PER_PART)) {
+                Ok(()) => {}
+                Err(StorageError::NoSpace) => return false,
+                Err(error) => {
+                    warn!(why:% = error; "there is no reserve, so runs stop on a full disk");
+                    self.last_part = 0;
+                    return true;
+                }
+            }
+        }
+    }
+
+    /// Whether runs must stop. They go on only when there is room for many, so that this does not
+    /// change with every record.
+    pub(super) fn is_used_up(&self, was_used_up: bool) -> bool {
+        let needed = if was_used_up { 2 * self.last_part } else { self.last_part };
+        self.left < needed
+    }
+
+    /// For how many more runs the reserve lasts, rounded down to two digits. 0 if none can be
+    /// promised.
+    pub(super) fn runs_left(&self) -> u32 {
+        if !self.is_reliable || self.last_part == 0 {
+            return 0;
+        }
+        let bytes = self.left.min(self.whole_bytes()).saturating_sub(self.last_part);
+        let runs = u32::try_from(bytes / SHORT_RUN_BYTES).unwrap_or(u32::MAX).max(1);
+        let unit = 10_u32.pow(runs.ilog10().saturating_sub(1));
+        runs - runs % unit
+    }
+
+    fn whole_bytes(&self) -> u64 {
+        PARTS * self.last_part
+    }
+
+    /// Takes the reserve from a segment that is no longer the newest.
+    fn move_to(&mut self, disk: &mut dyn Blocks, segment: &str) {
+        if self.segment.as_deref() == Some(segment) {
+            return;
+        }
+        let Some(former) = self.segment.replace(segment.to_owned()) else { return };
+        // At worst, the space comes back when a snapshot removes the segment.
+        let _ = disk.length(&former).and_then(|length| disk.truncate(&former, length));
+        disk.close(&former);
+    }
+}
