@@ -100,6 +100,7 @@ impl Disk {
             room,
             audit,
             looked_at: None,
+            has_written: false,
             done: done_out,
             taken: taken_out,
             waker: Arc::clone(waker),
@@ -180,6 +181,8 @@ struct Thread {
     audit: audit::Queue,
     /// When the free space was last looked at.
     looked_at: Option<Mono>,
+    /// Whether a log was written since then. It may be in a new file, which has no reserve yet.
+    has_written: bool,
     done: Sender<DiskResult>,
     taken: Sender<()>,
     waker: Arc<Waker>,
@@ -232,6 +235,7 @@ impl Thread {
             return DiskWait::Nothing;
         }
         match self.room.space() {
+            _ if self.has_written => DiskWait::Task(SPACE_KNOWN),
             DiskSpace::Enough => DiskWait::Task(IDLE_PAUSE),
             DiskSpace::Low | DiskSpace::Full => DiskWait::Task(ROOM_PAUSE),
         }
@@ -287,6 +291,7 @@ impl Thread {
         let synced_us = clock::mono().since(begun).as_micros().try_into().unwrap_or(u64::MAX);
         // Report the free space before the completions, so that the node knows that the full disk
         // delayed these batches.
+        self.has_written = true;
         let is_known = self.looked_at.is_some_and(|at| begun.since(at) < SPACE_KNOWN);
         if !is_known || self.room.space() != DiskSpace::Enough {
             self.looked_at = Some(begun);
@@ -300,6 +305,7 @@ impl Thread {
     }
 
     fn check_space(&mut self) {
+        self.has_written = false;
         let before = self.room.runs_left();
         let change = self.room.check(&mut self.files.storage, self.files.journal.newest_segment());
         if self.room.runs_left() != before {
@@ -317,6 +323,7 @@ impl Thread {
     fn compact_runs(&mut self, live: &[RunsRecord]) -> Result<(), WriteError> {
         let encoded: Vec<(u8, Vec<u8>)> =
             live.iter().map(|record| (record.kind(), record.encode())).collect();
+        self.has_written = true;
         match self.files.runs.compact(&mut self.files.storage, &raw_runs(&encoded)) {
             // The old file stays in use; the node asks again when it has grown.
             Ok(()) | Err(WriteError::NoSpace) => Ok(()),
@@ -393,6 +400,7 @@ impl Thread {
             Ok(SnapshotProgress::More) => Ok(()),
             Ok(SnapshotProgress::Done) => {
                 self.snapshot = None;
+                self.has_written = true;
                 let digest = journal.snapshot_digest().unwrap_or_default();
                 self.report(Ok(Input::Snapshot(index, SnapshotEvent::InForce(digest))));
                 Ok(())
@@ -492,6 +500,9 @@ fn next_group(pulled: &mut VecDeque<DiskTask>) -> Vec<Batch> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::MetadataExt;
+    use std::path::Path;
+
     use bellwether_base::ident::{Epoch, Ticket};
     use bellwether_consensus::journal::RawRecord;
     use bellwether_core::audit::{Archive, Retention};
@@ -500,12 +511,11 @@ mod tests {
     use super::datadir::Birth;
     use super::{datadir, *};
 
-    #[test]
-    fn tasks_are_done_in_order_and_all_of_them_before_the_end() {
-        let temp = tempfile::tempdir().unwrap();
-        let mut files = datadir::open(temp.path(), Birth::Alone).unwrap().files;
+    /// The thread for a new data directory in `home`, and the index of its next record.
+    fn start(home: &Path, ballast_bytes: u64) -> (Disk, AuditWriter, u64) {
+        let mut files = datadir::open(home, Birth::Alone).unwrap().files;
         let first = files.journal.last().index.0 + 1;
-        let room = Room::open(&mut files.storage, 0);
+        let room = Room::open(&mut files.storage, ballast_bytes);
         let poll = mio::Poll::new().unwrap();
         let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).unwrap());
         let retention = Retention { age: Duration::MAX, bytes: u64::MAX };
@@ -513,6 +523,27 @@ mod tests {
         let audit =
             AuditWriter::start(dir, Archive::new("n".into(), retention), None, &waker).unwrap();
         let disk = Disk::start(files, room, audit.queue(), &waker).unwrap();
+        (disk, audit, first)
+    }
+
+    #[test]
+    fn a_new_runs_log_gets_its_reserve_without_a_further_write() {
+        let temp = tempfile::tempdir().unwrap();
+        let (disk, _audit, _) = start(temp.path(), 1 << 20);
+        let runs = || std::fs::metadata(temp.path().join("runs")).unwrap();
+        let before = runs().ino();
+        disk.push(DiskTask::CompactRuns(Vec::new()));
+        let began = clock::mono();
+        while runs().ino() == before || runs().blocks() * 512 < 384 << 10 {
+            assert!(clock::mono().since(began) < IDLE_PAUSE / 2, "it has no reserve");
+            thread::sleep(SPACE_KNOWN);
+        }
+    }
+
+    #[test]
+    fn tasks_are_done_in_order_and_all_of_them_before_the_end() {
+        let temp = tempfile::tempdir().unwrap();
+        let (disk, _audit, first) = start(temp.path(), 0);
         let done = disk.done.clone();
         // More than the queue holds, so that the sender has to wait.
         let count = QUEUE_MAX as u64 + 100;

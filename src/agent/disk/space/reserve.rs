@@ -22,6 +22,8 @@ pub(super) struct Reserve {
     last_part: u64,
     /// Whether a write into allocated space needs no further space.
     is_reliable: bool,
+    /// Whether the file system has refused the last allocation, although it may have space.
+    is_refused: bool,
     /// The smaller reserve at the last refill, in bytes.
     left: u64,
     /// The segment that has the reserve of the journal.
@@ -31,7 +33,7 @@ pub(super) struct Reserve {
 impl Reserve {
     pub(super) fn new(ballast_bytes: u64, is_reliable: bool) -> Self {
         let last_part = (ballast_bytes / BALLAST_DIVISOR).min(LAST_PART_MAX_BYTES);
-        Self { last_part, is_reliable, left: 0, segment: None }
+        Self { last_part, is_reliable, is_refused: false, left: 0, segment: None }
     }
 
     /// Allocates what the runs log and the newest `segment` lack. Returns false if the disk is too
@@ -51,11 +53,13 @@ impl Reserve {
             // A run needs both logs, so they share what little there is.
             let log = if of_journal <= of_runs { segment } else { RUNS_FILE };
             match disk.allocate_beyond(log, self.last_part.div_ceil(STEPS_PER_PART)) {
-                Ok(()) => {}
+                Ok(()) => self.is_refused = false,
                 Err(StorageError::NoSpace) => return false,
                 Err(error) => {
-                    warn!(why:% = error; "there is no reserve, so runs stop on a full disk");
-                    self.last_part = 0;
+                    if !self.is_refused {
+                        warn!(why:% = error; "there is no reserve, so runs stop on a full disk");
+                    }
+                    self.is_refused = true;
                     return true;
                 }
             }
@@ -72,7 +76,7 @@ impl Reserve {
     /// For how many more runs the reserve lasts, rounded down to two digits. 0 if none can be
     /// promised.
     pub(super) fn runs_left(&self) -> u32 {
-        if !self.is_reliable || self.last_part == 0 {
+        if !self.is_reliable || self.is_refused || self.last_part == 0 {
             return 0;
         }
         let bytes = self.left.min(self.whole_bytes()).saturating_sub(self.last_part);

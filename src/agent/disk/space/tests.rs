@@ -99,12 +99,12 @@ fn nothing_is_promised_where_a_write_needs_new_space() {
     let mut reserve = Reserve::new(MIB, false);
     assert!(reserve.refill(&mut disk, "old"));
     assert_eq!(reserve.runs_left(), 0);
-    // This file system allocates nothing in advance.
     let mut reserve = Reserve::new(MIB, true);
     disk.set_fault(disk.steps(), DiskFault::Error);
     let (is_refilled, messages) = logged(|| reserve.refill(&mut disk, "new"));
     assert_eq!(messages, "there is no reserve, so runs stop on a full disk\n");
-    assert!(is_refilled && !reserve.is_used_up(true) && reserve.runs_left() == 0);
+    assert!(is_refilled && reserve.runs_left() == 0);
+    assert!(reserve.refill(&mut disk, "new") && reserve.runs_left() > 0, "it tries again");
 }
 
 fn data_dir() -> (tempfile::TempDir, Dir, FileStorage) {
