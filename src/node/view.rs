@@ -112,9 +112,14 @@ impl<'a> View<'a> {
 
     /// Whether a leader may decide what is due.
     pub(crate) fn may_decide(&self) -> bool {
+        self.may_notify() && self.health.space() != DiskSpace::Full
+    }
+
+    /// Whether a leader may notify people about nodes, and deliver messages. That runs have stopped
+    /// is worth some of the last space.
+    pub(crate) fn may_notify(&self) -> bool {
         self.is_registered()
             && self.clock.is_trusted()
-            && self.health.space() != DiskSpace::Full
             && !self.lifecycle.is_leaving()
             && !self.lifecycle.is_handing_over()
             && !self.health.has_problem(ProblemKind::Superseded)

@@ -163,8 +163,10 @@ impl Leader {
             (Impairment::NoResponse, Wall(now.0.saturating_sub(silent.as_millis() as i64)))
         };
         // The clock may have been set back.
-        let before = before.filter(|condition| condition.cause == cause && condition.since <= now);
-        before.or(Some(Condition { cause, since }))
+        let lasts = |condition: &Condition| condition.cause == cause && condition.since <= now;
+        // For a moment after a restart, the missing launcher hides a lack of space.
+        let recorded = view.state().condition(node).filter(|it| it.cause.is_about_disk());
+        before.filter(lasts).or(recorded.filter(lasts)).or(Some(Condition { cause, since }))
     }
 
     /// Tells the nodes that have a new session that every server reads their reports.

@@ -110,7 +110,7 @@ impl Leader {
             return;
         }
         self.respond_to_tests(cx);
-        if cx.view().may_decide() {
+        if cx.view().may_notify() {
             self.take_results(cx);
             if cx.replica.state().supports(Feature::Notifications) {
                 self.decide_notifications(cx);
@@ -118,8 +118,10 @@ impl Leader {
         }
         self.log_heartbeat(cx);
         self.forget_old_deliveries(cx);
-        if cx.view().may_decide() {
+        if cx.view().may_notify() {
             self.begin_deliveries(cx);
+        }
+        if cx.view().may_decide() {
             self.send_heartbeat(cx);
         }
     }
@@ -141,21 +143,21 @@ impl Leader {
             return self.nodes_timeout(view);
         }
         let Notifier { watch, outbox, pending, next_beat, .. } = &self.notifier;
-        if !view.may_decide() {
+        if !view.may_notify() {
             return self.tests_timeout();
         }
         let can_append = pending.is_none() && view.state().supports(Feature::Notifications);
         let mut timeouts = vec![self.nodes_timeout(view), self.tests_timeout()];
         if can_append {
             timeouts.push(outbox.next_opening(view.state()));
-            if watch.is_busy() {
+            if watch.is_busy() && view.may_decide() {
                 timeouts.push(Some(view.now.mono));
             }
         }
         if view.runner.worker().has_launcher() {
             timeouts.push(outbox.poll_timeout());
         }
-        if view.local.settings.notifications.heartbeat.is_some() {
+        if view.local.settings.notifications.heartbeat.is_some() && view.may_decide() {
             timeouts.push(Some(*next_beat));
         }
         timeouts.into_iter().flatten().min()
@@ -174,7 +176,7 @@ impl Leader {
             || state.notifications().problem_alerts().next().is_some();
         let is_due = is_wanted
             && self.notifier.pending.is_none()
-            && view.may_decide()
+            && view.may_notify()
             && state.supports(Feature::NodeAlerts);
         is_due.then_some(self.notifier.nodes_at)
     }
@@ -218,7 +220,8 @@ impl Leader {
         let state = cx.replica.state();
         let rules = &cx.local.settings.notifications.rules;
         let now = cx.now;
-        if self.notifier.watch.has_events(now.wall.second()) {
+        // On a full disk, all jobs become late, and their alerts would use up the last space.
+        if cx.view().may_decide() && self.notifier.watch.has_events(now.wall.second()) {
             let starts = |run: &Execution| {
                 let is_sure = self.dispatch.has_reported_ends(run.run.node, now.mono);
                 self.dispatch.running_since(run).filter(|_| is_sure)

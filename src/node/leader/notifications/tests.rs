@@ -18,7 +18,7 @@ use bellwether_http::Method;
 
 use super::*;
 use crate::testing::{answered, ask, at, every_second, node_after, node_id, records_of};
-use crate::{Durable, Input, Node};
+use crate::{DiskSpace, Durable, Input, Node};
 
 mod addresses;
 mod misses;
@@ -607,6 +607,36 @@ fn the_rules_of_the_agent_choose_what_is_told_about_a_node() {
         office.wait(100);
         assert_eq!(office.events(), wanted, "{rule:?}");
         assert_eq!(office.node.state().notifications().node_alerts().count(), 0);
+    }
+}
+
+#[test]
+fn a_single_node_tells_how_many_runs_are_left_and_when_they_stop() {
+    let mut office = Office::with_workers(0, NotificationRule::default(), &[job("a")]);
+    for (space, restarts, wanted) in [
+        (DiskSpace::Low, false, Some("; its reserve lasts for about 5800 more runs. Free space")),
+        (DiskSpace::Low, true, None),
+        (DiskSpace::Full, false, Some("a full disk since")),
+        (DiskSpace::Enough, false, Some("works again")),
+    ] {
+        if restarts {
+            let settings = office.node.local.settings.notifications.clone();
+            office.node = node_after(office.journal.clone(), office.second);
+            office.node.local.settings.notifications = settings;
+        }
+        office.node.handle(Input::RunsLeft(5_800), at(office.second));
+        office.node.handle(Input::Space(space), at(office.second));
+        office.settle();
+        office.connect();
+        office.wait(200);
+        let texts = office.texts();
+        assert_eq!(texts.len(), usize::from(wanted.is_some()), "{space:?}: {texts:?}");
+        for text in texts {
+            assert!(
+                wanted.is_some_and(|it| text.contains(it)) && !text.contains("voter"),
+                "{text}"
+            );
+        }
     }
 }
 
