@@ -43,6 +43,13 @@ pub(super) fn disk_full(space: DiskSpace) -> Response {
     api::unavailable(api::ErrorCode::DiskFull, message)
 }
 
+pub(super) fn voters_full() -> Response {
+    let message = "there is no majority without the voters whose disks are full, so nothing was \
+                   changed; see: bellwether status; kill, job disable, pause and node drain still \
+                   work";
+    api::unavailable(api::ErrorCode::DiskFull, message)
+}
+
 pub(super) fn not_upgraded() -> Response {
     let message = "a server of an older version could not read this change; upgrade all servers \
                     first";

@@ -9,7 +9,7 @@ use crate::Node;
 use crate::effect::{DiskSpace, Effect, Produced};
 use crate::output_reader::OutputsFor;
 use crate::requests::ClientRequest;
-use crate::unavailable::{disk_full, handing_over, stopping};
+use crate::unavailable::{disk_full, handing_over, stopping, voters_full};
 
 impl Node {
     /// Appends the next piece of a large response to `buf`. The piece may be empty. Call this when
@@ -66,6 +66,8 @@ impl Node {
             Some(handing_over())
         } else if (is_change || is_leave) && !has_space {
             Some(disk_full(space))
+        } else if is_change && self.view().lacks_writers() && adds_work(action, self.state()) {
+            Some(voters_full())
         } else {
             None
         }
@@ -194,6 +196,14 @@ fn has_space_for(record: &Record, state: &State, space: DiskSpace) -> bool {
         DiskSpace::Low => stops_work(record, state) || starts_work(record, state),
         DiskSpace::Full => stops_work(record, state),
     }
+}
+
+/// Whether a change would use the last space of other voters for jobs or runs. Changes of the
+/// cluster may be the way out.
+fn adds_work(action: &ApiAction, state: &State) -> bool {
+    let ApiAction::Change(change) = action else { return true };
+    matches!(change.record, Record::Claim(_) | Record::JobPut(_))
+        && !stops_work(&change.record, state)
 }
 
 /// Whether a change starts runs or lets them start again. A job may be what frees the disk.

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::small_disk::SmallDisk;
-use super::{BALLAST, DISK_KIB, FULL, NEARLY_FULL, status_of};
+use super::{BALLAST, DISK_KIB, FULL, NEARLY_FULL, refused_for_room, status_of};
 use crate::commands::check;
 use crate::common::{Agent, DEADLINE, Net, leader_of, make_key, program, wait_until};
 
@@ -84,6 +84,8 @@ fn a_server_with_a_full_disk_is_named_gets_no_runs_and_does_not_count_as_a_voter
     wait_for_status(&servers[leader], &cause);
     let ready: Value = servers[leader].get("/ready").expect(503).json();
     assert!(ready["reasons"].to_string().contains("no_commit"), "{ready}");
+    refused_for_room(servers[leader].post("/v1/jobs/a/run", ""));
+    refused_for_room(servers[leader].patch("/v1/jobs/a", json!({"note": "other"})));
     disk.free();
     servers[leader].wait_until_ready_again();
 }
