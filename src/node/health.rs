@@ -384,9 +384,16 @@ mod tests {
             let condition = Some(Condition { cause, since: at(0).wall });
             records.push(Record::Condition { node: node_id(), condition });
             let mut node = node_after(records, 600);
+            if cause == Impairment::DiskFull {
+                space(&mut node, DiskSpace::Full);
+            }
             sync(&mut node);
             node.handle(Input::Tick, at(601));
+            space(&mut node, DiskSpace::Enough);
             sync(&mut node);
+            let newest = node.state().interruptions().last().expect("there is one");
+            let until = if cause == Impairment::DiskFull { 601 } else { 600 };
+            assert_eq!((newest.from, newest.until), (at(0).wall, at(until).wall));
             let path = format!("/v1/jobs/a/why?at={}", format_utc(at(100).wall));
             let why = get(&mut node, &path).1;
             assert!(why.contains(&format!(r#""{wanted}""#)), "{why}");

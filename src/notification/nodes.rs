@@ -80,12 +80,12 @@ fn is_due(state: &State, condition: Condition, now: Wall) -> bool {
     }
 }
 
-/// Whether `condition` has lasted, and is not the one that began at `known`. Only the journal keeps
-/// a beginning exactly.
+/// Whether `condition` has lasted or cannot wait, and is not the one that began at `known`. Only
+/// the journal keeps a beginning exactly.
 fn is_other(state: &State, node: NodeId, condition: Condition, known: Wall, now: Wall) -> bool {
     state.condition(node) == Some(condition)
         && condition.since > known + ROUNDING
-        && condition.since + REPORTED_AFTER <= now
+        && (condition.cause == Impairment::DiskFull || condition.since + REPORTED_AFTER <= now)
 }
 
 /// Whether the cluster counts on `node`. A voter that has left still counts for the majority.

@@ -370,7 +370,7 @@ impl Leader {
         let is_own_full = cx.health.space() == DiskSpace::Full;
         let is_full = is_own_full || cx.view().lacks_writers();
         if is_full && self.full_since.is_none() {
-            self.full_since = Some(cx.now.wall);
+            self.full_since = Some(stalled_since(cx.replica.state()).unwrap_or(cx.now.wall));
             self.dispatch.pause_for_full_disk();
             if is_own_full {
                 self.refuse_waiting(cx);

@@ -628,8 +628,10 @@ fn a_single_node_tells_how_many_runs_are_left_and_when_they_stop() {
         office.node.handle(Input::Space(space), at(office.second));
         office.settle();
         office.connect();
-        office.wait(200);
+        office.wait(10);
         let texts = office.texts();
+        office.wait(200);
+        assert_eq!(office.texts(), [""; 0], "{space:?}");
         assert_eq!(texts.len(), usize::from(wanted.is_some()), "{space:?}: {texts:?}");
         for text in texts {
             assert!(
