@@ -205,7 +205,9 @@ first_boot() {
     check "an upgrade with a mistake" prints "the old agent runs" dpkg -i new.deb
     check "the agent is not stopped" kill -0 "$agent"
     sed -i '$d' $conf
-    check "upgrade" dpkg -i new.deb
+    echo 'users = departed' >>$policy
+    check "an upgrade with a user who has left" prints departed dpkg -i new.deb
+    sed -i '$d' $policy
     check "the agent is restarted" fails kill -0 "$agent"
     until_true 10 "the agent is ready" bellwether status --quiet
     check "the launcher is the same process" \

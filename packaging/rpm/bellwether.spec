@@ -103,7 +103,9 @@ if [ -d /run/systemd/system ]; then
     systemctl daemon-reload || :
     # The launcher executes its new version and keeps the jobs that run.
     systemctl try-reload-or-restart %{launcher} || :
-    if systemctl --quiet is-active %{agent} && ! timeout 60 bellwether check-config >/dev/null; then
+    # An error in the policy is shown, but does not keep the agent from starting.
+    if systemctl --quiet is-active %{agent} && ! timeout 60 bellwether check-config >/dev/null &&
+        ! timeout 60 bellwether check-config /etc/bellwether/bellwether.conf >/dev/null 2>&1; then
         echo "bellwether: the old agent runs until you correct this and restart it" >&2
     else
         systemctl try-restart %{agent} || :
