@@ -245,6 +245,7 @@ impl Health {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_api::host::ProblemKind;
     use bellwether_base::exec::order::{
         LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage,
     };
@@ -296,6 +297,16 @@ mod tests {
         let (status, body) = get(&mut node, "/ready");
         assert_eq!((status, body.matches("definition_unreadable").count()), (503, 2), "{body}");
         assert!(!body.contains("zone_missing"), "{body}");
+    }
+
+    /// The job of a file may be disabled, which only the state says.
+    #[test]
+    fn a_server_that_is_ready_warns_only_of_the_standing_problems_that_the_leader_confirms() {
+        let mut node = leader(&every_second());
+        node.handle(Input::Problems(ProblemKind::Standing, vec!["a would fail".into()]), at(0));
+        assert!(!get(&mut node, "/ready").1.contains("standing_problem"));
+        space(&mut node, DiskSpace::Full);
+        assert!(get(&mut node, "/ready").1.contains("standing_problem"));
     }
 
     #[test]
