@@ -533,9 +533,13 @@ mod tests {
         let runs = || std::fs::metadata(temp.path().join("runs")).unwrap();
         let before = runs().ino();
         disk.push(DiskTask::CompactRuns(Vec::new()));
+        wait_until(|| runs().ino() != before && runs().blocks() * 512 >= 384 << 10);
+    }
+
+    fn wait_until(is_done: impl Fn() -> bool) {
         let began = clock::mono();
-        while runs().ino() == before || runs().blocks() * 512 < 384 << 10 {
-            assert!(clock::mono().since(began) < IDLE_PAUSE / 2, "it has no reserve");
+        while !is_done() {
+            assert!(clock::mono().since(began) < IDLE_PAUSE / 2, "it has not happened");
             thread::sleep(SPACE_KNOWN);
         }
     }
