@@ -9,14 +9,14 @@ fail() {
     exit 1
 }
 
-# check WHAT COMMAND...
-check() { "${@:2}" >/tmp/out 2>&1 || { cat /tmp/out; fail "$1: ${*:2}"; }; }
+# check WHAT COMMAND...: its output is in /run, because the disk may be full.
+check() { "${@:2}" >/run/out 2>&1 || { cat /run/out; fail "$1: ${*:2}"; }; }
 
 # until_true SECONDS WHAT COMMAND...
 until_true() {
     local by=$((SECONDS + $1))
-    until "${@:3}" >/tmp/out 2>&1; do
-        ((SECONDS < by)) || { cat /tmp/out; fail "$2, after $1 s"; }
+    until "${@:3}" >/run/out 2>&1; do
+        ((SECONDS < by)) || { cat /run/out; fail "$2, after $1 s"; }
         sleep 0.5
     done
 }
@@ -25,6 +25,8 @@ runs() { bellwether api "/v1/jobs/$1/executions?state=all&_order=ASC"; }
 has() { runs "$1" | grep -q "$2"; }
 job() { check "the job $1" bellwether api /v1/jobs -d "{\"name\": \"$1\", \"shell\": true, $2}"; }
 property() { systemctl show -P "$2" "$1"; }
+
+sleep_until() { while ((EPOCHSECONDS < $1)); do sleep 0.2; done; }
 
 fails() { ! "$@"; }
 
@@ -49,4 +51,37 @@ is_mended() {
     until_true "$1" "the end of the problem $2" fails prints "$3" standing
     check "the agent responds" bellwether status --quiet
     check "the summary agrees" fails has_kind "$2"
+}
+
+# fill DIRECTORY: root fills its file system with DIRECTORY/filler, and takes each block that becomes
+# free, until filler.service is stopped. If that is enabled, it also does so across a reboot.
+fill() {
+    cat >/usr/local/bin/filler <<'SCRIPT'
+#!/usr/bin/perl
+my ($path, $is_endless) = @ARGV;
+open my $file, '>>', $path or die "$path: $!";
+for (;;) {
+    next if syswrite($file, 'x' x 65536) or syswrite($file, 'x' x 512);
+    $!{ENOSPC} or die "$path: $!";
+    exit unless $is_endless;
+    select undef, undef, undef, 0.02;
+}
+SCRIPT
+    chmod 755 /usr/local/bin/filler
+    printf '%s\n' '[Unit]' DefaultDependencies=no After=local-fs.target Before=sysinit.target '[Service]' \
+        "ExecStartPre=filler $1/filler" "ExecStart=filler $1/filler endless" TimeoutStartSec=300 \
+        >/etc/systemd/system/filler.service
+    systemctl daemon-reload
+    # Most of it is only allocated, which is faster and takes no space on the host. btrfs has less
+    # than df says.
+    fallocate -l "$(($(df -B 1M --output=avail "$1" | tail -n 1) - 16))MiB" "$1/filler" || :
+    check "fill $1" systemctl start filler
+}
+
+# is_full DIRECTORY: not even root can write there, and the filler still tries.
+is_full() {
+    local has_room=true
+    head -c 65536 /dev/zero >"$1/probe" || has_room=false
+    rm -f "$1/probe"
+    ! $has_room && systemctl is-active filler
 }

@@ -10,7 +10,7 @@
 #
 # Needs root, and the packages mmdebstrap, user-mode-linux and e2fsprogs. The image with Debian is
 # kept in MACHINE_CACHE. MACHINE_PACKAGES may add packages to it, separated by commas.
-# MACHINE_MEMORY is 768M by default.
+# MACHINE_MEMORY is 768M by default. MACHINE_DISK may give the size of an empty disk, /dev/ubdb.
 #
 # With MACHINE_NUMBER, the machine has the host name nNUMBER and an eth0 that leads to the other
 # machines in the network namespace of this script. The user admin can log in to each with ssh(1).
@@ -89,6 +89,10 @@ tail -f "$work/host/output" & tail=$!
 host=(systemd.hostname=machine)
 if [ -n "${MACHINE_NUMBER:-}" ]; then
     host=("systemd.hostname=n$MACHINE_NUMBER" "eth0=mcast,02:00:00:00:00:0$MACHINE_NUMBER" net.ifnames=0)
+fi
+if [ -n "${MACHINE_DISK:-}" ]; then
+    truncate -s "$MACHINE_DISK" "$work/second"
+    host+=("ubd1=$work/second")
 fi
 # In a PID namespace of its own, so that nothing of the machine outlives this script.
 timeout -k 1 "$limit_s" unshare --pid --fork --kill-child linux.uml "mem=${MACHINE_MEMORY:-768M}" uml_dir="$work" \

@@ -46,7 +46,8 @@ run_cluster() {
 
 [ $# -gt 0 ] ||
     set -- vm-inside.sh vm-boot.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh \
-        vm-login.sh vm-ansible.sh vm-units.sh vm-tutorial.sh vm-small.sh vm-clocks.sh vm-compare.sh
+        vm-login.sh vm-ansible.sh vm-units.sh vm-tutorial.sh vm-small.sh vm-clocks.sh vm-compare.sh \
+        vm-full.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
         build_released 035225a
@@ -66,6 +67,9 @@ for script; do
         MACHINE_PACKAGES=logrotate,jq bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-small.sh ]; then
         MACHINE_MEMORY=128M MACHINE_PACKAGES=strace,jq bash packaging/vm-machine.sh "$work/test" "$script"
+    elif [ "$script" = vm-full.sh ]; then
+        MACHINE_DISK=2G MACHINE_PACKAGES=xfsprogs,btrfs-progs,jq \
+            bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-clocks.sh ]; then
         MACHINE_PACKAGES=jq bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-mail.sh ]; then
