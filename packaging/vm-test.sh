@@ -66,7 +66,9 @@ for script; do
     elif [ "$script" = vm-units.sh ]; then
         MACHINE_PACKAGES=logrotate,jq bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-small.sh ]; then
-        MACHINE_MEMORY=128M MACHINE_PACKAGES=strace,jq bash packaging/vm-machine.sh "$work/test" "$script"
+        build_released 343e8b73
+        MACHINE_MEMORY=128M MACHINE_PACKAGES=cron,strace,jq \
+            bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-full.sh ]; then
         MACHINE_DISK=2G MACHINE_PACKAGES=xfsprogs,btrfs-progs,jq \
             bash packaging/vm-machine.sh "$work/test" "$script"
