@@ -25,6 +25,7 @@ files   | misnamed | misname | runs              | misnamed.conf.txt | a new fil
 files   | stranger | orphan  | runs( the old.*)? | ghost             | the user does not exist
 upgrade | upgrade  | :       | runs              | upgrade.*missed   | the scheduler is upgraded across a due time
 reboot  | asleep   | :       | runs              | asleep.*missed    | the machine is off at a daily time
+full    | full     | :       | runs              | more runs         | root fills the disk and keeps writing, and a job is due that cleans it
 forward | forward  | :       | runs              | forward.*missed   | the clock is set forward by an hour, across a daily time
 back    | back     | :       | runs              | the clock shows   | the clock is set back by a minute, over a daily time that has run
 '
@@ -78,8 +79,6 @@ misname() {
 with_reload() { [[ $5 == *'without a reload' ]] || "$2" "$1"; }
 without_reload() { [[ $5 != *'without a reload' ]] || "$2" "$1"; }
 
-sleep_until() { while ((EPOCHSECONDS < $1)); do sleep 0.2; done; }
-
 # minute_after SECONDS: the first minute that begins at least so long from now.
 minute_after() { echo $(((EPOCHSECONDS + $1 + 59) / 60 * 60)); }
 
@@ -101,10 +100,10 @@ result() {
 is_notified() {
     tail -n "+$((notices + 1))" $seen/notices | jq -r '.jobs[]? // . |
         select(.event | test("recovery|resolved") | not) | "\(.job_name) \(.text)"' |
-        grep "\b$1\.\(conf\|$HOSTNAME\)" >/dev/null
+        grep "\b$1\.\(conf\|$HOSTNAME\)${also:+\\|$also}" >/dev/null
 }
 
-broken() { echo "$*" | tee -a /var/tmp/broken; }
+broken() { echo "$*" | tee -a /run/broken; }
 
 judge() {
     local name=$1 work="^($3)\$" cause=$4 event=$5 cron timer ours told=
@@ -112,8 +111,8 @@ judge() {
     timer=$(result "$name.timer")
     ours=$(result "$name.bellwether")
     ! is_notified "$name" || told=', notifies'
-    ! grep -q "$cause" /tmp/status || told+=', shows why'
-    echo "| $event | $cron | $timer | $ours$told |" | tee -a /var/tmp/table
+    ! grep -q "$cause" /run/status || told+=', shows why'
+    echo "| $event | $cron | $timer | $ours$told |" | tee -a /run/table
     if [[ $cron =~ $work || $timer =~ $work ]]; then
         [[ $ours =~ $work || $told == ', notifies, shows why' ]] ||
             broken "$event: bellwether neither does the work nor tells why"
@@ -132,7 +131,7 @@ begin() {
 observe() {
     local from=$1 count=$2 slack=${3:-0}
     sleep_until $((from + 60 * (count - 1) + 10))
-    bellwether status --all 2>&1 | tee -a /tmp/statuses >/tmp/status || :
+    bellwether status --all 2>&1 | tee -a /run/statuses >/run/status || :
     each "$round" judge
 }
 
@@ -254,6 +253,27 @@ wait $upgrading || fail "the upgrade"
 sleep 10
 observe "$due" 1
 
+# The job is only a witness, because one that cleaned up would help the other two schedulers.
+begin full "a full disk"
+due=$(minute_after 80)
+daily full "$due"
+check "the timer" systemctl start full.timer
+# The reload reports the typo of an earlier round.
+systemctl reload bellwether 2>/dev/null || :
+until_true $limit "the job is stored" bellwether job export "full.$HOSTNAME"
+# The witnesses move to memory, at a second in which none is writing.
+sleep_until $((due - 75))
+cp -a $seen /run/seen
+mount --bind /run/seen $seen
+fill /
+# The agent notices at its next write, and a notification may wait a minute for others.
+sleep_until $((due + 30))
+until_true 10 "the disk is still full" is_full /
+also='more runs' observe "$due" 1
+check "stop writing" systemctl stop filler
+rm /filler
+until_true 90 "the agent has space" fails prints 'more runs' bellwether status
+
 # When the clock is set back, a job of each minute rightly goes on.
 for file in "$seen"/*.bellwether; do
     [ -z "$(awk 'minutes[int($1 / 60)]++' "$file")" ] || broken "$file has two runs in a minute"
@@ -269,11 +289,16 @@ observe $((start + 1800)) 1 $((due - start))
 
 begin back "the clock is set back"
 for file in back.{cron,timer,bellwether}; do check "$file has run" test -s "$seen/$file"; done
+# Status warns while the clock is more than ten seconds behind the newest record. So that this does not
+# depend on when the last run has ended, there is a record now, and the clock then gets to pass it.
+check "a record" bellwether run -f "delay.$HOSTNAME"
+left_at=$EPOCHSECONDS
 check "set the clock" date -s "@$((due - 20))"
-sleep_until $((due + 15))
+until_true 20 "status warns of the clock" prints 'the clock shows' bellwether status
+sleep_until "$left_at"
 observe "$due" 1
 
 sed -n '/^## Compared with cron and timers$/,/^## /p' cron.md | grep '^| ' | sed 1d | tr -d '`' |
-    sort | diff - <(sort /var/tmp/table) || broken "the table in cron.md (<) is not what was seen (>)"
-[ ! -e /var/tmp/broken ] || { cat $seen/notices /tmp/statuses; fail "$(</var/tmp/broken)"; }
+    sort | diff - <(sort /run/table) || broken "the table in cron.md (<) is not what was seen (>)"
+[ ! -e /run/broken ] || { cat $seen/notices /run/statuses; fail "$(</run/broken)"; }
 step "passed"
