@@ -500,54 +500,62 @@ fn next_group(pulled: &mut VecDeque<DiskTask>) -> Vec<Batch> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::MetadataExt;
-    use std::path::Path;
-
     use bellwether_base::ident::{Epoch, Ticket};
-    use bellwether_consensus::journal::RawRecord;
+    use bellwether_consensus::journal::{Blocks, RUNS_FILE, RawRecord};
     use bellwether_core::audit::{Archive, Retention};
 
     use super::audit::AuditWriter;
     use super::datadir::Birth;
     use super::{datadir, *};
 
-    /// The thread for a new data directory in `home`, and the index of its next record.
-    fn start(home: &Path, ballast_bytes: u64) -> (Disk, AuditWriter, u64) {
-        let mut files = datadir::open(home, Birth::Alone).unwrap().files;
-        let first = files.journal.last().index.0 + 1;
-        let room = Room::open(&mut files.storage, ballast_bytes);
-        let poll = mio::Poll::new().unwrap();
-        let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).unwrap());
+    fn audit_writer(files: &Files, waker: &Arc<Waker>) -> AuditWriter {
         let retention = Retention { age: Duration::MAX, bytes: u64::MAX };
         let dir = (files.storage.top().try_clone().unwrap(), files.hard.store);
-        let audit =
-            AuditWriter::start(dir, Archive::new("n".into(), retention), None, &waker).unwrap();
-        let disk = Disk::start(files, room, audit.queue(), &waker).unwrap();
-        (disk, audit, first)
+        AuditWriter::start(dir, Archive::new("n".into(), retention), None, waker).unwrap()
     }
 
     #[test]
     fn a_new_runs_log_gets_its_reserve_without_a_further_write() {
         let temp = tempfile::tempdir().unwrap();
-        let (disk, _audit, _) = start(temp.path(), 1 << 20);
-        let runs = || std::fs::metadata(temp.path().join("runs")).unwrap();
-        let before = runs().ino();
-        disk.push(DiskTask::CompactRuns(Vec::new()));
-        wait_until(|| runs().ino() != before && runs().blocks() * 512 >= 384 << 10);
-    }
-
-    fn wait_until(is_done: impl Fn() -> bool) {
-        let began = clock::mono();
-        while !is_done() {
-            assert!(clock::mono().since(began) < IDLE_PAUSE / 2, "it has not happened");
-            thread::sleep(SPACE_KNOWN);
+        let mut files = datadir::open(temp.path(), Birth::Alone).unwrap().files;
+        let poll = mio::Poll::new().unwrap();
+        let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).unwrap());
+        let audit = audit_writer(&files, &waker);
+        let mut thread = Thread {
+            room: Room::open(&mut files.storage, 1 << 20),
+            files,
+            audit: audit.queue(),
+            looked_at: None,
+            has_written: false,
+            done: unbounded().0,
+            taken: bounded(1).0,
+            waker,
+            stuck: None,
+            snapshot: None,
+            parts: SnapshotParts::default(),
+        };
+        for (task, has_reserve, pause) in [
+            (None, true, IDLE_PAUSE),
+            (Some(DiskTask::CompactRuns(Vec::new())), false, SPACE_KNOWN),
+            (None, true, IDLE_PAUSE),
+        ] {
+            let mut pulled = VecDeque::from_iter(task);
+            thread.turn(&mut pulled).unwrap();
+            assert_eq!(thread.files.storage.bytes_beyond(RUNS_FILE).unwrap() > 0, has_reserve);
+            assert_eq!(thread.wait(&pulled), DiskWait::Task(pause));
         }
     }
 
     #[test]
     fn tasks_are_done_in_order_and_all_of_them_before_the_end() {
         let temp = tempfile::tempdir().unwrap();
-        let (disk, _audit, first) = start(temp.path(), 0);
+        let mut files = datadir::open(temp.path(), Birth::Alone).unwrap().files;
+        let first = files.journal.last().index.0 + 1;
+        let room = Room::open(&mut files.storage, 0);
+        let poll = mio::Poll::new().unwrap();
+        let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).unwrap());
+        let audit = audit_writer(&files, &waker);
+        let disk = Disk::start(files, room, audit.queue(), &waker).unwrap();
         let done = disk.done.clone();
         // More than the queue holds, so that the sender has to wait.
         let count = QUEUE_MAX as u64 + 100;
