@@ -174,8 +174,13 @@ fn kernel_tells_ends() -> bool {
     (numbers.next(), numbers.next()) >= (Some(6), Some(15))
 }
 
-/// All these processes wait for a line from the pipe `go`, except for the one that takes too long.
-/// The launcher is killed alone, together with its agent, or after a restart of its agent.
+/// Waits for `go` only after SIGTERM. On a busy host the first launcher sends that signal, and
+/// would take the end of the process with it.
+const TAKES_TOO_LONG: &str = "exec 2>/dev/null; trap 'read x < go; trap - TERM; kill $$' TERM; \
+                              while :; do sleep 600 & wait; done";
+
+/// No process ends before it has a line from the pipe `go`. The launcher is killed alone, together
+/// with its agent, or after a restart of its agent.
 #[test]
 fn the_end_of_a_process_is_known_even_if_its_launcher_was_killed() {
     for (kills_agent, restarts_agent) in [(false, false), (true, false), (false, true)] {
@@ -190,19 +195,22 @@ fn the_end_of_a_process_is_known_even_if_its_launcher_was_killed() {
             ("slow", "", "2s", "timed_out", json!([null, 15])),
         ];
         for (name, then, timeout, ..) in &jobs {
-            let wait = if timeout.is_empty() { "read x < go;" } else { "exec sleep 600" };
+            let wait = if timeout.is_empty() { "read x < go;" } else { TAKES_TOO_LONG };
             let command = format!("cd {home}; echo {name}; {wait} {then}");
             let job = json!({"name": name, "schedule": "@manually", "shell": true,
-                "command": command, "timeout": timeout});
+                "command": command, "timeout": timeout, "kill_grace": "1m"});
             agent.post("/v1/jobs", job).expect(201);
             agent.post(&format!("/v1/jobs/{name}/run"), "").expect(200);
         }
         for (name, ..) in &jobs {
             wait_for_state(&agent, name, "running");
         }
+        // Once a later change is answered, the runs log has the processes.
+        agent.post("/v1/jobs/good/disable", "").expect(200);
         wait_until(DEADLINE, "all have printed", || {
-            let files = fs::read_dir(agent.data_dir().join("spool")).ok()?;
-            (files.count() == jobs.len()).then_some(())
+            let files = fs::read_dir(agent.data_dir().join("spool")).ok()?.flatten();
+            let written = files.filter(|file| file.metadata().is_ok_and(|it| it.len() > 0));
+            (written.count() == jobs.len()).then_some(())
         });
         if restarts_agent {
             agent.restart();
