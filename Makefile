@@ -9,7 +9,7 @@ CARGO_TARGET_DIR ?= target
 
 .PHONY: all build release test compat check lint run bench fuzz fuzz-api client-test sim soak install \
         install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup \
-        screenshot bench-dashboard clean
+        sign-on-test screenshot bench-dashboard clean
 
 all: build
 
@@ -90,6 +90,11 @@ fuzz-api: build
 PYTHON ?= python3
 client-test: build
 	BELLWETHER="$(abspath $(CARGO_TARGET_DIR))/debug/bellwether" PYTHON="$(PYTHON)" sh tests/client/run.sh
+
+# The manual's single sign-on with the real oauth2-proxy. Needs root, nginx and Go. PROGRAM may name
+# a program that is built already.
+sign-on-test:
+	CARGO="$(CARGO)" CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" sh tests/sign-on.sh
 
 # Simulated worlds with faults at any step: servers that elect and replicate, whole clusters, one
 # node, and the gossip of many. SEEDS worlds of each, but GOSSIPS of the gossip, and VIEWS in which

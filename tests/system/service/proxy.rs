@@ -133,7 +133,7 @@ fn sign_on_example(language: &str) -> &'static str {
 }
 
 /// An agent and nginx as in the manual. The sign-on service is a second server of nginx, which
-/// takes a cookie for the name of the user.
+/// takes a cookie for the name of the user. `tests/sign-on.sh` has the real one.
 fn with_sign_on(home: &Path) -> (Agent, Nginx) {
     let dir = home.display();
     let socket = format!("{dir}/api.sock");
@@ -148,14 +148,14 @@ fn with_sign_on(home: &Path) -> (Agent, Nginx) {
         .replace("127.0.0.1:4180", &format!("unix:{dir}/sign-on.sock"));
     let service = format!(
         "map $cookie_user $user_groups {{ ann ops,x; sam staff,shop; nameless ops; }}
-         map $cookie_user $user_name {{ nameless ''; default $cookie_user; }}
+         map $cookie_user $user_email {{ nameless ''; default $cookie_user@example.com; }}
          server {{ listen unix:{dir}/sign-on.sock;
            location = /oauth2/auth {{
              if ($cookie_user = '') {{ return 401; }}
-             add_header X-Auth-Request-User $user_name always;
+             add_header X-Auth-Request-User f81d4fae always;
+             add_header X-Auth-Request-Email $user_email always;
              add_header X-Auth-Request-Groups $user_groups always;
-             return 202; }}
-           location = /oauth2/sign_in {{ return 200 'sign in'; }} }}"
+             return 202; }} }}"
     );
     (agent, Nginx::serving(home, &locations, &service, Some(PROXY)))
 }
@@ -175,14 +175,16 @@ fn people_sign_on_at_nginx_and_nobody_else_can_name_them() {
     let forged = [("X-Remote-User", "boss"), ("X-Remote-Groups", "ops")];
     let job = |name: &str| json!({"name": name, "schedule": "@manually", "command": "true"});
     for (user, method, path, body, status, wanted) in [
-        ("", "GET", "/v1/jobs", None, 403, "sign in"),
+        ("", "GET", "/ui/", None, 302, ""),
+        ("", "GET", "/v1/jobs", None, 401, "not signed on"),
+        ("", "GET", "/ready", None, 401, "not signed on"),
         (
             "ann",
             "GET",
             "/v1/whoami",
             None,
             200,
-            r#""ann","via":"proxy","roles":[{"role":"admin"}]"#,
+            r#""ann@example.com","via":"proxy","roles":[{"role":"admin"}]"#,
         ),
         ("ann", "GET", "/ui/", None, 200, "<html"),
         ("ann", "POST", "/v1/jobs", Some(job("payroll")), 201, ""),
@@ -190,13 +192,14 @@ fn people_sign_on_at_nginx_and_nobody_else_can_name_them() {
         ("sam", "POST", "/v1/jobs", Some(job("shop-a")), 201, r#""run_as_user":"shop""#),
         ("sam", "DELETE", "/v1/jobs/payroll", None, 404, ""),
         ("sam", "POST", "/v1/pause", None, 403, "concerns all jobs"),
+        ("bob", "GET", "/v1/whoami", None, 200, r#""roles":[{"role":"audit"}]"#),
         ("eve", "GET", "/v1/jobs", None, 403, "neither you nor your groups"),
         ("nameless", "GET", "/v1/jobs", None, 403, "must send one X-Remote-User"),
     ] {
         let cookie = format!("user={user}");
         let body = body.map(|job| job.to_string());
         let fields =
-            [("Cookie", cookie.as_str()), forged[0], forged[1], ("X-Auth-Request-User", "boss")];
+            [("Cookie", cookie.as_str()), forged[0], forged[1], ("X-Auth-Request-Email", "boss")];
         for fields in [&fields[..1], &fields] {
             let reply =
                 browser.try_request(method, &format!("/cron{path}"), fields, body.as_deref());
@@ -223,8 +226,8 @@ fn people_sign_on_at_nginx_and_nobody_else_can_name_them() {
     }
 
     wait_until(DEADLINE, "the audit log names the person", || {
-        let log = agent.unix().get("/v1/audit/changes?who=sam").expect(200).text();
-        log.contains(r#""user":"sam","via":"proxy","action":"create","name":"shop-a""#)
+        let log = agent.unix().get("/v1/audit/changes?who=sam@example.com").expect(200).text();
+        log.contains(r#""user":"sam@example.com","via":"proxy","action":"create","name":"shop-a""#)
             .then_some(())
     });
     assert_eq!(agent.unix().get("/v1/audit?who=boss").expect(200).json(), json!([]));
