@@ -33,8 +33,11 @@ fails() { ! "$@"; }
 # prints TEXT COMMAND...: whatever its exit code is.
 prints() { { "${@:2}" 2>&1 || :; } | tee /dev/stderr | grep -F -- "$1"; }
 
-# block FILE HEADING: the first block of code after that heading of the manual.
-block() { sed -n "/^#* $2\$/,\$p" "$1" | awk '/^```/ { n++; next } n == 1'; }
+# block FILE HEADING [NUMBER]: that block of code after that heading of the manual, or the first.
+block() {
+    sed -n "/^#* $2\$/,\$p" "$1" |
+        awk -v wanted="${3:-1}" '/^```/ { n++; next } n == 2 * wanted - 1'
+}
 
 standing() { { bellwether status || :; } | sed -En '/[0-9]+ standing problem/,$p'; }
 has_kind() { bellwether api /v1/summary | grep "\"kind\":\"$1\""; }

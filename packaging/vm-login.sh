@@ -1,6 +1,7 @@
 #!/bin/bash
 # The packaged agent, in its sandbox, names the user who has logged in and then used sudo, also in
-# journald. Runs in the machine of vm-machine.sh, whose user admin has a key for ssh(1).
+# journald, and starts with the keys of the manual. Runs in the machine of vm-machine.sh, whose user
+# admin has a key for ssh(1). The directory has audit.md, monitoring.md and security.md.
 set -euo pipefail
 
 # shellcheck source=packaging/vm-common.sh
@@ -43,6 +44,63 @@ until_true 10 "the entry" prints '"name":"backup"' entries BELLWETHER_LOGIN=admi
 check "it is the line of the log" \
     test "$(entries BELLWETHER_NAME=backup)" = "$(bellwether audit -o json --log changes --job backup)"
 check "a restart sends no entry again" fails prints payroll entries
-until_true 10 "the run" prints backup journalctl BELLWETHER_JOB=backup
-check "and no other run" fails prints other journalctl BELLWETHER_JOB=backup
+
+step "the queries of the manual show all entries of a person, and none that a user has written"
+run=$(runs backup | grep -o '"id":"[^"]*' | cut -d '"' -f 4)
+check "a role" usermod -aG bellwether admin
+check "reload" systemctl reload bellwether
+check "add without sudo" logged_in "BELLWETHER_ADDR=$BELLWETHER_ADDR bellwether add own @daily true"
+check "add as root" bellwether add foreign @manually true
+printf '%s\n' MESSAGE=forged BELLWETHER_AUDIT=changes BELLWETHER_{USER,LOGIN}=admin \
+    BELLWETHER_JOB=backup "BELLWETHER_RUN=$run" >/tmp/forged
+check "logger" logged_in 'logger --journald=/tmp/forged'
+until_true 10 "journald has the forged line" prints forged entries
+until_true 10 "and the last entry" prints '"name":"foreign"' entries
+query=$(block audit.md 'Send it to journald' | sed 's/=ann/=admin/')
+check "the change with sudo" prints '"name":"backup"' sh -c "$query"
+check "the change without sudo" prints '"name":"own"' sh -c "$query"
+check "no change of another user" fails prints foreign sh -c "$query"
+check "no forged change" fails prints forged sh -c "$query"
+for field in JOB RUN; do
+    query=$(block monitoring.md 'Runs in the log' 2 | grep "_$field=" | sed "s/812-cron1-1/$run/")
+    until_true 10 "the run by $field" prints backup sh -c "$query"
+    check "no other run by $field" fails prints other sh -c "$query"
+    check "no forged run by $field" fails prints forged sh -c "$query"
+done
+
+# keys NUMBER: executes that block of the recipe.
+keys() {
+    local commands
+    commands=$(block security.md 'Keys for servers and workers' "$1")
+    check "the recipe has block $1" test -n "$commands"
+    check "block $1 of the recipe" sh -ec "$commands"
+}
+
+step "a server starts with the key of the manual"
+for number in 1 2; do check "an address" ip address add "192.0.2.$number/32" dev lo; done
+check "a cluster" bellwether cluster init --no-pin --bind-addr 192.0.2.1
+keys 1
+keys 2
+check "restart" systemctl restart bellwether
+until_true 30 "the server is ready" bellwether status --quiet
+
+step "a worker joins with the key of the manual"
+keys 3
+# The package now serves as the worker, and another agent with the same keys as its server.
+install -D -m 600 -t /srv/keys /etc/bellwether/{cluster,server}.key
+check "purge" dpkg -P bellwether
+check "install" dpkg -i new.deb
+until_true 30 "the agent is ready" bellwether status --quiet
+check "the server" systemd-run --unit server bellwether agent --config /dev/null --server=true \
+    --data-dir /srv/data --node-name s1 --bind-addr 192.0.2.1 \
+    --encrypt-file /srv/keys/cluster.key --server-key /srv/keys/server.key
+at_server() { BELLWETHER_ADDR=/srv/data/api.sock bellwether "$@"; }
+until_true 30 "the server is ready" at_server status --quiet
+echo 'node-name = w1' >>/etc/bellwether/bellwether.conf
+keys 4
+check "join" bellwether cluster join 192.0.2.1 --worker --bind-addr 192.0.2.2 \
+    --key-file /srv/keys/cluster.key
+check "add" at_server api /v1/jobs \
+    -d '{"name": "there", "schedule": "@manually", "command": "whoami", "tags": {"node": "w1"}}'
+check "the worker runs a job" prints bellwether-job at_server run there -f
 step "passed"

@@ -14,8 +14,9 @@ cp "$built" "$work/test/new.deb"
 dpkg-deb -R "$built" "$work/old"
 sed -i 's/^Version: .*/Version: 0.0.1-1/' "$work/old/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$work/old" "$work/test/old.deb" >/dev/null
-cp packaging/vm-*.sh tests/testdata/witness.sh docs/clusters.md docs/cron.md docs/data.md \
-    docs/files.md docs/timers.md docs/tutorial.md "$work/test"
+cp packaging/vm-*.sh tests/testdata/witness.sh docs/audit.md docs/clusters.md docs/cron.md \
+    docs/data.md docs/files.md docs/monitoring.md docs/security.md docs/timers.md docs/tutorial.md \
+    "$work/test"
 
 # build_released COMMIT: its package. RELEASED_PROGRAM may name its program, for a single script.
 build_released() {
