@@ -11,9 +11,9 @@ use bellwether_base::time::Wall;
 use bellwether_consensus::mesh::seal::{KeyPurpose, generate};
 use bellwether_core::cron::Zone;
 use bellwether_core::cron::moment::{self, Direction};
-use bellwether_sys::{clock, random};
+use bellwether_sys::{clock, random, user};
 
-use crate::agent::secrets;
+use crate::agent::secrets::{self, Reader};
 use crate::cli::command::CommandLine;
 use crate::cli::print;
 
@@ -94,8 +94,9 @@ pub(in crate::cli) fn parse_key(line: &CommandLine) -> Result<Option<WorkerKey>,
 /// When the file with the server-key cannot be used.
 pub(in crate::cli) fn line(worker: Option<&WorkerKey>) -> Result<String, String> {
     if let Some(WorkerKey { name, server_key }) = worker {
-        return Ok(secrets::read_file(server_key, KeyPurpose::Server, secrets::Reader::Myself)?
-            .worker_line(name));
+        // Root uses the file of the agent, without being in its group.
+        let reader = if user::uid() == 0 { Reader::UnknownAgent } else { Reader::Myself };
+        return Ok(secrets::read_file(server_key, KeyPurpose::Server, reader)?.worker_line(name));
     }
     let mut secret = [0; 32];
     random::fill(&mut secret).map_err(|error| format!("cannot draw random numbers: {error}"))?;
