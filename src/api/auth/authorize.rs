@@ -288,17 +288,18 @@ pub fn check_origin(hosts: &HostRule, request: &Request) -> Result<(), ApiError>
         (Some("same-origin" | "none"), None) => return Ok(()),
         _ => return refuse("Sec-Fetch-Site"),
     }
-    let scheme = if hosts.is_https { "https://" } else { "http://" };
+    let is_own = |origin: &str| {
+        // A proxy may add TLS, but a page without it must not use an agent that has it.
+        let plain = origin.strip_prefix("http://").filter(|_| !hosts.is_https);
+        let place = origin.strip_prefix("https://").or(plain);
+        place
+            .zip(request.host.as_ref())
+            .is_some_and(|(place, host)| place.eq_ignore_ascii_case(host))
+    };
     let mut origins = request.headers.all("Origin");
     match (origins.next(), origins.next()) {
         (None, None) => Ok(()),
-        (Some(origin), None)
-            if request.host.as_ref().is_some_and(|host| {
-                origin.strip_prefix(scheme).is_some_and(|own| own.eq_ignore_ascii_case(host))
-            }) =>
-        {
-            Ok(())
-        }
+        (Some(origin), None) if is_own(origin) => Ok(()),
         _ => refuse(
             "Origin differs from Host; if a proxy such as nginx is between them, let it send the \
              browser's own: proxy_set_header Host $http_host; and name that host in http-host",

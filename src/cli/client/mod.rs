@@ -301,6 +301,11 @@ impl<'a> ApiClient<'a> {
         }
         Err(match read_json(response).ok().and_then(ApiError::from_body) {
             Some(error) => Failure::from_agent(code, error, self.line),
+            // The agent explains each of its refusals.
+            None if matches!(status, 401 | 403) => {
+                let remedy = "a sign-on serves only browsers; give the address of the agent itself";
+                Failure::new(code, format!("a proxy responds with status {status}: {remedy}"))
+            }
             None => Failure::new(code, format!("the agent responds with status {status}")),
         })
     }
