@@ -52,6 +52,11 @@ export async function request(method, path, options) {
   const response = await exchange(method, `../v1${path}`, options);
   if (response.ok || response.status === 304) return response;
   const { error, ...details } = await response.json().catch(() => ({}));
+  // The agent explains its refusals, and redirects no request of this page.
+  if (!error && (response.type === "opaqueredirect" || [401, 403].includes(response.status))) {
+    throw failure(403, "The proxy refuses the request. Your sign-on has probably ended.",
+      { isSignedOff: true });
+  }
   const message = error ? forPeople(error, details)
     : `The request failed with status ${response.status}.`;
   // The first word may be a name such as web1.
@@ -140,6 +145,7 @@ async function exchange(method, url, { body, headers, signal, timeout = TIMEOUT_
       body: JSON.stringify(body),
       headers: { ...(token() && { Authorization: `Bearer ${token()}` }), ...headers },
       cache: "no-store",
+      redirect: "manual",
       signal: AbortSignal.any([AbortSignal.timeout(timeout), signal].filter(Boolean)),
     });
   } catch {

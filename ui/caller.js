@@ -2,6 +2,7 @@
 
 import { forgetToken, setToken, token } from "./api.js";
 import { checkbox, form, h, input, update } from "./dom.js";
+import { dropDrafts } from "./form-draft.js";
 import { mayForAll, readIdentity } from "./roles.js";
 import { mark } from "./states.js";
 import { short } from "./text.js";
@@ -12,6 +13,7 @@ let reading = null;
 let readAt = 0;
 // Another tab may have changed the token.
 let readWith;
+let hasShown = false;
 
 /**
  * Reads and shows who the caller is, unless that was done lately.
@@ -59,7 +61,21 @@ function signOut() {
   location.reload();
 }
 
-function show({ name, login, roles, expires_at: expiry }) {
+// What the tab has kept, such as drafts with secrets, must not pass to the next person.
+function forgetOtherCaller(caller) {
+  const isOther = (sessionStorage.caller ?? caller) !== caller;
+  if (isOther) dropDrafts();
+  sessionStorage.caller = caller;
+  // An open form has them too.
+  if (isOther && hasShown) {
+    document.getElementById("main").replaceChildren();
+    location.reload();
+  }
+  hasShown = true;
+}
+
+function show({ name, login, via, roles, expires_at: expiry }) {
+  forgetOtherCaller(JSON.stringify([name, login, via]));
   const text = [
     login ? `${name} for ${login}` : name,
     roles.map(withScope).join(", "),

@@ -34,9 +34,16 @@ export function dropDraft(address) {
   sessionStorage.removeItem(PREFIX + address);
 }
 
-addEventListener("beforeunload", (event) => {
+/** Discards all drafts of this tab. */
+export const dropDrafts = () => draftAddresses().forEach(dropDraft);
+
+function draftAddresses() {
   const keys = Object.keys(sessionStorage).filter((key) => key.startsWith(PREFIX));
-  const addresses = [...keys.map((key) => key.slice(PREFIX.length)), ...unstored.keys()];
+  return [...keys.map((key) => key.slice(PREFIX.length)), ...unstored.keys()];
+}
+
+addEventListener("beforeunload", (event) => {
+  const addresses = draftAddresses();
   if (addresses.length > 0) event.preventDefault();
   // The browser's question does not say where the input is.
   const links = addresses.filter((href) => href !== location.hash)

@@ -182,6 +182,7 @@ function showFailure(failure) {
   update($("trouble"), [
     failure.status === 401 ? signInForm(failure, () => refresh()) : complaint(failure),
   ]);
+  if (failure.isSignedOff) update($("caller"), []);
   $("trouble").querySelector("input")?.focus();
 }
 
@@ -199,9 +200,10 @@ async function pauseBanner() {
     note ? [": ", withLinks(note)] : ".", " ", unpauseButton());
 }
 
-const complaint = ({ message }) => banner("lost", h("b", message),
+const complaint = ({ message, isSignedOff }) => banner("lost", h("b", message),
   shown.view === view && ` Last updated: ${short(shown.at)}.`, " ",
-  h("button", { onclick: () => refresh() }, "Retry"));
+  isSignedOff ? h("button", { onclick: () => location.reload() }, "Sign on again")
+    : h("button", { onclick: () => refresh() }, "Retry"));
 
 document.addEventListener("visibilitychange", () => {
   if (document.hidden) clearTimeout(timer);

@@ -2,8 +2,9 @@
 
 use super::access::inspect;
 use super::driver::{Browser, Tab};
+use super::proxy::{Proxy, Session};
 use super::{Cluster, add_job, open};
-use crate::common::Net;
+use crate::common::{Agent, Net};
 use bellwether::api::{Role, token_line};
 use serde_json::json;
 use std::fs;
@@ -69,4 +70,51 @@ fn a_reader_changes_to_a_scoped_token_that_other_tabs_use_too() {
     assert_eq!(agent.unix().get("/v1/jobs/shop-dump").json()["success_count"], 1);
     sign_out(&tab);
     other.sees("Enter your token");
+}
+
+#[test]
+fn an_ended_sign_on_is_named_and_a_draft_stays_with_its_author() {
+    const REFRESH: &str = "document.dispatchEvent(new Event('visibilitychange'))";
+    const DRAFTS: &str = "JSON.stringify(sessionStorage).includes('hunter2')";
+    let Some(browser) = Browser::start() else { return };
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let file = home.path().join("tokens");
+    let line = |name, role| token_line(name, role, name).expect("a name");
+    fs::write(&file, format!("{}\n{}\n", line("ann", Role::Admin), line("ben", Role::Read)))
+        .expect("room");
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("it is ours");
+    let agent = Agent::builder().flag("--token-file", file.to_str().expect("a path")).start();
+    add_job(&agent, "backup", json!({"command": "true"}));
+    let proxy = Proxy::start(&agent);
+    let tab = browser.tab();
+    proxy.set_session(Session::Of("ann"));
+    tab.load(&format!("{}#/jobs/backup/edit", proxy.address()));
+    let field = "document.querySelector('[name=command]')";
+    tab.wait(field);
+    let input = "dispatchEvent(new Event('input', {bubbles: true}))";
+    tab.eval(&format!("{field}.value = 'echo hunter2'; {field}.{input}"));
+    tab.wait(DRAFTS);
+    for status in ["401 No", "403 No", "302 Found\r\nLocation: /oauth2/start"] {
+        proxy.set_session(Session::Ended(status));
+        tab.eval(REFRESH);
+        tab.sees("Your sign-on has probably ended.");
+        assert!(tab.text().contains("Sign on again") && !tab.text().contains("ann · admin"));
+        proxy.set_session(Session::Of("ann"));
+        tab.eval(REFRESH);
+        tab.sees("ann · admin");
+    }
+    tab.reload("Your unsaved changes were restored.");
+
+    // The next person signs on in another tab, while the form is open.
+    proxy.set_session(Session::Ended("401 No"));
+    tab.eval(REFRESH);
+    tab.sees("Your sign-on has probably ended.");
+    proxy.set_session(Session::Of("ben"));
+    tab.events("Page.loadEventFired");
+    tab.eval(REFRESH);
+    tab.wait_for_load();
+    tab.sees("ben · read");
+    assert_eq!(tab.eval(DRAFTS), false);
+    assert_eq!(tab.eval(&format!("{field}?.value.includes('hunter2') ?? false")), false);
+    assert_eq!(proxy.astray(), Vec::<String>::new());
 }
