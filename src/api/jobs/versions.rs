@@ -76,6 +76,7 @@ pub(crate) fn list_deleted(call: &Call<'_>) -> Handled {
         deleted_at: deletion.until,
         author: deletion.actor.to_string().into(),
         version: job.version,
+        run_as_user: SpecReader::new(&job.spec).run_as_user().get().into(),
     });
     let response = Response::json(200, Vec::from_iter(shown).to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", found.len().to_string())))

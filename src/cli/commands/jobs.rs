@@ -1,6 +1,6 @@
 //! The commands that add, show, export, enable, disable and delete jobs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use serde_json::{Map, Value};
@@ -13,7 +13,7 @@ use bellwether_core::job::format::file;
 
 use super::edit::as_file;
 use super::lists::{STATE_FIELDS, job_row, last_outcome};
-use super::selection::{self, Selected};
+use super::selection::{self, JobsOfUser, Selected};
 use super::silence::{Ending, change_job, period, planned, until};
 use super::states::{Detail, clause};
 use crate::cli::client::failure::Failure;
@@ -247,9 +247,33 @@ fn switch(
 }
 
 pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let jobs = selection::to_change(cx)?;
+    let Some(JobsOfUser { existing, deleted }) = selection::all_of_user(cx)? else {
+        delete_jobs(cx, &selection::to_change(cx)?, None)?;
+        return Ok(ExitCode::SUCCESS);
+    };
+    // The next account with this name and ID could read the secrets in the former versions.
+    let mut names = BTreeSet::from_iter(deleted);
+    names.extend(selection::names(&existing));
+    let names = Vec::from_iter(names);
+    let what = format!("{}, with all former versions", named_jobs(&names));
+    delete_jobs(cx, &existing, Some(&what))?;
+    for name in &names {
+        let request = Request::change("DELETE", &format!("{}/versions", job_path(name)));
+        match cx.client.send(request) {
+            // Only the newest deletions are kept.
+            Err(failure) if !failure.is(ErrorCode::NotFound) => return Err(failure.about(name)),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    let what = format!("the former versions of {}", named_jobs(&names));
+    cx.report(&format!("Deleted {what}."), &format!("delete {what}"))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// `what` is for the question at a terminal, if it is more than the jobs.
+fn delete_jobs(cx: &Context<'_>, jobs: &[Selected], what: Option<&str>) -> Result<(), Failure> {
     let request = |name: &str| Request::change("DELETE", &cx.with_options(&job_path(name)));
-    let names = deletion_order(&jobs).map_err(|(parent, why)| {
+    let names = deletion_order(jobs).map_err(|(parent, why)| {
         // Deleting its child jobs would not help if a file defines the job.
         match cx.client.preview(request(parent)) {
             Err(failure) if failure.is(ErrorCode::Conflict) => failure.about(parent),
@@ -258,7 +282,7 @@ pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     })?;
     selection::check_all(cx, &names, request)?;
     if (names.len() > 1 || cx.line.args.is_empty()) && cx.must_confirm() {
-        cx.confirm_deletion(&named_jobs(&names))?;
+        cx.confirm_deletion(what.unwrap_or(&named_jobs(&names)))?;
     }
     for name in &names {
         match cx.client.send(request(name).with_effect()) {
@@ -269,7 +293,7 @@ pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
         cx.report(&format!("{name} was deleted"), &format!("delete {name}"))?;
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// The names of `jobs`, each after those of its child jobs.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::Job;
+use bellwether_api::types::{DeletedJob, Job};
 use bellwether_base::text::quoted;
 use bellwether_core::job::Feature;
 
@@ -18,6 +18,12 @@ pub(super) struct Selected {
     pub(in crate::cli) name: String,
     /// The jobs that run after it.
     pub(super) children: Vec<String>,
+}
+
+/// What is kept of a user.
+pub(super) struct JobsOfUser {
+    pub(super) existing: Vec<Selected>,
+    pub(super) deleted: Vec<String>,
 }
 
 impl Selected {
@@ -47,6 +53,22 @@ pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
             names.map(|name| cx.client.job(name).map(Selected::of)).collect()
         }
     }
+}
+
+/// If `--user` alone selects the jobs: those of that user, which may be none, and the names of its
+/// deleted jobs. `None` also if the agent is too old to list these.
+pub(super) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failure> {
+    let Some(user) = user(cx)?.filter(|_| cx.line.args.is_empty() && !cx.line.has("set")) else {
+        return Ok(None);
+    };
+    if cx.client.require_feature(Feature::Outcomes, "--user").is_err() {
+        return Ok(None);
+    }
+    let all: Vec<DeletedJob> = cx.client.get("/v1/deleted-jobs")?;
+    let of_user = all.iter().filter(|job| job.run_as_user == user);
+    let deleted: Vec<String> = of_user.map(|job| job.name.to_string()).collect();
+    let existing = if deleted.is_empty() { listed(cx)? } else { matching(cx)? };
+    Ok(Some(JobsOfUser { existing, deleted }))
 }
 
 /// Whether the command is for many jobs, even if it finds only one.
@@ -127,16 +149,24 @@ fn user<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
 /// # Errors
 /// When one of these is given, and there is no such job.
 fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
+    let jobs = matching(cx)?;
+    let set = cx.line.option("set").map(|set| format!("belongs to the set {}", quoted(set)));
+    let user = user(cx)?.map(|user| format!("runs as {}", quoted(user)));
+    let wanted: Vec<String> = set.into_iter().chain(user).collect();
+    if jobs.is_empty() && !wanted.is_empty() {
+        return Err(Failure::refused(format!("no job {}", wanted.join(" and "))));
+    }
+    Ok(jobs)
+}
+
+fn matching(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     let user = user(cx)?;
     let mut target = "/v1/jobs?fields=name,dependent_jobs,run_as_user".to_owned();
-    let mut wanted = Vec::new();
     if let Some(set) = cx.line.option("set") {
         target += &format!("&metadata[set]={}", in_path(set));
-        wanted.push(format!("belongs to the set {}", quoted(set)));
     }
     if let Some(user) = user {
         target += &format!("&user={}", in_path(user));
-        wanted.push(format!("runs as {}", quoted(user)));
     }
     let mut jobs = Vec::new();
     each(cx.client.open(&target)?, &mut |job: Job| {
@@ -146,8 +176,5 @@ fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
         }
         Ok(())
     })?;
-    if jobs.is_empty() && !wanted.is_empty() {
-        return Err(Failure::refused(format!("no job {}", wanted.join(" and "))));
-    }
     Ok(jobs)
 }

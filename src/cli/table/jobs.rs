@@ -564,7 +564,10 @@ stays so, unless its file has the key disabled.",
             "Deletes jobs. A parent job can only be deleted together with its child jobs. At a
 terminal, it asks before it deletes several jobs or a set:
   bellwether job delete --set shop --dry-run
-  bellwether job delete old-report",
+  bellwether job delete old-report
+
+With --user alone, it also deletes the former versions of these jobs and of the user's
+deleted jobs, so that a new account of that name cannot read them. There is no rollback.",
         )
         .remote(jobs::delete),
     changes("job notify-test", "send a test notification")

@@ -291,7 +291,21 @@ fn the_jobs_of_a_user_are_listed_disabled_and_removed() {
     check(&agent, &["job", "delete", "ann1", "--user", "bob"], 2, &[], &["with --user"]);
     let (_, section) = SECURITY.split_once("### Remove a user").expect("the heading");
     let removal = section.lines().find(|line| line.starts_with("bellwether ")).expect("a recipe");
-    follow(&agent, removal, &["b1 was deleted", "b2 was deleted"]);
+    for (name, user) in [("b0", "bob"), ("ann0", "ann")] {
+        let job = json!({"name": name, "schedule": "@daily", "command": "id", "run_as_user": user});
+        agent.unix().post("/v1/jobs", job).expect(201);
+        agent.unix().delete(&format!("/v1/jobs/{name}"), "").expect(200);
+    }
+    follow(&agent, removal, &["b1 was deleted", "b2 was deleted", "former versions of"]);
+    for (name, status) in [("b0", 404), ("b1", 404), ("b2", 404), ("ann0", 200)] {
+        agent.unix().get(&format!("/v1/jobs/{name}/versions")).expect(status);
+    }
+    // A user may have only deleted jobs.
+    agent.unix().post("/v1/jobs/ann0/rollback", "");
+    agent.unix().patch("/v1/jobs/ann0", json!({"run_as_user": "bob"})).expect(201);
+    agent.unix().delete("/v1/jobs/ann0", "").expect(200);
+    follow(&agent, removal, &["former versions of"]);
+    agent.unix().get("/v1/jobs/ann0/versions").expect(404);
     assert_eq!(agent.unix().get("/v1/jobs?fields=name").json(), json!([{"name": "ann1"}]));
     check(&agent, &["job", "enable", "--user", "bob"], 1, &[], &["no job runs as \"bob\""]);
 }
