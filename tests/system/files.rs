@@ -101,6 +101,16 @@ fn the_same_file_on_a_server_and_a_worker_defines_jobs_for_each() {
     worker.wait_until_ready_on_socket();
     wait_for_names(&server, "dump.n1 dump.n2 upload.n1 upload.n2");
     etc.run(Some(&server), recipe("Define a job", 1), 0, &["upload.n2"]);
+    // No other job reaches the node that claims the name either.
+    for node in ["n2", "n3"] {
+        let job = json!({"name": "here", "schedule": "@manually", "command": "true",
+            "tags": {"node": node}});
+        server.unix().post("/v1/jobs", job).expect(201);
+        let runs = server.unix().post("/v1/jobs/here/run?wait=20s", "").expect(200).json();
+        let nodes = runs.as_array().expect("a list").iter().map(|run| &run["node_name"]);
+        assert_eq!(Vec::from_iter(nodes), [node]);
+    }
+    server.unix().delete("/v1/jobs/here", "").expect(200);
 
     let witness = others.path().join("witness").display().to_string();
     others.write(

@@ -37,7 +37,11 @@ pub(crate) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
         default_zone: view.default_zone,
         default_run_on: view.settings.default_run_on,
         now: view.now.wall.second(),
-        nodes: view.state.members().filter(|member| fits(member, &Texts::new())).count(),
+        nodes: view
+            .state
+            .members()
+            .filter(|member| fits(view.state, member, &Texts::new()))
+            .count(),
     }
 }
 
@@ -119,7 +123,7 @@ pub(crate) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String
         return Some(warning);
     }
     let key = spec.limits.run.needs_cgroup()?;
-    let targets = view.state.members().filter(|node| is_node_of(node, spec));
+    let targets = view.state.members().filter(|node| is_node_of(view.state, node, spec));
     let has_none =
         |node: &&Member| tracking::method_of(node).is_some_and(|it| it != Tracking::Cgroup);
     let node = &targets.filter(has_none).min_by_key(|node| &node.name)?.name;

@@ -248,11 +248,11 @@ impl Effect {
         let mut others = state.jobs().filter(|job| job.source().is_none());
         for job in others.by_ref().take(EXAMINED_MAX) {
             let Ok(spec) = stored_spec(job) else { continue };
-            if !is_node_of(member, &spec) || job.runs_on_parent() {
+            if !is_node_of(state, member, &spec) || job.runs_on_parent() {
                 continue;
             }
             let is_other = |it: &Member| {
-                it.id != member.id && !state.is_drained(it.id) && is_node_of(it, &spec)
+                it.id != member.id && !state.is_drained(it.id) && is_node_of(state, it, &spec)
             };
             if !state.members().any(is_other) {
                 only.push(job);

@@ -97,7 +97,7 @@ pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan
 fn check_placement(view: &ApiView<'_>, node: &str) -> Result<(), String> {
     let tags = Texts::from([(NODE_TAG.to_owned(), node.to_owned())]);
     let namesakes = || view.state.members().filter(|member| member.name == node);
-    if namesakes().any(|member| fits(member, &tags)) {
+    if namesakes().any(|member| fits(view.state, member, &tags)) {
         Ok(())
     } else if namesakes().any(|member| !member.work) {
         Err(format!("{node} runs no jobs; see the setting work"))

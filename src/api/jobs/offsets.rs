@@ -20,7 +20,7 @@ pub(crate) fn of(view: &ApiView<'_>, job: &Job, max: usize) -> Option<Offsets> {
     let spec = stored_spec(job).ok()?;
     let mut all = Vec::new();
     for member in view.state.members() {
-        if is_node_of(member, &spec) && !view.state.is_drained(member.id) {
+        if is_node_of(view.state, member, &spec) && !view.state.is_drained(member.id) {
             all.push((spread.offset(&job.name, &member.name), &member.name));
         }
     }

@@ -120,7 +120,7 @@ pub(crate) fn location(name: &str) -> String {
 /// Whether a registered node can run jobs with these tags, which have their stored form.
 pub(crate) fn has_node(view: &ApiView<'_>, tags: &[u8]) -> bool {
     let tags = &serde_json::from_slice::<Texts>(tags).unwrap_or_default();
-    view.state.members().any(|member| fits(member, tags))
+    view.state.members().any(|member| fits(view.state, member, tags))
 }
 
 /// The warnings that hold as long as the definition `spec`, its time zone `zone` and the nodes are

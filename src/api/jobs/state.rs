@@ -99,7 +99,7 @@ pub(crate) fn unaccounted_since(view: &ApiView<'_>) -> Wall {
 fn drained_node<'a>(view: &ApiView<'a>, job: &Job) -> Option<&'a str> {
     let spec = stored_spec(job).ok()?;
     let mut drained = view.state.members().filter(|member| view.state.is_drained(member.id));
-    drained.find(|member| is_node_of(member, &spec)).map(|member| &*member.name)
+    drained.find(|member| is_node_of(view.state, member, &spec)).map(|member| &*member.name)
 }
 
 /// What an operator can do about a job that has no node, because one is drained or has left.
@@ -108,7 +108,7 @@ pub(crate) fn advice_without_node(view: &ApiView<'_>, job: &Job) -> String {
         return format!("{node} is drained: bellwether node undrain {node}");
     }
     let Ok(spec) = stored_spec(job) else { return String::new() };
-    let is_served = view.state.members().any(|member| is_node_of(member, &spec));
+    let is_served = view.state.members().any(|member| is_node_of(view.state, member, &spec));
     match departed_nodes(view.state, &spec).next() {
         Some(member) if !is_served => {
             let advice = advice_if_lost(view.state, member.id, None);

@@ -86,7 +86,7 @@ pub(crate) fn warning_for(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     }
     let mut first: Option<Finding> = None;
     let mut nodes = Vec::new();
-    for member in view.state.members().filter(|member| is_node_of(member, spec)) {
+    for member in view.state.members().filter(|member| is_node_of(view.state, member, spec)) {
         let reported = view.leads.and_then(|leads| leads.problems.facts(member.id));
         let facts = if member.id == view.me { Some(view.host.facts()) } else { reported };
         let Some(finding) = subjects.iter().find_map(|it| facts?.check(it)) else { continue };

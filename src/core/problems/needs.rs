@@ -12,7 +12,7 @@ use super::host::{HostFacts, dropped_redirection, subjects_of};
 use crate::job::fields::value::Texts;
 use crate::job::{Spec, SpecReader};
 use crate::schedule::fits;
-use crate::store::{Finding, Job, Member, ProblemCause, ProblemSubject};
+use crate::store::{Finding, Job, Member, ProblemCause, ProblemSubject, State};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Needs {
@@ -101,19 +101,22 @@ impl NeedIndex {
     /// The problems that jobs have on `member`, whose host has these `facts`.
     pub(super) fn check(
         &self,
+        state: &State,
         member: &Member,
         facts: &HostFacts,
         live_name: LiveName<'_>,
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
-        for (needs, jobs) in self.groups.iter().filter(|(needs, _)| fits(member, &needs.tags)) {
+        for (needs, jobs) in
+            self.groups.iter().filter(|(needs, _)| fits(state, member, &needs.tags))
+        {
             for finding in needs.subjects.iter().filter_map(|subject| facts.check(subject)) {
                 findings.extend(with_jobs(finding, jobs.iter().copied().filter_map(live_name)));
             }
         }
         for &(line, _) in &facts.cron_lines {
             let alike = self.cron_lines.range((line, JobId(0))..=(line, JobId(u64::MAX)));
-            let runs_here = |id: &JobId| fits(member, &self.jobs[id].needs.tags);
+            let runs_here = |id: &JobId| fits(state, member, &self.jobs[id].needs.tags);
             let mut names =
                 alike.map(|(_, id)| *id).filter(runs_here).filter_map(live_name).peekable();
             if names.peek().is_some()

@@ -188,7 +188,7 @@ impl ProblemTracker {
             for finding in &report.findings {
                 findings.extend(confirmed(state, member, finding, live_name));
             }
-            findings.extend(self.index.check(member, &report.facts, live_name));
+            findings.extend(self.index.check(state, member, &report.facts, live_name));
             self.found.insert(node, condense(findings));
             work += 1 + self.index.groups() + report.facts.cron_lines.len();
         }

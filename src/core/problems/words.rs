@@ -19,7 +19,7 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
         let concerns = match &problem.finding.subject {
             ProblemSubject::Job(name) => *name == spec.name,
             _ if is_about(&problem.finding, spec, &subjects) => {
-                members.any(|member| is_node_of(member, spec))
+                members.any(|member| is_node_of(state, member, spec))
             }
             _ => false,
         };

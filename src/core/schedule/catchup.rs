@@ -277,7 +277,7 @@ fn nodes_of_miss(state: &State, spec: &Spec, node: Option<NodeId>) -> Vec<NodeId
         Some(node) => state.member(node).into_iter().collect(),
         None => state.members().collect(),
     };
-    members.into_iter().filter(|it| is_node_of(it, spec)).map(|it| it.id).collect()
+    members.into_iter().filter(|it| is_node_of(state, it, spec)).map(|it| it.id).collect()
 }
 
 fn is_suspended(state: &State, job: &Job, now: Wall) -> bool {

@@ -129,6 +129,6 @@ pub(super) fn skip_of(
 /// Whether a node can still start `due` within the start deadline, which counts from its offset.
 fn is_in_time_for_offset(state: &State, job: &Job, spec: &Spec, due: Second, now: Second) -> bool {
     let Some(spread) = Spread::of(&job.spec) else { return false };
-    let mut nodes = state.members().filter(|member| is_node_of(member, spec));
+    let mut nodes = state.members().filter(|member| is_node_of(state, member, spec));
     nodes.any(|it| state.offset_start(job, spread, it.id, due) + spec.start_deadline >= now.wall())
 }

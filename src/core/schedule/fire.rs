@@ -173,7 +173,9 @@ fn repeat_passed_over(state: &State, job: &Job, origin: &Origin, claim: &mut Cla
 
 fn why_no_target(state: &State, spec: &Spec) -> SkipReason {
     let is_drained = spec.run_on != RunOn::Parent
-        && state.members().any(|member| is_node_of(member, spec) && state.is_drained(member.id));
+        && state
+            .members()
+            .any(|member| is_node_of(state, member, spec) && state.is_drained(member.id));
     if is_drained && state.supports(Feature::OwedWork) {
         SkipReason::Drained
     } else {

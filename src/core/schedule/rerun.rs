@@ -84,7 +84,8 @@ impl Rerun {
         let wanted = if *is_whole {
             all.targets.len() + all.missing
         } else if spec.runs_on_each() {
-            let is_kept = |node: NodeId| state.member(node).is_some_and(|it| is_node_of(it, spec));
+            let is_kept =
+                |node: NodeId| state.member(node).is_some_and(|it| is_node_of(state, it, spec));
             targets.len() + nodes.iter().filter(|node| !is_kept(**node)).count()
         } else {
             nodes.len().min(all.targets.len() + all.missing)
@@ -115,7 +116,7 @@ impl Rerun {
             self.nodes.contains(&node) && state.is_drained(node)
                 || self.is_whole && state.is_drained_after(node, due)
         };
-        let drained = state.members().filter(|it| is_owed(it.id) && is_node_of(it, spec));
+        let drained = state.members().filter(|it| is_owed(it.id) && is_node_of(state, it, spec));
         drained.map(|it| it.id).take(wanted.saturating_sub(found)).collect()
     }
 

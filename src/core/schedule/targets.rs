@@ -110,7 +110,7 @@ pub fn why_no_node(state: &State, spec: &Spec, is_reachable: NodeReach<'_>) -> S
         MemberState::Registered if !is_reachable(member.id) => Some("cannot be reached"),
         MemberState::Registered => None,
     };
-    let matching = state.members().filter(|member| is_meant(member, spec));
+    let matching = state.members().filter(|member| is_meant(state, member, spec));
     let clause = |member: &Member| why(member).map(|why| format!("{} {why}", member.name));
     let mut clauses: Vec<String> = matching.filter_map(clause).take(NAMED_MAX + 1).collect();
     if let Some(last) = clauses.get_mut(NAMED_MAX) {
@@ -134,8 +134,13 @@ pub(super) fn without_node_since(state: &State, spec: &Spec) -> Option<Second> {
 
 /// Two of the nodes of a job, if it has as many. Without any, those that have left count.
 pub(super) fn first_nodes(state: &State, spec: &Spec) -> Vec<NodeId> {
-    let first = |counts: fn(&Member, &Spec) -> bool| -> Vec<NodeId> {
-        state.members().filter(|member| counts(member, spec)).map(|it| it.id).take(2).collect()
+    let first = |counts: fn(&State, &Member, &Spec) -> bool| -> Vec<NodeId> {
+        state
+            .members()
+            .filter(|member| counts(state, member, spec))
+            .map(|it| it.id)
+            .take(2)
+            .collect()
     };
     let registered = first(is_node_of);
     if registered.is_empty() { first(is_meant) } else { registered }
@@ -143,43 +148,53 @@ pub(super) fn first_nodes(state: &State, spec: &Spec) -> Vec<NodeId> {
 
 /// The nodes that the job `spec` would have if they had not left the cluster.
 pub fn departed_nodes<'a>(state: &'a State, spec: &Spec) -> impl Iterator<Item = &'a Member> {
-    state.members().filter(|member| member.state == MemberState::Left && is_meant(member, spec))
+    state
+        .members()
+        .filter(|member| member.state == MemberState::Left && is_meant(state, member, spec))
 }
 
 fn may_run(state: &State, member: &Member, spec: &Spec) -> bool {
-    is_node_of(member, spec) && !state.is_drained(member.id)
+    is_node_of(state, member, spec) && !state.is_drained(member.id)
 }
 
 /// Whether `member` is a registered node that may run the job `spec` unless it is drained.
-pub fn is_node_of(member: &Member, spec: &Spec) -> bool {
-    member.state == MemberState::Registered && is_meant(member, spec)
+pub fn is_node_of(state: &State, member: &Member, spec: &Spec) -> bool {
+    member.state == MemberState::Registered && is_meant(state, member, spec)
 }
 
-fn is_meant(member: &Member, spec: &Spec) -> bool {
+fn is_meant(state: &State, member: &Member, spec: &Spec) -> bool {
     // Any node can give itself the tag, but the job of a file is only for the node of that name.
     let is_named = spec.source_file.is_empty() || spec.tags.get(NODE_TAG) == Some(&member.name);
-    is_named && has_tags(member, &spec.tags)
+    is_named && has_tags(state, member, &spec.tags)
 }
 
 /// The nodes of a job with `run_on = parent`, whose parent has succeeded on `nodes`. The run of a
 /// drained one is missed, so it is among them.
 pub fn nodes_after_parent(state: &State, spec: &Spec, nodes: &[NodeId]) -> Vec<NodeId> {
-    let is_target = |node: &NodeId| state.member(*node).is_some_and(|it| is_node_of(it, spec));
+    let is_target =
+        |node: &NodeId| state.member(*node).is_some_and(|it| is_node_of(state, it, spec));
     let nodes: BTreeSet<NodeId> = nodes.iter().map(|&node| state.successor(node)).collect();
     nodes.into_iter().filter(is_target).take(TARGETS_MAX).collect()
 }
 
 /// Whether `member` is a registered node that runs jobs and has all `tags`. For the nodes of a job,
 /// see [`is_node_of`].
-pub fn fits(member: &Member, tags: &Texts) -> bool {
-    member.state == MemberState::Registered && has_tags(member, tags)
+pub fn fits(state: &State, member: &Member, tags: &Texts) -> bool {
+    member.state == MemberState::Registered && has_tags(state, member, tags)
 }
 
 /// Whether `member` runs jobs and has all `tags` of a job.
-fn has_tags(member: &Member, tags: &Texts) -> bool {
+fn has_tags(state: &State, member: &Member, tags: &Texts) -> bool {
+    // A node cannot take the name of another one, whose jobs and users it would get.
+    let is_taken = |&(key, value): &(&str, &str)| {
+        key == NODE_TAG && value != member.name && state.members().any(|other| other.name == value)
+    };
     let has = |key: &str, value: &str| {
-        let tags = [(NODE_TAG, &*member.name)].into_iter().chain(tags_of(member));
-        tags.filter(|(own, _)| *own == key).last().is_some_and(|tag| tag.1 == value)
+        let own = tags_of(member).filter(|tag| tag.0 == key && !is_taken(tag)).last();
+        match own {
+            Some((_, own)) => own == value,
+            None => key == NODE_TAG && member.name == value,
+        }
     };
     member.work && tags.iter().all(|(key, value)| has(key, split_tag(value).0))
 }

@@ -246,7 +246,7 @@ impl<'a> WhyQuestion<'a> {
         let is_bound = self.job.facts.per_node && lacking.peek().is_some();
         let node = lacking.find_map(|(it, _)| state.member(state.successor(it.run.node)));
         let Ok(spec) = stored_spec(self.job) else { return String::new() };
-        if !state.members().any(|member| is_node_of(member, &spec)) {
+        if !state.members().any(|member| is_node_of(state, member, &spec)) {
             return format!("No node has its tags: bellwether job edit {}", self.job.name);
         }
         let command = rerun_command(state, self.job, due);

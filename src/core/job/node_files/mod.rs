@@ -24,7 +24,8 @@ pub use delivery::{
     first_beyond_limits,
 };
 
-/// The tag of a job that matches the name of a node, unless the node has a tag with this key.
+/// The tag of a job that matches the name of a node. A tag of the node with this key replaces its
+/// name, unless it is the name of another node.
 pub const NODE_TAG: &str = "node";
 /// The key of `metadata` that names the set of a job.
 pub const SET_KEY: &str = "set";
