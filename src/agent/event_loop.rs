@@ -487,8 +487,12 @@ impl Agent<'_> {
                 {
                     self.process_gone(run, None);
                 }
-                has_policy |= matches!(event, LauncherEvent::AnyWriter(_));
+                let has_writers = matches!(event, LauncherEvent::AnyWriter(_));
+                has_policy |= has_writers;
                 self.input(Input::Launcher(event));
+                if has_writers && self.host.proxy_user.is_some() {
+                    self.look_at_host();
+                }
             }
             if has_policy {
                 self.audit_policy();

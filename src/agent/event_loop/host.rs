@@ -9,6 +9,7 @@ use std::path::Path;
 use mio::Interest;
 use mio::unix::SourceFd;
 
+use bellwether_api::SocketRole;
 use bellwether_api::host::ProblemKind;
 use bellwether_core::problems::{HostFacts, HostReport, warning};
 use bellwether_core::store::ProblemCause;
@@ -16,6 +17,7 @@ use bellwether_node::Input;
 use bellwether_sys::watch::DirWatch;
 
 use super::{Agent, HOST};
+use crate::agent::{Account, AgentSettings};
 use crate::crontab::running::running_lines;
 use crate::timers::lookup::UnitPath;
 
@@ -31,14 +33,30 @@ const WATCHED_DIRS: [&str; 6] = [
     SYSTEMD_DIR,
 ];
 
-/// Tells of changes at once, so that no warning is about a unit or a line as it was before.
-#[derive(Default)]
-pub(super) struct HostWatch(Option<DirWatch>);
+/// What the agent needs to find the problems of its host.
+pub(super) struct HostWatch {
+    /// Tells of changes at once, so that no warning is about a unit or a line as it was before.
+    watch: Option<DirWatch>,
+    /// The user with the role `proxy`, as the settings name it.
+    pub(super) proxy_user: Option<String>,
+}
+
+impl HostWatch {
+    pub(super) fn new(settings: &AgentSettings) -> Self {
+        let mut proxy_user = None;
+        for (account, role) in &settings.guests.of_socket {
+            if let (Account::User(name), SocketRole::Proxy) = (account, role) {
+                proxy_user = Some(name.clone());
+            }
+        }
+        Self { watch: None, proxy_user }
+    }
+}
 
 impl Agent<'_> {
     /// Handles a change in a watched directory.
     pub(super) fn host_changed(&mut self) {
-        if let HostWatch(Some(watch)) = &self.host {
+        if let Some(watch) = &self.host.watch {
             watch.take_events();
         }
         self.look_at_host();
@@ -47,11 +65,14 @@ impl Agent<'_> {
     /// Finds the problems of this node again.
     pub(super) fn look_at_host(&mut self) {
         let mut facts = self.read_facts();
-        if self.host.0.is_none() && (facts.units.is_some() || !facts.cron_lines.is_empty()) {
-            self.host = HostWatch(self.watch_host());
+        if self.host.watch.is_none() && (facts.units.is_some() || !facts.cron_lines.is_empty()) {
+            self.host.watch = self.watch_host();
         }
         let mut findings = self.files.findings();
         findings.extend(facts.check_default_user());
+        if let Some(proxy) = &self.host.proxy_user {
+            findings.extend(facts.check_proxy_user(proxy, &self.node.host().any_writer));
+        }
         let mut timers = Vec::new();
         for (place, finding) in self.files.check_jobs(&mut facts) {
             if finding.cause == ProblemCause::TimerActive {

@@ -115,7 +115,7 @@ impl<'a> Agent<'a> {
             zones,
             timezone: settings.values.timezone.clone(),
             files: JobFiles::new(settings, now.mono),
-            host: HostWatch::default(),
+            host: HostWatch::new(settings),
             publisher: Publisher::default(),
             now,
             manager: ServiceManager::of_environment(now.mono),

@@ -125,6 +125,25 @@ impl HostFacts {
         self.check(&ProblemSubject::User(String::new()))
     }
 
+    /// The problem if every writer can choose `proxy`, the user of the sign-on proxy. `any_writer`
+    /// has the users of that key of the policy.
+    pub fn check_proxy_user(&self, proxy: &str, any_writer: &[String]) -> Option<Finding> {
+        let policy = self.policy.as_ref()?;
+        let key = if policy.default_user.as_deref() == Some(proxy) {
+            "default-user"
+        } else if any_writer.iter().any(|user| user == proxy) {
+            "any-writer"
+        } else {
+            return None;
+        };
+        let message = format!(
+            "{key} in {} names {proxy:?}, the user of the sign-on proxy, so a job of the role \
+             write can act as anybody; give the proxy a user of its own",
+            policy.path.as_ref()?
+        );
+        Some(Finding::new(ProblemCause::ProxyUserShared, ProblemSubject::Settings, &message))
+    }
+
     /// The problem of the jobs that need `subject`, if one is certain.
     pub fn check(&self, subject: &ProblemSubject) -> Option<Finding> {
         let (cause, message) = match subject {

@@ -279,6 +279,20 @@ fn a_standing_problem_follows_the_policy_and_the_users() {
     wait_for_text(&agent, "status", "No job needs attention");
 }
 
+#[test]
+fn a_proxy_user_that_every_writer_may_choose_is_a_standing_problem() {
+    let roles = ["--socket-role", "user:bob proxy", "--proxy-role", "group:ops admin"];
+    let Some((home, agent)) = start(&roles) else { return };
+    let write = |policy: String| fs::write(home.path().join("policy"), policy).expect("written");
+    wait_for_text(&agent, "status", "any-writer in policy names \"bob\"");
+    write(POLICY.replace("any-writer", "users"));
+    wait_for_text(&agent, "status", "No job needs attention");
+    write(POLICY.replace("= bob", "= group:tape"));
+    wait_for_text(&agent, "status", "any-writer in policy names \"bob\"");
+    write(POLICY.replace("cronjob", "bob"));
+    wait_for_text(&agent, "status", "default-user in policy names \"bob\"");
+}
+
 /// The policy is written, and used in the next moment, as by a script.
 #[test]
 fn a_user_that_was_just_added_to_the_policy_gets_no_warning() {

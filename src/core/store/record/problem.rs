@@ -48,6 +48,8 @@ pub enum ProblemCause {
     RecipientUnreachable,
     /// Further problems have no room in the list.
     TooMany,
+    /// Jobs of the role `write` can run as the user of the sign-on proxy.
+    ProxyUserShared,
 }
 
 /// What a problem is about, and so which jobs it concerns.
@@ -166,6 +168,7 @@ impl Word for ProblemCause {
         (Self::RecipientsDiffer, "recipients_differ"),
         (Self::RecipientUnreachable, "recipient_unreachable"),
         (Self::TooMany, "too_many"),
+        (Self::ProxyUserShared, "proxy_user_shared"),
     ];
 }
 
@@ -183,6 +186,7 @@ variants!(ProblemCause "cause of a problem" {
     RecipientsDiffer = 10 "recipients_differ",
     RecipientUnreachable = 11 "recipient_unreachable",
     TooMany = 12 "too_many",
+    ProxyUserShared = 13 "proxy_user_shared",
 });
 
 variants!(ProblemSubject "subject of a problem" {
