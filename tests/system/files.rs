@@ -397,6 +397,41 @@ fn a_job_that_returns_is_still_disabled_and_silenced() {
 }
 
 #[test]
+fn a_silence_ends_when_its_job_gets_another_user() {
+    let etc = Etc::new();
+    let agent = etc.agent(Agent::builder()).flag("--node-name", "n").start();
+    let define = |way: &str, name: &str, keys: &str| {
+        let file = format!("[a]\nschedule = @daily\ncommand = true\n{keys}\n");
+        let script = if way == "apply" { "bellwether job apply -f a.conf" } else { "reload" };
+        etc.write(if way == "apply" { "a.conf" } else { "jobs.d/a.conf" }, &file);
+        etc.run(Some(&agent), script, 0, &[]);
+        let job = agent.get(&format!("/v1/jobs/{name}")).expect(200).json();
+        (
+            job["silence"].is_object(),
+            job["planned_silences"].as_array().is_some_and(|it| !it.is_empty()),
+        )
+    };
+    for (way, name) in [("apply", "a"), ("edit", "a.n"), ("return", "a.n")] {
+        for (keys, is_kept) in [
+            ("run_as_user = bob\nrun_as_uid = 7\nnote = other", true),
+            ("run_as_user = bob", true),
+            ("run_as_user = bob\nrun_as_uid = 8", false),
+            ("run_as_user = ann", false),
+            ("", false),
+        ] {
+            define(way, name, "run_as_user = bob\nrun_as_uid = 7");
+            let silence = format!("/v1/jobs/{name}/silence");
+            agent.post(&silence, json!({"for": "1h"})).expect(200);
+            agent.post(&silence, json!({"from": "+10d", "for": "300d"})).expect(200);
+            if way == "return" {
+                etc.run(Some(&agent), "rm jobs.d/a.conf; reload", 0, &[]);
+            }
+            assert_eq!(define(way, name, keys), (is_kept, is_kept), "{way}: {keys}");
+        }
+    }
+}
+
+#[test]
 fn the_largest_files_of_a_worker_arrive_and_one_job_more_changes_nothing() {
     let etc = Etc::new();
     let net = Net::draw();

@@ -85,6 +85,10 @@ pub enum Feature {
     OwedWork,
     /// Nodes report about their hosts, and the state has the standing problems.
     Problems,
+    /// The audit log masks an invalid URL as a whole, and a name that may hold a value.
+    MasksByType,
+    /// No job of a crontab has a credential in its name, and a silence ends with a change of user.
+    Privacy,
 }
 
 impl Feature {
@@ -120,7 +124,7 @@ impl Feature {
             | Self::SkipCodes
             | Self::Inputs
             | Self::After => 9,
-            Self::OwedWork | Self::Problems => 10,
+            Self::OwedWork | Self::Problems | Self::MasksByType | Self::Privacy => 10,
         }
     }
 

@@ -9,6 +9,7 @@ use bellwether_base::time::{Second, Wall};
 
 use super::silences::{Silence, Silences};
 use super::{Job, SKIPS_MAX, SkipEntry};
+use crate::job::Feature;
 use crate::job::format::canonical::disabled_until;
 use crate::store::record::Skip;
 use crate::store::record::added::Added;
@@ -183,6 +184,18 @@ impl State {
         let mut silences = job.silences().clone();
         silences.end_all(wall);
         self.set_silences(id, silences)
+    }
+
+    /// Ends the silences of the job `id` if its `new` definition is for another user. Whoever owns
+    /// a name must not decide that nobody hears of the next job with that name.
+    pub(super) fn end_silences_of_former_user(&mut self, id: JobId, new: &[u8], wall: Wall) {
+        let Some(job) = self.job(id) else { return };
+        let is_silenced = job.silences().unended(wall).next().is_some();
+        if is_silenced && self.supports(Feature::Privacy) && !job.has_user_of(new) {
+            let mut silences = job.silences().clone();
+            silences.end_all(wall);
+            self.set_silences(id, silences);
+        }
     }
 
     pub(super) fn set_silences(&mut self, id: JobId, silences: Silences) -> StateChange {

@@ -32,7 +32,7 @@ use super::runs::lost::Lost;
 use super::runs::summary::Summary;
 use super::{State, StateChange};
 use crate::job::node_files::Source;
-use crate::job::{Counts, Feature, Lock};
+use crate::job::{Counts, Feature, Lock, SpecReader};
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -225,6 +225,16 @@ impl Job {
     /// before it.
     pub fn waits_for_start(&self) -> bool {
         self.timing.starts.is_some_and(|starts| starts.plus(-1) == self.decided_until)
+    }
+
+    /// Whether the definition `spec` runs as the same account.
+    pub(super) fn has_user_of(&self, spec: &[u8]) -> bool {
+        let mut own = SpecReader::new(&self.spec);
+        let mut other = SpecReader::new(spec);
+        let has_same_name = own.run_as_user().get() == other.run_as_user().get();
+        let own = own.run_as_uid();
+        let other = other.run_as_uid();
+        has_same_name && (own.is_default() || other.is_default() || own.json() == other.json())
     }
 
     /// The open fire of the claim at `group`.
@@ -483,6 +493,7 @@ impl State {
         let Definition { spec, timing, facts, mark, anchor } = definition;
         self.save_before(id);
         self.keep_version(id, &spec);
+        self.end_silences_of_former_user(id, &spec, wall);
         let has_outcomes = self.supports(Feature::Outcomes);
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("every name belongs to a job") };
         self.expiries.remove(job);

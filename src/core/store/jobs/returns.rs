@@ -96,7 +96,8 @@ impl State {
     pub(super) fn continue_silences(&mut self, id: JobId, wall: Wall) {
         let Some(job) = self.job(id).filter(|job| job.source().is_some()) else { return };
         let new = NewFileJob { name: &job.name, schedule: &job.timing.schedule, spec: &job.spec };
-        let silences = self.former_file_job(new, wall).map(Job::silences);
+        let former = self.former_file_job(new, wall).filter(|it| it.has_user_of(&job.spec));
+        let silences = former.map(Job::silences);
         if let Some(silences) = silences.filter(|it| it.unended(wall).next().is_some()) {
             self.set_silences(id, silences.clone());
         }
