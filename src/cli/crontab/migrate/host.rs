@@ -34,6 +34,21 @@ pub(super) fn selinux_warning(root: &Path) -> Option<&'static str> {
     )
 }
 
+/// A warning if the system below `root` has `user` only from a directory service. Not all of them
+/// have shadow entries, and only root could find out.
+pub(super) fn expiry_warning(root: &Path, user: &str) -> Option<String> {
+    let local = std::fs::read_to_string(root.join("etc/passwd")).ok()?;
+    if local.lines().any(|line| line.split(':').next() == Some(user)) {
+        return None;
+    }
+    Some(format!(
+        "{} is not a local user: cron asks PAM whether the account has expired, but jobs go on \
+         unless getent shadow shows that, which it does not with sssd; delete the jobs when the \
+         person leaves",
+        quoted(user)
+    ))
+}
+
 /// What all crontabs of this host have in common.
 pub(super) struct Host {
     /// The name of its node.
@@ -163,6 +178,16 @@ impl Host {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_user_of_a_directory_service_gets_a_warning_about_expiry() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir(root.path().join("etc")).unwrap();
+        std::fs::write(root.path().join("etc/passwd"), "anna:x:7:7::/:\n").unwrap();
+        for (user, warns) in [("anna", false), ("ann", true), ("anna@example.org", true)] {
+            assert_eq!(expiry_warning(root.path(), user).is_some(), warns, "{user}");
+        }
+    }
 
     #[test]
     fn only_an_enforcing_selinux_gets_a_warning() {

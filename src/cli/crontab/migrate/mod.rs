@@ -87,6 +87,9 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     for user in &users {
         try_user(cx, &host, user).map_err(advise)?;
+        if let Some(warning) = host::expiry_warning(Path::new("/"), user) {
+            log::warn!("{warning}");
+        }
     }
     if cx.line.is_dry_run() && !users.is_empty() {
         log::info!(
