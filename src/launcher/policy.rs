@@ -26,7 +26,7 @@ use super::account;
 use super::grants::Grants;
 use super::policy_file::{ParsedPolicy, PolicyFile, invalid};
 use super::rights::FileRights;
-use super::spool::directories::prepare_of_root;
+use super::spool::directories::open_of_root;
 use super::unit::timers::Timers;
 use super::users::{JobUser, Lookup, Users};
 
@@ -88,8 +88,8 @@ pub(super) struct WatchedPolicy {
 }
 
 impl Policy {
-    /// Reads the policy file, if there is one. This process then accesses files as the user of the
-    /// agent. A launcher that was upgraded knows its `agent` already.
+    /// Reads the policy file, if there is one, and opens the data directory. This process then
+    /// accesses files as the user of the agent. A launcher that was upgraded knows its `agent`.
     ///
     /// # Errors
     /// If the user of the agent is not known, or if this process is not root.
@@ -97,21 +97,25 @@ impl Policy {
         file: Option<PolicyFile>,
         agent: Option<(u32, u32)>,
         data_dir: &Path,
-    ) -> io::Result<Self> {
-        let Some(file) = file else { return own_user().map(Self::Own) };
+    ) -> io::Result<(Self, Dir)> {
+        let Some(file) = file else { return Ok((Self::Own(own_user()?), Dir::create(data_dir)?)) };
         if user::uid() != 0 {
             return Err(invalid("only root can start jobs as other users"));
         }
         let (uid, gid) = agent.map_or_else(|| file.agent(&file.read()), Ok)?;
         let rights = FileRights::of_agent(uid, gid)?;
         let data_dir = Dir::create(data_dir)?;
+        // Root makes the spool there, and the path may have become a link before an upgrade.
+        if data_dir.denies_writing() {
+            return Err(invalid("the user of the agent may not write to the data directory"));
+        }
         let watch = rights.as_root(|| watch_files(&file.path)).ok();
         let mut policy = WatchedPolicy {
             watch,
             settled_at: Mono(0),
             file,
             last_valid: Grants::load(&data_dir),
-            data_dir,
+            data_dir: data_dir.try_clone()?,
             rights,
             agent_uid: uid,
             version: None,
@@ -125,11 +129,11 @@ impl Policy {
         };
         policy.refresh();
         if let Some(dir) = &policy.current.grants.spool_dir
-            && let Err(error) = rights.as_root(|| prepare_of_root(Path::new(dir), gid))
+            && let Err(error) = rights.as_root(|| open_of_root(Path::new(dir), gid))
         {
             policy.spool_error = Some(format!("{}: spool-dir: {dir}: {error}", policy.file.name()));
         }
-        Ok(Self::File(Box::new(policy)))
+        Ok((Self::File(Box::new(policy)), data_dir))
     }
 
     /// Reads the file again if it has changed.

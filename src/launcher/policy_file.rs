@@ -2,15 +2,16 @@
 //! configuration file.
 
 use std::ffi::CString;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::PathBuf;
 
 use bellwether_base::english::did_you_mean;
 use bellwether_base::exec::policy::GROUP_PREFIX;
 use bellwether_base::exec::unit::check_pattern;
 use bellwether_base::key_value::{self, Entry, Key};
-use bellwether_base::text::{escape_control, nearest, quoted};
-use bellwether_sys::file::read_of_root;
+use bellwether_base::text::{escape_control, nearest};
+use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
 
 use super::grants::Grants;
@@ -76,8 +77,9 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         placeholder: "DIR",
         values_max: 1,
         help: "Keeps the output of runs in DIR, which is created if needed. It must belong to \
-               root. A change takes effect when the launcher is started or reloaded. Default: the \
-               directory spool in the data directory.",
+               root, and only root may be able to change the directories above it. A change takes \
+               effect when the launcher is started or reloaded. Default: the directory spool in \
+               the data directory.",
     },
 ];
 
@@ -127,15 +129,22 @@ pub struct PolicyFile {
 }
 
 impl PolicyFile {
-    /// Reads and checks the file. One that others than root can write grants nothing.
+    /// Reads and checks the file. One that others than root can write or replace grants nothing.
     pub fn read(&self) -> ParsedPolicy {
         let name = self.name();
-        match read_of_root(&self.path, key_value::FILE_MAX_BYTES as u64 + 1) {
+        match self.read_bytes() {
             Ok(bytes) => parse_policy(&name, &bytes),
             Err(why) => {
                 ParsedPolicy { errors: vec![format!("{name}: {why}")], ..Default::default() }
             }
         }
+    }
+
+    fn read_bytes(&self) -> io::Result<Vec<u8>> {
+        let file = File::open(PathHandle::of_root_file(&self.path)?.magic_path())?;
+        let mut bytes = Vec::new();
+        file.take(key_value::FILE_MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+        Ok(bytes)
     }
 
     /// The user and the group of the agent that `parsed` names. This may wait for a name service.

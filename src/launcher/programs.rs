@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use bellwether_sys::file::check_of_root;
+use bellwether_sys::path::PathHandle;
 use bellwether_sys::process;
 
 /// The program with the agent and all commands.
@@ -42,8 +42,8 @@ pub fn execute(program: &Path, args: &[OsString]) -> io::Error {
     process::execute(&words[0], &words)
 }
 
-/// Checks that a launcher with a policy can be `bellwether-launcher`: only root can write either
-/// program, and the user of a job can execute both.
+/// Checks that a launcher with a policy can be `bellwether-launcher`: only root can write or
+/// replace either program, and the user of a job can execute both.
 ///
 /// # Errors
 /// The first fault, with the path that has it.
@@ -54,8 +54,7 @@ pub fn check_installation() -> io::Result<()> {
     }
     for name in [MAIN_PROGRAM, LAUNCHER_PROGRAM] {
         let program = own.with_file_name(name);
-        let found = fs::symlink_metadata(&program).map_err(|error| fault(&program, error))?;
-        check_of_root(&found).map_err(|error| fault(&program, error))?;
+        PathHandle::of_root_file(&program).map_err(|error| fault(&program, error))?;
         for path in program.ancestors() {
             if fs::metadata(path)?.mode() & 0o001 == 0 {
                 return Err(fault(path, "all users need the permission x"));

@@ -1,6 +1,7 @@
 //! The rights with which a launcher that runs as root accesses files.
 
 use std::io;
+use std::path::Path;
 
 use bellwether_sys::file::Dir;
 use bellwether_sys::user::{self, Identity};
@@ -46,6 +47,11 @@ impl FileRights {
     /// Whether [`FileRights::as_root`] gives other rights than this process has already.
     pub(super) fn are_of_root(self) -> bool {
         self.agent.is_some()
+    }
+
+    /// Opens a directory in which this process will work [as root](FileRights::as_root).
+    pub(super) fn open_dir(self, path: &Path) -> io::Result<Dir> {
+        if self.are_of_root() { Dir::open_of_root(path) } else { Dir::open(path) }
     }
 
     /// Makes sure that the agent can read the directory, and only root can write it. A directory of

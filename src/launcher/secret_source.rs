@@ -2,7 +2,7 @@
 //!
 //! No message contains a value, or a part of a line that may be one.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -10,14 +10,13 @@ use std::path::{Path, PathBuf};
 use bellwether_base::codec::fields;
 use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, is_name};
 use bellwether_base::text::BYTE_ORDER_MARK;
+use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
 
 /// Largest value of a secret, in bytes.
 const VALUE_MAX_BYTES: usize = 64 * 1024;
 /// How a source begins that names a credential of the launcher's service.
 const CREDENTIAL: &str = "credential:";
-/// In a directory with this bit, only the owner of a file can replace it.
-const STICKY: u32 = 0o1000;
 
 /// One line `secret` of a policy file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -78,12 +77,10 @@ pub(super) fn read_value(path: &Path, is_of_root: bool) -> Result<Vec<u8>, Strin
 }
 
 fn read(path: &Path, is_of_root: bool) -> io::Result<Vec<u8>> {
-    let found = fs::metadata(path)?;
+    let handle = if is_of_root { PathHandle::of_root(path)? } else { PathHandle::open(path)? };
+    let found = handle.metadata()?;
     // With an ACL, as systemd sets it, the bits of the group are the mask of the ACL.
     let forbidden = if [0, user::gid()].contains(&found.gid()) { 0o027 } else { 0o067 };
-    if is_of_root {
-        check_way(path)?;
-    }
     if !found.is_file() {
         return Err(io::Error::other("is not a regular file"));
     } else if found.mode() & forbidden != 0 {
@@ -93,29 +90,10 @@ fn read(path: &Path, is_of_root: bool) -> io::Result<Vec<u8>> {
         ));
     }
     let mut value = Vec::new();
-    File::open(path)?.take(VALUE_MAX_BYTES as u64 + 1).read_to_end(&mut value)?;
+    File::open(handle.magic_path())?.take(VALUE_MAX_BYTES as u64 + 1).read_to_end(&mut value)?;
     if value.len() > VALUE_MAX_BYTES {
         return Err(io::Error::other(format!("is larger than {VALUE_MAX_BYTES} bytes")));
     }
     let content = value.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&value);
     if content.trim_ascii().is_empty() { Err(io::Error::other("is empty")) } else { Ok(value) }
-}
-
-/// Checks that only root can make the absolute `path` lead to another file, such as `/etc/shadow`.
-fn check_way(path: &Path) -> io::Result<()> {
-    let mut way = PathBuf::new();
-    for part in path.components() {
-        let above = way.clone();
-        way.push(part);
-        let found = fs::symlink_metadata(&way)?;
-        let is_open = found.is_dir() && found.mode() & 0o022 != 0 && found.mode() & STICKY == 0;
-        if is_open || found.uid() != 0 {
-            let why = "another user than root owns it or may write to it";
-            return Err(io::Error::other(format!("{} is not safe: {why}", way.display())));
-        }
-        if found.is_symlink() {
-            check_way(&above.canonicalize()?.join(way.read_link()?))?;
-        }
-    }
-    Ok(())
 }

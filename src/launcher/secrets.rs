@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, fchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -59,9 +59,10 @@ struct HeldSecrets {
 fields!(HeldSecrets { directory, mask });
 
 impl RunSecrets {
-    /// The secrets of the launcher of `data_dir`. After an upgrade, `inherited` is the descriptor
-    /// of the file of [`RunSecrets::save`].
+    /// The secrets of the launcher of `data`, which is at `data_dir`. After an upgrade, `inherited`
+    /// is the descriptor of the file of [`RunSecrets::save`].
     pub(super) fn open(
+        data: &Dir,
         data_dir: &Path,
         rights: FileRights,
         inherited: Option<u32>,
@@ -72,9 +73,10 @@ impl RunSecrets {
             File::from(process::inherited(descriptor)?).read_to_end(&mut bytes)?;
             runs.extend(Vec::<(RunId, _)>::from_bytes(&bytes).map_err(io::Error::other)?);
         }
-        let data = fs::metadata(data_dir)?;
-        let prefix = format!("bellwether-secrets.{:x}-{:x}.", data.dev(), data.ino());
-        let entries = PLACES.iter().flat_map(fs::read_dir).flatten().flatten();
+        let (device, inode) = data.id()?;
+        let prefix = format!("bellwether-secrets.{device:x}-{inode:x}.");
+        let places = PLACES.into_iter().filter(|place| rights.open_dir(place.as_ref()).is_ok());
+        let entries = places.flat_map(fs::read_dir).flatten().flatten();
         let entries = entries.filter(|it| it.file_name().to_string_lossy().starts_with(&prefix));
         let own = entries.filter(|it| it.metadata().is_ok_and(|it| it.uid() == user::uid()));
         let mut leftovers: Vec<PathBuf> = own.map(|entry| entry.path()).collect();
@@ -188,45 +190,44 @@ impl RunSecrets {
             let end = content.iter().rposition(|it| !b"\r\n".contains(it)).map_or(0, |at| at + 1);
             [variable.as_bytes(), b"=", &content[..end]].concat()
         } else {
-            let written = write_file(&mut held.directory, &self.prefix, &request.name, value, user);
-            let directory = written.map_err(|error| format!("cannot write its file: {error}"))?;
+            let failed = |error: io::Error| format!("cannot write its file: {error}");
+            let directory = match &mut held.directory {
+                Some(directory) => directory,
+                none => none.insert(make_directory(&self.prefix, self.rights).map_err(failed)?),
+            };
+            write_file(directory, &request.name, value, user).map_err(failed)?;
             format!("{DIRECTORY_VARIABLE}={directory}").into()
         };
         CString::new(text).map_err(|_| "a variable cannot hold its NUL; ask for a file".into())
     }
 }
 
-/// Writes the file of a secret into `directory`, which is made if it is `None`, and returns that.
-/// A job of another user cannot change the directory.
-fn write_file<'d>(
-    directory: &'d mut Option<String>,
-    prefix: &str,
-    name: &str,
-    value: &[u8],
-    user: &JobUser,
-) -> io::Result<&'d str> {
-    let directory = match directory {
-        Some(directory) => directory,
-        None => directory.insert(make_directory(prefix)?),
-    };
-    let mut file = create(directory, name)?;
+/// Writes the file of a secret. A job of another user cannot change the directory.
+fn write_file(directory: &str, name: &str, value: &[u8], user: &JobUser) -> io::Result<()> {
+    let dir = Dir::open(Path::new(directory))?;
+    let mut file = dir.file(name, Access::CreateNew)?;
     file.write_all(value)?;
     file.set_permissions(Permissions::from_mode(0o400))?;
     if let Some(owner) = &user.identity {
         fchown(&file, Some(owner.uid), Some(owner.gid))?;
-        chown(&*directory, None, Some(owner.gid))?;
-        fs::set_permissions(&*directory, Permissions::from_mode(0o750))?;
+        dir.give_to_root(owner.gid)?;
     }
-    Ok(directory)
+    Ok(())
 }
 
-fn make_directory(prefix: &str) -> io::Result<String> {
+/// Makes a directory that no other user can replace, so that its path is safe to use.
+fn make_directory(prefix: &str, rights: FileRights) -> io::Result<String> {
     // Other users may create names in /dev/shm, but cannot guess this one.
     let name = format!("{prefix}{:016x}", random::u64()?);
-    let make = |dir: Dir| dir.file_system() == Some(TMPFS_MAGIC) && dir.make_dir(&name).is_ok();
-    let place = PLACES.into_iter().find(|place| Dir::open(Path::new(place)).is_ok_and(make));
-    let place = place.ok_or_else(|| io::Error::other("/run or /dev/shm must be a writable tmpfs"));
-    Ok(format!("{}/{name}", place?))
+    for place in PLACES {
+        if let Ok(dir) = rights.open_dir(Path::new(place))
+            && dir.file_system() == Some(TMPFS_MAGIC)
+            && dir.make_dir(&name).is_ok()
+        {
+            return Ok(format!("{place}/{name}"));
+        }
+    }
+    Err(io::Error::other("/run or /dev/shm must be a writable tmpfs, and sticky if it is shared"))
 }
 
 fn create(directory: &str, name: &str) -> io::Result<File> {
@@ -249,7 +250,9 @@ mod tests {
 
     #[test]
     fn open_runs_hold_a_limited_amount_of_secrets() {
-        let mut secrets = RunSecrets::open(Path::new("/"), FileRights::OWN, None).unwrap();
+        let path = Path::new("/");
+        let data = Dir::open(path).unwrap();
+        let mut secrets = RunSecrets::open(&data, path, FileRights::OWN, None).unwrap();
         let request = SecretRequest { name: "a".into(), variable: Some("A".into()) };
         let user = JobUser { name: "a".into(), home: "/".into(), identity: None };
         let large = vec![b'x'; HELD_MAX_BYTES - 1];

@@ -148,8 +148,7 @@ impl Service {
     ) -> io::Result<Option<Self>> {
         // The policy says with whose rights this process accesses files from now on.
         let agent = upgrade_state.as_ref().and_then(|left| left.agent);
-        let policy = Policy::open(policy, agent, &settings.dir)?;
-        let dir = Dir::create(&settings.dir)?;
+        let (policy, dir) = Policy::open(policy, agent, &settings.dir)?;
         signal::ignore_broken_pipes()?;
         let signals = SignalPipe::new()?;
         process::become_subreaper()?;
@@ -165,11 +164,11 @@ impl Service {
         let mut listener = UnixListener::from_std(listener);
         let poll = register(&mut listener, &signals, &policy)?;
         let secrets = upgrade_state.as_ref().and_then(|left| left.secrets);
-        let (units, origins) = UnitRuns::open(&settings.dir, policy.rights())?;
+        let (units, origins) = UnitRuns::open(&dir, policy.rights())?;
         let mut service = Self {
             poll,
             units,
-            secrets: RunSecrets::open(&settings.dir, policy.rights(), secrets)?,
+            secrets: RunSecrets::open(&dir, &settings.dir, policy.rights(), secrets)?,
             spool: Spool::open(dir.try_clone()?, policy.rights(), policy.spool_dir()),
             dir,
             listener,

@@ -299,10 +299,9 @@ impl Spool {
     /// Opens the directories that exist. Takes the usual one from an agent that had its own
     /// launcher.
     fn open_directories(&self) -> io::Result<SpoolDirectories> {
-        let directories = if self.rights.are_of_root() {
-            SpoolDirectories::of_root(&self.data, self.chosen.as_deref())?
-        } else {
-            SpoolDirectories::find(&self.data)?
+        let directories = match self.rights.agent() {
+            Some((_, gid)) => SpoolDirectories::of_root(&self.data, self.chosen.as_deref(), gid)?,
+            None => SpoolDirectories::find(&self.data)?,
         };
         directories.usual().map_or(Ok(()), |dir| self.rights.keep_from_agent(dir))?;
         Ok(directories)

@@ -6,7 +6,7 @@
 
 use std::ffi::OsString;
 use std::fs::{DirBuilder, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -17,6 +17,7 @@ use rustix::fs::{AtFlags, FallocateFlags, FileType, FlockOperation, MemfdFlags, 
 use rustix::io::{Errno, retry_on_intr};
 use rustix::pipe::PipeFlags;
 
+use super::path::PathHandle;
 use super::{check, invalid};
 
 /// Permissions of the files made here.
@@ -73,6 +74,14 @@ impl Dir {
     pub fn open(path: &Path) -> io::Result<Self> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         Ok(Self { fd: retry_on_intr(|| rustix::fs::open(path, flags, Mode::empty()))? })
+    }
+
+    /// Opens an existing directory whose path only root can change.
+    ///
+    /// # Errors
+    /// Those of [`PathHandle::of_root`].
+    pub fn open_of_root(path: &Path) -> io::Result<Self> {
+        Self::open(&PathHandle::of_root(path)?.magic_path())
     }
 
     /// Opens a directory; creates it durably, private to this user, with missing directories above
@@ -228,6 +237,26 @@ impl Dir {
     /// Those of fstat(2).
     pub fn owner(&self) -> io::Result<u32> {
         Ok(rustix::fs::fstat(&self.fd)?.st_uid)
+    }
+
+    /// The device and the inode, which tell the directory from all others.
+    ///
+    /// # Errors
+    /// Those of fstat(2).
+    pub fn id(&self) -> io::Result<(u64, u64)> {
+        let found = std::fs::metadata(self.magic_path())?;
+        Ok((found.dev(), found.ino()))
+    }
+
+    /// Whether the user with whose rights this process accesses files may not write here.
+    pub fn denies_writing(&self) -> bool {
+        let write = rustix::fs::Access::WRITE_OK;
+        rustix::fs::accessat(&self.fd, ".", write, AtFlags::EACCESS) == Err(Errno::ACCESS)
+    }
+
+    /// The entry `name`, even if it is a symbolic link.
+    pub(super) fn entry(&self, name: &str) -> io::Result<PathHandle> {
+        PathHandle::entry(&self.fd, component(name)?.as_ref())
     }
 
     /// Gives the directory to root, and lets the group `gid` read it.
@@ -430,32 +459,6 @@ impl FileVersion {
             changed: (found.ctime(), found.ctime_nsec()),
         })
     }
-}
-
-/// Reads a file that only root can have written, at most `max_bytes` of it. A symbolic link is
-/// refused.
-///
-/// # Errors
-/// Those of open(2) and read(2), and `PermissionDenied` if others may write the file.
-pub fn read_of_root(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC | OFlags::NONBLOCK;
-    let file = File::from(retry_on_intr(|| rustix::fs::open(path, flags, Mode::empty()))?);
-    check_of_root(&file.metadata()?)?;
-    let mut bytes = Vec::new();
-    file.take(max_bytes).read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
-/// Checks that only root can have written a file.
-///
-/// # Errors
-/// `PermissionDenied` if others may write it, or if it is no regular file.
-pub fn check_of_root(found: &std::fs::Metadata) -> io::Result<()> {
-    if found.is_file() && found.uid() == 0 && found.mode() & 0o022 == 0 {
-        return Ok(());
-    }
-    let why = "it must be a file that is owned by root and writable only by root";
-    Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
 }
 
 /// Waits until the descriptor can be read or its other end is closed, at most `limit`. Returns

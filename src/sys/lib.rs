@@ -14,6 +14,7 @@ mod direct;
 pub mod file;
 pub mod limits;
 pub mod logger;
+pub mod path;
 pub mod process;
 pub mod procfs;
 pub mod service;

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::fs::Permissions;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
@@ -44,9 +44,13 @@ pub fn bind_shared(path: &Path) -> io::Result<UnixListener> {
 }
 
 fn bind_with(dir: &Dir, name: &str, mode: u32) -> io::Result<UnixListener> {
-    let path = path_of(dir, name)?;
-    let listener = UnixListener::bind(&path)?;
-    std::fs::set_permissions(&path, Permissions::from_mode(mode))?;
+    let listener = UnixListener::bind(path_of(dir, name)?)?;
+    // Whoever may write to the directory could have put a link in the place of the socket.
+    let socket = dir.entry(name)?;
+    if !socket.metadata()?.file_type().is_socket() {
+        return Err(io::ErrorKind::AddrInUse.into());
+    }
+    std::fs::set_permissions(socket.magic_path(), Permissions::from_mode(mode))?;
     listener.set_nonblocking(true)?;
     Ok(listener)
 }

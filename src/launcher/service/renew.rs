@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bellwether_base::time::Mono;
-use bellwether_sys::file::{FileVersion, check_of_root};
+use bellwether_sys::file::FileVersion;
+use bellwether_sys::path::PathHandle;
 use bellwether_sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
 use bellwether_sys::spawn::{Image, OrRoot, SpawnReport, spawn};
 use bellwether_sys::{clock, limits, signal};
@@ -157,8 +158,9 @@ impl Service {
         let log = io::stderr().as_fd().try_clone_to_owned()?;
         let rights = self.surroundings.policy.rights();
         if rights.are_of_root() {
-            // The agent decides when this happens, so it must not have written the program.
-            rights.as_root(|| check_of_root(&std::fs::metadata(program)?))?;
+            // The agent decides when this happens, so it must have no say in what the path leads
+            // to.
+            rights.as_root(|| PathHandle::of_root_file(program))?;
         }
         let spawned = rights.as_root(|| spawn(image, state.as_fd(), log.as_fd()));
         let spawned = spawned.map_err(|error| io::Error::from_raw_os_error(error.errno))?;

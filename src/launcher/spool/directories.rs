@@ -5,9 +5,9 @@
 //! what its launcher writes, whoever has chosen the directory. Files from before such a change stay
 //! where they are, and are still read and removed.
 
-use std::fs::{DirBuilder, File};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
 use bellwether_base::ident::{Index, NodeId, RunId};
@@ -52,8 +52,9 @@ impl SpoolDirectories {
     }
 
     /// The same for a launcher with a policy, which alone may choose where root writes.
-    pub(super) fn of_root(data: &Dir, chosen: Option<&Path>) -> io::Result<Self> {
-        Self::new(data, chosen.map(Dir::open).transpose()?)
+    /// `gid` is the group of the agent.
+    pub(super) fn of_root(data: &Dir, chosen: Option<&Path>, gid: u32) -> io::Result<Self> {
+        Self::new(data, chosen.map(|path| open_of_root(path, gid)).transpose()?)
     }
 
     fn new(data: &Dir, chosen: Option<Dir>) -> io::Result<Self> {
@@ -118,8 +119,7 @@ impl SpoolDirectories {
 
 /// What distinguishes a directory from all others.
 fn place_of(dir: Option<&Dir>) -> Option<(u64, u64)> {
-    let metadata = std::fs::metadata(dir?.magic_path()).ok()?;
-    Some((metadata.dev(), metadata.ino()))
+    dir?.id().ok()
 }
 
 /// Lets the spool of the data directory `data` be in `directory`, which is created if it is
@@ -151,24 +151,27 @@ pub(super) fn link(data: &Dir, directory: Option<&PathBuf>) -> io::Result<()> {
     data.rename(NEW_LINK, LINK)
 }
 
-/// Makes sure that the directory that a policy names belongs to root, and that the group `gid` can
-/// read it. Creates it if it is missing. An existing directory is changed only if it is empty,
-/// because it may serve others, as /tmp does.
+/// Opens the directory that a policy names, and makes sure that only root can change it or its
+/// path, and that the group `gid` can read it. Creates it if it is missing. An existing directory
+/// is changed only if it is empty, because it may serve others, as /tmp does.
 ///
 /// # Errors
 /// If it is not as it should be.
-pub(crate) fn prepare_of_root(directory: &Path, gid: u32) -> io::Result<()> {
-    match DirBuilder::new().mode(0o700).create(directory) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-        Ok(()) | Err(_) => {}
+pub(crate) fn open_of_root(directory: &Path, gid: u32) -> io::Result<Dir> {
+    if let (Some(parent), Some(name)) = (directory.parent(), directory.file_name()) {
+        match Dir::open_of_root(parent)?.make_dir(&name.to_string_lossy()) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+            Ok(()) | Err(_) => {}
+        }
     }
-    let dir = Dir::open(directory)?;
+    let dir = Dir::open_of_root(directory)?;
     let found = std::fs::metadata(dir.magic_path())?;
-    if (found.uid(), found.gid(), found.mode() & 0o777) == (0, gid, 0o750) {
-        return Ok(());
+    if (found.gid(), found.mode() & 0o777) == (gid, 0o750) {
+        return Ok(dir);
     }
-    if found.uid() == 0 && dir.list()?.is_empty() {
-        return dir.give_to_root(gid);
+    if dir.list()?.is_empty() {
+        dir.give_to_root(gid)?;
+        return Ok(dir);
     }
     let why = "it must belong to root and the group of the agent, with the mode 750; name a new or \
                empty directory";

@@ -4,7 +4,6 @@
 //! the boot. Each file is replaced as a whole. Its writer may be older than its reader.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -106,12 +105,14 @@ pub(crate) struct UnitRuns {
 }
 
 impl UnitRuns {
-    /// The runs of the launcher of `data_dir`, and the origins of those that exist already.
-    pub(crate) fn open(data_dir: &Path, rights: FileRights) -> io::Result<(Self, Vec<Origin>)> {
-        let data = fs::metadata(data_dir)?;
-        let dir = PathBuf::from(format!("/run/bellwether-units.{:x}-{:x}", data.dev(), data.ino()));
+    /// The runs of the launcher of `data`, and the origins of those that exist already.
+    pub(crate) fn open(data: &Dir, rights: FileRights) -> io::Result<(Self, Vec<Origin>)> {
+        let (device, inode) = data.id()?;
+        let dir = PathBuf::from(format!("/run/bellwether-units.{device:x}-{inode:x}"));
         let origins: Vec<Origin> = rights.as_root(|| {
-            let entries = fs::read_dir(&dir).into_iter().flatten().flatten();
+            // In a container, every user may be able to create names in /run.
+            let Ok(dir) = Dir::open_of_root(&dir) else { return Vec::new() };
+            let entries = fs::read_dir(dir.magic_path()).into_iter().flatten().flatten();
             entries.filter_map(|entry| Origin::read(&entry.path())).collect()
         });
         let runs = origins.iter().map(|origin| origin.order.run).collect();
@@ -130,9 +131,16 @@ impl UnitRuns {
 
     /// Adds a run.
     pub(crate) fn add(&mut self, origin: &Origin) -> io::Result<()> {
-        let dir = self.dir_of(origin.order.run);
-        self.runs.insert(origin.order.run);
-        self.rights.as_root(|| Dir::create(&dir).and_then(|_| origin.write(&dir)))
+        let run = origin.order.run;
+        let dir = self.dir_of(run);
+        self.rights.as_root(|| {
+            Dir::create(&self.dir)?;
+            Dir::open_of_root(&self.dir)?;
+            // From here on, only root can change what the path of the run leads to.
+            self.runs.insert(run);
+            Dir::create(&dir)?;
+            origin.write(&dir)
+        })
     }
 
     /// The outcome of `run`, if a supervisor has written it.

@@ -8,6 +8,7 @@ mod descendants;
 mod faults;
 mod homes;
 pub(crate) mod leftovers;
+mod links;
 mod own;
 pub(crate) mod programs;
 mod requests;

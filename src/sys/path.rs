@@ -1,0 +1,168 @@
+//! Resolves a path once, so that what is checked is also what is used.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{File, Metadata};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, Mode, OFlags};
+use rustix::io::Errno;
+
+/// Most symbolic links in one path, as in the kernel.
+const LINKS_MAX: usize = 40;
+/// The permission bits that let others than the owner write.
+const OTHERS_WRITE: u32 = 0o022;
+/// In a directory with this bit, only the owner of an entry can replace it.
+const STICKY: u32 = 0o1000;
+
+/// A file of any type that was found, but not opened: `O_PATH` in open(2).
+#[derive(Debug)]
+pub struct PathHandle(File);
+
+impl PathHandle {
+    /// Whatever `path` leads to.
+    ///
+    /// # Errors
+    /// Those of open(2).
+    pub fn open(path: &Path) -> io::Result<Self> {
+        Self::open_at(CWD, path.as_os_str(), OFlags::empty())
+    }
+
+    /// The entry `name` of `dir`, even if it is a symbolic link.
+    pub(super) fn entry(dir: impl AsFd, name: &OsStr) -> io::Result<Self> {
+        Self::open_at(dir, name, OFlags::NOFOLLOW)
+    }
+
+    /// What `path` leads to, if it belongs to root, and only root can make the path lead elsewhere.
+    ///
+    /// # Errors
+    /// Those of open(2), and `PermissionDenied` with the first part of the path that is not safe.
+    pub fn of_root(path: &Path) -> io::Result<Self> {
+        let mut remaining = reversed_names(&std::path::absolute(path)?);
+        let mut current = Self::open(Path::new("/"))?;
+        let mut walked = PathBuf::new();
+        let mut links = 0;
+        while let Some(name) = remaining.pop() {
+            let next = Self::entry(&current.0, &name)?;
+            let found = next.metadata()?;
+            let is_open = found.is_dir() && found.mode() & OTHERS_WRITE != 0;
+            if found.uid() != 0 || is_open && found.mode() & STICKY == 0 {
+                let why = "is not safe: another user than root owns it or may write to it";
+                let why = format!("{} {why}", walked.join(name).display());
+                return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
+            }
+            if !found.is_symlink() {
+                walked.push(name);
+                current = next;
+            } else if links < LINKS_MAX {
+                links += 1;
+                let target = rustix::fs::readlinkat(&next.0, "", Vec::new())?;
+                remaining.extend(reversed_names(OsStr::from_bytes(target.as_bytes()).as_ref()));
+            } else {
+                return Err(Errno::LOOP.into());
+            }
+        }
+        Ok(current)
+    }
+
+    /// Like [`PathHandle::of_root`], for a regular file that only root can have written.
+    ///
+    /// # Errors
+    /// The same, and `PermissionDenied` if it is no such file.
+    pub fn of_root_file(path: &Path) -> io::Result<Self> {
+        // Most mistakes concern the file itself, and get the simpler message.
+        check_of_root(&path.symlink_metadata()?)?;
+        let handle = Self::of_root(path)?;
+        check_of_root(&handle.metadata()?)?;
+        Ok(handle)
+    }
+
+    /// # Errors
+    /// Those of fstat(2).
+    pub fn metadata(&self) -> io::Result<Metadata> {
+        self.0.metadata()
+    }
+
+    /// A path that leads to this very file, in this process and while the handle is open.
+    pub fn magic_path(&self) -> PathBuf {
+        PathBuf::from(format!("/proc/self/fd/{}", self.0.as_raw_fd()))
+    }
+
+    fn open_at(dir: impl AsFd, name: &OsStr, flags: OFlags) -> io::Result<Self> {
+        let flags = flags | OFlags::PATH | OFlags::CLOEXEC;
+        Ok(Self(rustix::fs::openat(dir, name, flags, Mode::empty())?.into()))
+    }
+}
+
+/// The components of `path`, last first. That of the root directory is `/`.
+fn reversed_names(path: &Path) -> Vec<OsString> {
+    path.components().rev().map(|part| part.as_os_str().to_owned()).collect()
+}
+
+fn check_of_root(found: &Metadata) -> io::Result<()> {
+    if found.is_file() && found.uid() == 0 && found.mode() & OTHERS_WRITE == 0 {
+        return Ok(());
+    }
+    let why = "it must be a file that is owned by root and writable only by root";
+    Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::{PermissionsExt, lchown, symlink};
+
+    use super::*;
+
+    #[test]
+    fn a_path_of_root_has_no_part_that_another_user_can_change() {
+        if crate::user::uid() != 0 {
+            eprintln!("NOT RUN: the paths of root need root");
+            return;
+        }
+        let temp = tempfile::tempdir().unwrap();
+        let at = |name: &str| temp.path().join(name);
+        for (dir, mode) in [("safe", 0o755), ("group", 0o775), ("all", 0o757), ("tmp", 0o1777)] {
+            fs::create_dir(at(dir)).unwrap();
+            fs::set_permissions(at(dir), Permissions::from_mode(mode)).unwrap();
+            fs::write(at(dir).join("file"), dir).unwrap();
+        }
+        fs::create_dir_all(at("ann/inner")).unwrap();
+        for (link, target) in [
+            ("relative", PathBuf::from("tmp/../safe")),
+            ("absolute", at("safe/file")),
+            ("detour", at("ann/../safe")),
+            ("tmp/ann", at("safe")),
+            ("loop", "loop".into()),
+        ] {
+            symlink(target, at(link)).unwrap();
+        }
+        for name in ["ann", "tmp/ann"] {
+            lchown(at(name), Some(6_002), None).unwrap();
+        }
+        for (path, wanted) in [
+            ("safe/file", Ok("safe")),
+            ("tmp/file", Ok("tmp")),
+            ("relative/./file", Ok("safe")),
+            ("absolute", Ok("safe")),
+            ("group/file", Err("/group is not safe")),
+            ("all/file", Err("/all is not safe")),
+            ("ann/inner", Err("/ann is not safe")),
+            ("detour/file", Err("/ann is not safe")),
+            ("tmp/ann/file", Err("/tmp/ann is not safe")),
+            ("loop", Err("Too many levels")),
+            ("safe/file/below", Err("Not a directory")),
+            ("absent", Err("No such file")),
+        ] {
+            let read = |handle: PathHandle| fs::read_to_string(handle.magic_path());
+            match (PathHandle::of_root(&at(path)).and_then(read), wanted) {
+                (Ok(found), Ok(wanted)) => assert_eq!(found, wanted, "{path}"),
+                (Err(why), Err(wanted)) => assert!(why.to_string().contains(wanted), "{why}"),
+                (found, _) => panic!("{path}: {found:?}"),
+            }
+        }
+    }
+}
