@@ -115,6 +115,12 @@ pub fn format_of_dkron(bytes: &[u8]) -> Option<&'static str> {
     }
 }
 
+/// How an error calls an unknown key. Unless it `is_similar` to a known one or is written like one,
+/// it may be a part of a secret.
+pub fn unknown_key(key: &str, is_similar: bool) -> String {
+    if is_similar || text::is_key_like(key) { quoted(key) } else { "the text before \"=\"".into() }
+}
+
 /// A column, and what is wrong there.
 type LineError = (usize, String);
 
@@ -140,8 +146,9 @@ fn parse_line<K: Key>(
         return Ok(None);
     }
     let Some((key, text)) = content.split_once('=') else {
-        let what = format!("{} has no \"=\"; write key = value", quoted(content.trim()));
-        return Err((key_at + 1, what));
+        let key = content.trim_start().split([' ', '\t', ':']).next().unwrap_or_default();
+        let subject = find(key).map_or("the line".into(), |key| format!("{}:", key.name()));
+        return Err((key_at + 1, format!("{subject} has no \"=\"; write key = value")));
     };
     let column = content.len() - text.trim_start().len() + 1;
     let key = key.trim();

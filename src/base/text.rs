@@ -89,6 +89,12 @@ pub fn quoted(text: &str) -> String {
     format!("\"{}\"", shown_name(text))
 }
 
+/// Whether `text` is written like a key. Other text before a `=` may be a part of a secret.
+pub fn is_key_like(text: &str) -> bool {
+    const KEY_MAX_BYTES: usize = 32;
+    text.len() <= KEY_MAX_BYTES && text.chars().all(|c| c.is_ascii_lowercase() || "_-".contains(c))
+}
+
 /// Like [`quoted`], but without the quotes.
 pub fn shown_name(text: &str) -> String {
     const SHOWN_MAX: usize = 64;

@@ -8,7 +8,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use bellwether_base::key_value;
-use bellwether_base::text::{escape_control, quoted};
+use bellwether_base::text::{escape_control, is_key_like, quoted};
 use bellwether_core::settings;
 use bellwether_core::settings::types::{Setting, Support};
 
@@ -19,7 +19,16 @@ const LINES_MAX: usize = 100;
 /// The files that Dkron reads without being told.
 const FILES: [&str; 3] = ["/etc/dkron/dkron.yml", "/etc/dkron/dkron.yaml", "/etc/dkron/dkron.json"];
 /// The ends of the names of settings whose values may be secret.
-const SECRETS: [&str; 5] = ["encrypt", "-password", "-headers", "-endpoint", "webhook-url"];
+const SECRETS: [&str; 8] = [
+    "encrypt",
+    "-password",
+    "-headers",
+    "-endpoint",
+    "webhook-url",
+    "-webhook",
+    "-command",
+    "heartbeat",
+];
 
 /// A key of the file and its values. The entry of a map is `KEY=VALUE`. `None` is a value that
 /// could not be read.
@@ -63,7 +72,10 @@ fn equivalent(name: &str) -> Option<&'static Setting> {
 
 fn translated((key, values): &Item) -> Vec<String> {
     let Some(setting) = equivalent(key) else {
-        return vec![format!("# {} is not a setting", quoted(key))];
+        return vec![format!(
+            "# {} is not a setting",
+            if is_key_like(key) { quoted(key) } else { "a key".into() }
+        )];
     };
     let name = setting.name;
     if let Support::Ignored(why) | Support::Refused(why) = setting.status {
@@ -73,9 +85,14 @@ fn translated((key, values): &Item) -> Vec<String> {
     texts.filter(|text| *text != Some("")).map(|text| translated_value(setting, text)).collect()
 }
 
+/// Whether the value of `setting` may have a password or a token.
+pub(super) fn may_be_secret(setting: &Setting) -> bool {
+    SECRETS.iter().any(|end| setting.name.ends_with(end))
+}
+
 fn translated_value(setting: &Setting, text: Option<&str>) -> String {
     let Setting { name, value: placeholder, .. } = setting;
-    if SECRETS.iter().any(|end| name.ends_with(end)) {
+    if may_be_secret(setting) {
         return format!("# {name} = {placeholder}: copy the value, which may be secret");
     }
     match text {

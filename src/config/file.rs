@@ -1,8 +1,8 @@
 //! The configuration file: `key = value` lines, where keys are the names of the flags.
 
 use bellwether_base::english::did_you_mean;
-use bellwether_base::text::quoted;
-use bellwether_base::{key_value, text};
+use bellwether_base::key_value::{self, Entry, Error};
+use bellwether_base::text;
 use bellwether_core::settings;
 use bellwether_core::settings::types::Setting;
 
@@ -11,12 +11,16 @@ use super::given::{GivenSetting, SettingError, SettingSource};
 
 /// The settings in the file `name`, which contains `bytes`, and all errors in it.
 pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {
-    let (entries, mut errors) = key_value::parse(name, bytes, setting);
+    let (mut entries, mut errors) = key_value::parse(name, bytes, setting);
     let content = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
     if is_of_dkron(bytes, content)
         && let Some(error) = errors.first_mut()
     {
         error.message += &dkron::translation(&String::from_utf8_lossy(content));
+    }
+    for Entry { key, line, column, .. } in entries.extract_if(.., |it| has_next_entry(it)) {
+        let what = format!("{}: the line has a second setting; add a line end", key.name);
+        errors.push(Error { line, column, message: format!("{name}:{line}:{column}: {what}") });
     }
     let place = |line, column| SettingSource::File(name.into(), line, column);
     let given = entries.into_iter().map(|entry| GivenSetting {
@@ -28,6 +32,19 @@ pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<Setting
         .into_iter()
         .map(|error| SettingError { place: place(error.line, error.column), text: error.message });
     (given.collect(), errors.collect())
+}
+
+/// Whether the value of `entry` runs into a secret, as after `echo … >> FILE` if the last line had
+/// no end. Messages would quote that secret as a part of a path.
+fn has_next_entry(entry: &Entry<'_, Setting>) -> bool {
+    if dkron::may_be_secret(entry.key) {
+        return false;
+    }
+    let mut secrets = settings::all().filter(|setting| dkron::may_be_secret(setting));
+    secrets.any(|setting| {
+        let parts = entry.value.split_once(setting.name);
+        parts.is_some_and(|(before, after)| !before.is_empty() && after.starts_with(" = "))
+    })
 }
 
 /// Whether a file is refused only for being YAML or JSON. `content` lacks the byte order mark.
@@ -45,9 +62,10 @@ fn setting(key: &str) -> Result<&'static Setting, String> {
     settings::find(key).ok_or_else(|| {
         let hint =
             settings::suggest(key, settings::all().filter(|setting| setting.name != "config"));
+        let shown = key_value::unknown_key(key, hint.is_some());
         let hint = did_you_mean(hint);
         let unseen = key.chars().find_map(text::deceptive);
         let unseen = unseen.map(|name| format!("; it has {name}")).unwrap_or_default();
-        format!("{} is not a setting{unseen}{hint}", quoted(key))
+        format!("{shown} is not a setting{unseen}{hint}")
     })
 }

@@ -263,8 +263,7 @@ impl Sum {
         let http_addrs = self.found.http_addrs(values, role(values), tls.as_ref());
         let guests = self.found.guests(values, role(values));
         if let Some(given) = values.given("timezone").filter(|g| !(world.knows_zone)(&g.text)) {
-            let what = format!("{} is not a time zone of this system", quoted(&given.text));
-            self.found.add_error(given, what);
+            self.found.add_error(given, "is not a time zone of this system");
         }
         let tags = self.tags(values);
         let peers = self.found.peers(values);

@@ -139,7 +139,7 @@ fn default_text(setting: &Setting) -> Option<&'static str> {
 /// A clause that can follow the name of the setting.
 pub(crate) fn read(kind: &ValueKind, text: &str) -> Result<Value, String> {
     if let Some(c) = text.chars().find(|&c| is_invisible(c)) {
-        return Err(format!("{} has {}, which is invisible", quoted(text), character(c)));
+        return Err(format!("has {}, which is invisible", character(c)));
     }
     match kind {
         ValueKind::Flag => flag(text).map(Value::Flag),
@@ -169,7 +169,7 @@ pub(crate) fn read(kind: &ValueKind, text: &str) -> Result<Value, String> {
         ValueKind::DurationOrNever if text == "never" => Ok(Value::Duration(None)),
         ValueKind::DurationOrNever => match duration::parse(text) {
             Ok(time) => Ok(Value::Duration(Some(time))),
-            Err(error) => Err(format!("{} {error}, or never", quoted(text))),
+            Err(error) => Err(format!("{error}, or never")),
         },
         ValueKind::Notification(kind) => super::notify_value::read(*kind, text).map(Value::Text),
         ValueKind::Word(words, synonyms) => word(text, words, synonyms).map(Value::Text),
@@ -194,7 +194,7 @@ pub(super) fn check_expanded(
     }
     let path = expanded(text, variable).filter(|path| path.starts_with('/') && !is_template);
     let path = path.unwrap_or_else(|| "the absolute path".into());
-    Err(format!("{} is not expanded here; write {}", quoted(text), escape_control(&path)))
+    Err(format!("is not expanded here; write {}", escape_control(&path)))
 }
 
 /// `text` with the home directory and the variables that it names; `None` if one is unknown.
@@ -220,33 +220,29 @@ fn expanded(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Option<Str
 }
 
 fn checked(check: fn(&str) -> Result<(), String>, text: &str) -> Result<Value, String> {
-    match check(text) {
-        Ok(()) => Ok(Value::Text(text.into())),
-        Err(why) => Err(format!("{} {why}", quoted(text))),
-    }
+    check(text).map(|()| Value::Text(text.into()))
 }
 
 fn host(text: &str) -> Result<String, String> {
-    let shown = quoted(text);
     if text.is_empty() || text.len() > HOST_MAX_BYTES {
-        return Err(format!("{shown} is not 1-{HOST_MAX_BYTES} bytes long"));
+        return Err(format!("is not 1-{HOST_MAX_BYTES} bytes long"));
     }
     let of_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     let bracketed = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     match bracketed {
         Some(inner) if inner.parse::<std::net::Ipv6Addr>().is_ok() => {}
-        Some(_) => return Err(format!("{shown} is not an IPv6 address in brackets")),
+        Some(_) => return Err("is not an IPv6 address in brackets".to_owned()),
         None if text.bytes().all(of_name) => {}
         None if text.parse::<std::net::Ipv6Addr>().is_ok() => {
-            return Err(format!("{shown} needs brackets, as in [{text}]"));
+            return Err(format!("needs brackets, as in [{text}]"));
         }
         None if text.contains("://") => {
-            return Err(format!("{shown} is a URL; write the name of the host alone"));
+            return Err("is a URL; write the name of the host alone".to_owned());
         }
         None if text.contains(':') => {
-            return Err(format!("{shown} has a port; write the name alone, any port is accepted"));
+            return Err("has a port; write the name alone, any port is accepted".to_owned());
         }
-        None => return Err(format!("{shown} is not the name of a host")),
+        None => return Err("is not the name of a host".to_owned()),
     }
     Ok(text.to_ascii_lowercase())
 }
@@ -256,7 +252,7 @@ fn origin(text: &str) -> Result<String, String> {
     let lower = text.to_ascii_lowercase();
     let parts = lower.split_once("://").filter(|(scheme, _)| matches!(*scheme, "http" | "https"));
     let (scheme, place) = parts.ok_or_else(|| {
-        format!("{} is not the origin of a page, as https://dashboard.example.com is", quoted(text))
+        "is not the origin of a page, as https://dashboard.example.com is".to_owned()
     })?;
     let has_port = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let (name, port) = match place.rsplit_once(':') {
@@ -264,7 +260,7 @@ fn origin(text: &str) -> Result<String, String> {
         Some(_) | None => (place, None),
     };
     if place.contains('/') {
-        return Err(format!("{} has a path; write {scheme}://HOST", quoted(text)));
+        return Err(format!("has a path; write {scheme}://HOST"));
     }
     let name = host(name)?;
     let usual = if scheme == "https" { "443" } else { "80" };
@@ -278,8 +274,7 @@ fn origin(text: &str) -> Result<String, String> {
 fn variable(text: &str) -> Result<String, String> {
     let name = text.strip_suffix('*').unwrap_or(text);
     if text.is_empty() || name.contains(['=', '*', '$', ' ']) || name.contains(char::is_control) {
-        let shown = quoted(text);
-        return Err(format!("{shown} is not the name of a variable; write NAME, or * for all"));
+        return Err("is not the name of a variable; write NAME, or * for all".to_owned());
     }
     Ok(text.into())
 }
@@ -288,29 +283,28 @@ fn address(text: &str) -> Result<Address, String> {
     if let Ok(exact) = text.parse() {
         return Ok(Address::Exact(exact));
     }
-    let shown = quoted(text);
     let example = "write ADDRESS:PORT, as in 127.0.0.1:8080";
     if text.contains("{{") {
-        return Err(format!("{shown} is a template, which is not filled in; {example}"));
+        return Err(format!("is a template, which is not filled in; {example}"));
     }
     if text.starts_with('[') || text.parse::<IpAddr>().is_ok() {
-        return Err(format!("{shown} is not an address with a port; {example} or [::1]:8080"));
+        return Err(format!("is not an address with a port; {example} or [::1]:8080"));
     }
     let Some((name, port)) = text.rsplit_once(':') else {
-        return Err(format!("{shown} is not an address with a port; {example}"));
+        return Err(format!("is not an address with a port; {example}"));
     };
     // `parse` alone would accept a plus sign.
     let digits = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
     let port = match port.parse() {
         Ok(port) if digits => port,
-        _ => return Err(format!("{shown} has no port from 0 to 65535; {example}")),
+        _ => return Err(format!("has no port from 0 to 65535; {example}")),
     };
     match name {
         "" => Ok(Address::Port(port)),
         _ if name.eq_ignore_ascii_case("localhost") => {
             Ok(Address::Exact((Ipv4Addr::LOCALHOST, port).into()))
         }
-        _ => Err(format!("{shown} is not an address, and names are not looked up; {example}")),
+        _ => Err(format!("is not an address, and names are not looked up; {example}")),
     }
 }
 
@@ -320,11 +314,9 @@ fn peer(text: &str, port: u16) -> Result<Address, String> {
     let found =
         if text.is_empty() { None } else { tries.iter().find_map(|text| address(text).ok()) };
     found.ok_or_else(|| {
-        format!(
-            "{} is not an address, and names are not looked up; write ADDRESS or ADDRESS:PORT, as \
-             in 192.0.2.1:8946",
-            quoted(text)
-        )
+        "is not an address, and names are not looked up; write ADDRESS or ADDRESS:PORT, as \
+             in 192.0.2.1:8946"
+            .to_owned()
     })
 }
 
@@ -338,31 +330,28 @@ fn host_port(text: &str, port: u16) -> Result<(String, u16), String> {
     let is_name = name.contains(|c: char| c.is_ascii_alphabetic()) && !name.starts_with('[');
     match (host(name), port) {
         (Ok(name), Some(port @ 1..)) if is_name => Ok((name, port)),
-        _ => Err(format!(
-            "{} is neither the address nor the name of a node; write it as 192.0.2.1:8946 or \
-             db1.example:8946",
-            quoted(text)
-        )),
+        _ => Err("is neither the address nor the name of a node; write it as 192.0.2.1:8946 or \
+             db1.example:8946"
+            .to_owned()),
     }
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {
-    let shown = quoted(text);
     let Some((key, value)) = text.split_once('=') else {
-        return Err(format!("{shown} has no \"=\"; write KEY=VALUE"));
+        return Err("has no \"=\"; write KEY=VALUE".to_owned());
     };
     if key.is_empty() || key.len() > spec::KEY_MAX_BYTES {
-        return Err(format!("the key of {shown} is not 1-{} bytes long", spec::KEY_MAX_BYTES));
+        return Err(format!("the key is not 1-{} bytes long", spec::KEY_MAX_BYTES));
     }
     if value.len() > spec::VALUE_MAX_BYTES {
-        return Err(format!("the value of {shown} is longer than {} bytes", spec::VALUE_MAX_BYTES));
+        return Err(format!("the value is longer than {} bytes", spec::VALUE_MAX_BYTES));
     }
     if text.contains(char::is_control) {
-        return Err(format!("{shown} has a control character"));
+        return Err("has a control character".to_owned());
     }
     if spec::split_tag(value).1.is_some() {
         let what = "ends like a count, so no job could select it";
-        return Err(format!("the value of {shown} {what}"));
+        return Err(format!("the value {what}"));
     }
     Ok((key.into(), value.into()))
 }
@@ -374,20 +363,18 @@ fn may_be_proxy(account: &Account) -> bool {
 fn socket_role(text: &str) -> Result<(Account, SocketRole), String> {
     // A name may contain spaces, as many do in Active Directory.
     let Some((who, role)) = text.trim().rsplit_once(char::is_whitespace) else {
-        return Err(format!("{} is not WHO ROLE, as in user:alice write", quoted(text)));
+        return Err("is not WHO ROLE, as in user:alice write".to_owned());
     };
     let account = match who.split_once(':').map(|(kind, name)| (kind, name.trim())) {
         Some(("user", name)) if !name.is_empty() => Account::User(name.into()),
         Some(("group", name)) if !name.is_empty() => Account::Group(name.into()),
-        _ => return Err(format!("{} is neither user:NAME nor group:NAME", quoted(who))),
+        _ => return Err("begins with neither user:NAME nor group:NAME".into()),
     };
     match SocketRole::from_name(role) {
         Some(SocketRole::Proxy) if !may_be_proxy(&account) => {
             Err(format!("the proxy must be one user, and not root; {} is not", quoted(who)))
         }
         Some(role) => Ok((account, role)),
-        None => {
-            Err(format!("{} is none of own, read, audit, run, write, admin, proxy", quoted(role)))
-        }
+        None => Err("the role must be one of own, read, audit, run, write, admin, proxy".into()),
     }
 }

@@ -60,7 +60,8 @@ impl CronCommand {
         } else {
             return None;
         };
-        Some(format!("no command begins with {}{hint}", quoted(first)))
+        let shown = if hint.is_empty() { "-" } else { first };
+        Some(format!("no command begins with {}{hint}", quoted(shown)))
     }
 
     /// Whether this runs the scripts of `/etc/cron.daily` or the like.
@@ -88,10 +89,9 @@ impl CronCommand {
                 warnings.push(why.into());
             }
         }
-        if let Some((c, word)) = words.as_ref().ok().and_then(|words| words.deceptive()) {
+        if let Some((c, _)) = words.as_ref().ok().and_then(|words| words.deceptive()) {
             let c = character(c);
-            let word = quoted(word);
-            warnings.push(format!("the command has {c} in {word}; it is kept as it is"));
+            warnings.push(format!("the command has {c}; it is kept as it is"));
         }
         if let Some(when) = self.harmless_failure() {
             warnings.push(format!(

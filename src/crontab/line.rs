@@ -1,6 +1,6 @@
 //! The syntax of one line of a crontab, as Debian's cron and cronie have it.
 
-use bellwether_base::text::{character, is_invisible, quoted};
+use bellwether_base::text::{character, is_invisible};
 
 use super::schedule::{self, CronSchedule};
 use super::types::{Dialect, ImportRules};
@@ -116,7 +116,7 @@ fn entry<'a>(line: &'a str, rules: &ImportRules) -> Result<Entry<'a>, String> {
     if rules.is_system {
         (user, command) = command.split_once(BLANKS).ok_or("it has no user and command")?;
         if user.contains(['/', ':', '=', '\r']) {
-            return Err(format!("{} is not the name of a user", quoted(user)));
+            return Err("the word after the schedule is not the name of a user".into());
         }
     }
     if !is_cronie && command.len() > DEBIAN_TEXT_MAX_BYTES {

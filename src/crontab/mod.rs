@@ -4,6 +4,7 @@
 //! not have them. [`read_crontab`] is pure; `files`, `running` and `session` look at the system.
 
 mod command;
+mod credentials;
 pub(crate) mod files;
 pub(crate) mod line;
 pub(crate) mod names;

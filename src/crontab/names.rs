@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::text::is_invisible;
 
+use super::credentials;
 use super::types::ImportedJob;
 
 /// Longest name from a command or a comment, in characters.
@@ -27,6 +28,18 @@ const RUNNERS: &str = "! { } bash chronic cronic dash do elif else env exec floc
                        while zsh";
 /// The options of these programs whose value is neither a number nor the command.
 const OPTIONS_WITH_VALUE: [&str; 5] = ["-u", "-g", "-s", "-t", "-p"];
+
+/// The name of a job whose command gives none.
+const UNKNOWN: &str = "job";
+
+/// Which words of a command its name may have.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Naming {
+    /// None that may be a credential.
+    Safe,
+    /// Those that version 0.3.0 took. Stored jobs have such names, so they must never change.
+    Former,
+}
 
 /// The names of the imported jobs.
 #[derive(Debug, Default)]
@@ -56,6 +69,15 @@ impl JobNames {
 }
 
 impl ImportedJob {
+    /// The job with the name that version 0.3.0 gave it.
+    pub(crate) fn with_former_name(&self) -> Self {
+        let mut job = self.clone();
+        if !self.is_named {
+            job.name = name_of(self.get("command").unwrap_or_default(), Naming::Former);
+        }
+        job
+    }
+
     /// A name that depends neither on the schedule, nor on the variables or the other lines. If a
     /// comment has given it, it does not depend on the command either.
     pub(crate) fn lasting_name(&self) -> String {
@@ -100,15 +122,21 @@ pub(super) fn name_in_comment(comment: &str) -> Option<String> {
 }
 
 /// A name for a job from its command: the program and its next plain word, such as `pg-dump-shop`.
-pub(super) fn name_of(script: &str) -> String {
-    let commands = simple_commands(script);
-    let name = commands.iter().find_map(|words| name_of_command(words, true));
-    let name = name.or_else(|| commands.iter().flatten().find_map(|word| stem(word)));
-    name.unwrap_or_else(|| "job".into())
+pub(super) fn name_of(script: &str, naming: Naming) -> String {
+    let mut commands = simple_commands(script);
+    if naming == Naming::Safe && script.contains('|') {
+        for words in &mut commands {
+            credentials::drop_piped_text(words);
+        }
+    }
+    let name = commands.iter().find_map(|words| name_of_command(words, naming, true));
+    let words = commands.iter().flatten();
+    let mut words = words.filter(|word| naming == Naming::Former || credentials::is_program(word));
+    name.or_else(|| words.find_map(|word| stem(word))).unwrap_or_else(|| UNKNOWN.into())
 }
 
 /// `may_nest` allows a script in an argument, as after `sh -c`.
-fn name_of_command(words: &[String], may_nest: bool) -> Option<String> {
+fn name_of_command(words: &[String], naming: Naming, may_nest: bool) -> Option<String> {
     let is_in = |list: &str, word: &str| list.split(' ').any(|known| known == word);
     // A random delay, as in `perl -e 'sleep int(rand(43200))'`.
     if let [program, _, script] = words
@@ -121,11 +149,12 @@ fn name_of_command(words: &[String], may_nest: bool) -> Option<String> {
     // flock names a file, and su a user, before the command.
     let mut has_operand = false;
     let mut is_script = false;
-    let program = loop {
+    let (path, program) = loop {
         let word = words.next()?;
         let program = word.rsplit('/').next().unwrap_or(word);
         if is_script && may_nest {
-            return simple_commands(word).iter().find_map(|words| name_of_command(words, false));
+            let commands = simple_commands(word);
+            return commands.iter().find_map(|words| name_of_command(words, naming, false));
         } else if OPTIONS_WITH_VALUE.contains(&word) {
             words.next();
         } else if word.starts_with('-') || is_number(word) || word.contains('=') {
@@ -138,18 +167,32 @@ fn name_of_command(words: &[String], may_nest: bool) -> Option<String> {
         } else if is_in(RUNNERS, program) {
             has_operand = ["flock", "su"].contains(&program);
         } else if let Some(program) = stem(word) {
-            break program;
+            break (word, program);
         }
     };
-    let is_plain = |word: &&str| !word.starts_with(['-', '+']) && !is_number(word);
-    let mut arguments = words.filter(is_plain).filter(|word| *word != "/dev/null");
-    let directory = if program == "run-parts" { arguments.clone().next() } else { None };
+    if naming == Naming::Safe && !credentials::is_program(path) {
+        return Some(UNKNOWN.into());
+    }
+    let is_plain =
+        |word: &&str| !word.starts_with(['-', '+']) && !is_number(word) && *word != "/dev/null";
+    let directory = if program == "run-parts" { words.clone().find(is_plain) } else { None };
     let directory = directory.and_then(|path| path.rsplit('/').find(|part| !part.is_empty()));
     if let Some(name) = directory.map(|it| slug(it, NAME_MAX_CHARS)).filter(|it| !it.is_empty()) {
         return Some(name);
     }
-    let argument = arguments.find_map(stem);
-    Some(slug(&format!("{program} {}", argument.unwrap_or_default()), NAME_MAX_CHARS))
+    let mut previous = path;
+    for word in words {
+        if is_plain(&word)
+            && let Some(argument) = stem(word)
+        {
+            if naming == Naming::Safe && credentials::may_be_credential(previous, word) {
+                break;
+            }
+            return Some(slug(&format!("{program} {argument}"), NAME_MAX_CHARS));
+        }
+        previous = word;
+    }
+    Some(slug(&program, NAME_MAX_CHARS))
 }
 
 /// Whether `word` is a number, perhaps with a unit as in `10m`.
@@ -261,7 +304,45 @@ mod tests {
             ("true", "true"),
             ("$(x)", "job"),
         ] {
-            assert_eq!(name_of(command), name, "{command}");
+            for naming in [Naming::Safe, Naming::Former] {
+                assert_eq!(name_of(command, naming), name, "{command}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_name_changes_only_if_it_may_have_a_credential() {
+        for (command, former, safe) in [
+            ("/bin/dump.sh --password hush", "dump-hush", "dump"),
+            ("dump.sh -p hush shop", "dump-hush", "dump"),
+            ("dump.sh --password= hush", "dump-hush", "dump"),
+            ("dump.sh--password hush", "dump-hush", "dump"),
+            ("dump.sh --key /hu+SH/4u", "dump-4u", "dump"),
+            ("dump.sh password=hush", "dump-password-hush", "dump"),
+            ("dump.sh hunter2pw", "dump-hunter2pw", "dump"),
+            ("sh -c 'sshpass -p hush ssh db'", "sshpass-hush", "sshpass"),
+            ("curl -u ann:hush https://h/", "curl-ann-hush", "curl"),
+            ("curl https://ann:hush@h.org", "curl-ann-hush-h", "curl"),
+            ("curl -s https://h.org/5f3a9c1e-77", "curl-5f3a9c1e-77", "curl"),
+            ("post --webhook https://h.org/hush", "post-hush", "post"),
+            ("sqlplus scott/hush@db", "sqlplus-hush-db", "sqlplus"),
+            ("echo hush | kinit", "echo-hush", "echo"),
+            ("KEY:hush dump", "key-hush-dump", "job"),
+            ("PASSWORD hush dump", "password-hush", "job"),
+            ("KEY=hush", "key-hush", "job"),
+            ("dump.sh --password=hush shop", "dump-shop", ""),
+            ("php -f /var/www/cron.php", "php-cron", ""),
+            ("rsync -a /srv/data db:", "rsync-data", ""),
+            ("curl -s http://localhost:8080", "curl-localhost-8080", ""),
+            ("curl -s https://ann:hush@h.org/tick", "curl-tick", ""),
+            ("mail ann@example.org", "mail-ann-example", ""),
+            ("rake db:clean", "rake-db-clean", ""),
+            ("s3backup shop2024", "s3backup-shop2024", ""),
+            ("php s3backup.php", "php-s3backup", ""),
+        ] {
+            let safe = if safe.is_empty() { former } else { safe };
+            let found = [Naming::Former, Naming::Safe].map(|naming| name_of(command, naming));
+            assert_eq!(found, [former, safe], "{command}");
         }
     }
 

@@ -16,7 +16,7 @@ use bellwether_core::job::{Context, Draft, Mode, RunOn};
 
 use super::command::CronCommand;
 use super::line::{self, Entry, Line};
-use super::names::{name_in_comment, name_of};
+use super::names::{Naming, name_in_comment, name_of};
 use super::random::RandomTimes;
 use super::schedule::{self, REBOOT};
 use super::types::{Crontab, Dialect, ImportRules, ImportedJob};
@@ -318,7 +318,7 @@ impl Reader<'_> {
         let sizes = keys.iter().map(|pair| size_of_val(pair) + pair.0.len() + pair.1.len());
         self.free_bytes = self.free_bytes.saturating_sub(sizes.sum());
         let is_named = self.above.name.is_some();
-        let name = self.above.name.take().unwrap_or_else(|| name_of(&command.script));
+        let name = self.above.name.take().unwrap_or_else(|| name_of(&command.script, Naming::Safe));
         let job = ImportedJob { line, name, is_named, user: user.to_owned(), keys, is_disabled };
         if schedule == REBOOT {
             self.found.boot_units.push((line, boot_unit(&job)));

@@ -48,13 +48,13 @@ pub(super) struct CronSchedule {
 pub(super) fn read(words: &[&str], dialect: Dialect) -> Result<CronSchedule, String> {
     if let [word] = words {
         if !KEYWORDS.contains(word) {
-            return Err(refusal(word, "as a schedule"));
+            return Err(refusal(word, "the schedule"));
         }
         return Ok(CronSchedule { text: Ok((*word).to_owned()), remarks: Vec::new() });
     }
     let mut fields = Vec::new();
     for (field, word) in FIELDS.iter().zip(words) {
-        let unknown = || refusal(word, &format!("in the {} field", field.name));
+        let unknown = || refusal(word, &format!("the {} field", field.name));
         fields.push(field.read(word, dialect).ok_or_else(unknown)?);
     }
     let remarks = fields.iter().filter_map(|values| values.oddity.clone()).collect();
@@ -63,7 +63,7 @@ pub(super) fn read(words: &[&str], dialect: Dialect) -> Result<CronSchedule, Str
 
 fn refusal(word: &str, place: &str) -> String {
     let cause = word.chars().find_map(deceptive).map(|name| format!(", which has {name}"));
-    format!("cron does not accept {} {place}{}", quoted(word), cause.unwrap_or_default())
+    format!("cron does not accept {place}{}", cause.unwrap_or_default())
 }
 
 fn text_of(words: &[&str], fields: &[Values]) -> Result<String, String> {
@@ -127,9 +127,9 @@ impl Field {
             is_first = false;
         }
         if !rest.is_empty() {
-            let rest = quoted(rest);
-            let word = quoted(word);
-            values.oddity.get_or_insert(format!("cron ignores {rest} in {word}"));
+            let read = quoted(&word[..word.len() - rest.len()]);
+            let name = self.name;
+            values.oddity.get_or_insert(format!("cron ignores the {name} field after {read}"));
         }
         (rest.is_empty() || dialect == Dialect::Debian).then_some(values)
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bellwether_base::text::quoted;
+use bellwether_core::job::fields::mailbox::{ASSIGNMENT, has_assignment};
 use bellwether_core::job::fields::notify::addresses;
 use bellwether_core::job::spec::SPEC_MAX_BYTES;
 
@@ -34,7 +34,7 @@ impl<'a> Variables<'a> {
         let Variable { name, value, is_cut } = variable;
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
         if name.is_empty() || !name.chars().all(is_plain) {
-            return Some(format!("jobs do not get a variable with the name {}", quoted(name)));
+            return Some("jobs get no variable whose name has other signs than _, . and -".into());
         }
         if self.is_set_by_cron(name) {
             return Some(format!("cron sets {name} itself, so that this line has no effect"));
@@ -115,7 +115,7 @@ impl<'a> Variables<'a> {
         match self.values.get("SHELL").map(String::as_str) {
             None | Some(STANDARD_SHELL) => Ok("true"),
             Some(path) if path.starts_with('/') && !path.contains(' ') => Ok(path),
-            Some(other) => Err(format!("cron cannot start the SHELL {}", quoted(other))),
+            Some(_) => Err("cron cannot start the SHELL, which must be an absolute path".into()),
         }
     }
 
@@ -177,6 +177,8 @@ impl<'a> Variables<'a> {
 fn recipients(mailto: &str) -> Result<String, String> {
     if mailto.contains('$') {
         Err("a job does not expand the $ in MAILTO".into())
+    } else if has_assignment(mailto) {
+        Err(format!("MAILTO {ASSIGNMENT}"))
     } else {
         addresses(mailto)
     }

@@ -10,7 +10,7 @@ use bellwether_core::job::format::file::{FileJob, add};
 use super::CheckedFile;
 use crate::crontab::names::{JobNames, short_hash};
 use crate::crontab::session::session_env;
-use crate::crontab::{Dialect, ImportRules, Remark, read_crontab};
+use crate::crontab::{Dialect, ImportRules, ImportedJob, Remark, read_crontab};
 
 /// How the cron of this host would read such a file.
 pub(crate) fn rules_of_host() -> ImportRules {
@@ -52,25 +52,36 @@ pub(super) fn sections(
             found.warnings.push((line, text));
         }
     }
+    let names = section_names(&crontab.jobs, file_name);
+    let former_jobs = Vec::from_iter(crontab.jobs.iter().map(ImportedJob::with_former_name));
+    let former_names = section_names(&former_jobs, file_name);
+    let mut sections = Vec::new();
+    for ((job, name), former) in crontab.jobs.into_iter().zip(names).zip(former_names) {
+        let former_name = Some(former).filter(|former| *former != name);
+        let mut keys = Map::from_iter([("name".to_owned(), name.into())]);
+        for (key, value) in job.keys {
+            found.errors.extend(add(&mut keys, &key, value).err().map(|why| (job.line, why)));
+        }
+        sections.push(FileJob { keys, line: job.line, former_name, ..FileJob::default() });
+    }
+    sections
+}
+
+/// A name of its own for each of `jobs`.
+fn section_names(jobs: &[ImportedJob], file_name: &str) -> Vec<String> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for job in &crontab.jobs {
+    for job in jobs {
         *counts.entry(job.lasting_name()).or_default() += 1;
     }
-    let mut names = JobNames::default();
-    let mut sections = Vec::new();
-    for job in crontab.jobs {
+    let mut used = JobNames::default();
+    let mut names = Vec::new();
+    for job in jobs {
         let mut name = job.lasting_name();
         // With numbers, a line would get the job of the one before it when that is removed.
         if counts[&name] > 1 {
             name += &format!("-{}", short_hash(job.get("schedule").unwrap_or_default()));
         }
-        let name = names.reserve(&name);
-        let name = format!("{name}.{}", JobNames::part_for_file(file_name));
-        let mut keys = Map::from_iter([("name".to_owned(), name.into())]);
-        for (key, value) in job.keys {
-            found.errors.extend(add(&mut keys, &key, value).err().map(|why| (job.line, why)));
-        }
-        sections.push(FileJob { keys, line: job.line, ..FileJob::default() });
+        names.push(format!("{}.{}", used.reserve(&name), JobNames::part_for_file(file_name)));
     }
-    sections
+    names
 }

@@ -228,7 +228,7 @@ impl Reading {
 
     fn add_file(&mut self, path: &Path, checked: CheckedFile, source: Source) {
         if checked.errors.is_empty() && !checked.jobs.is_empty() {
-            let json = |(job, _): &(FileJob, Spec)| serde_json::to_vec(&job.keys).ok();
+            let json = |(job, _): &(FileJob, Spec)| serde_json::to_vec(&job.delivered_keys()).ok();
             let jobs = checked.jobs.iter().filter_map(json).collect();
             self.files.files.push(NodeFile { path: source.path, jobs });
             self.jobs.push(checked.jobs);

@@ -122,7 +122,9 @@ fn missing(name: &str, image: &Image, start: &Path) -> String {
         return format!("{shown} is a command of the shell, not a program: set \"shell\": true");
     }
     let before_slash = name.split('/').next().unwrap_or_default();
-    if before_slash.contains('=') {
+    if let Some((variable, _)) = before_slash.split_once('=') {
+        // The value may be a password.
+        let shown = quoted(format!("{variable}=…"));
         return format!(
             "{shown} is an assignment, not a program: set the variable in \"env\", or set \
              \"shell\": true"

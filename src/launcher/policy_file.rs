@@ -207,10 +207,7 @@ pub fn parse_policy(name: &str, bytes: &[u8]) -> ParsedPolicy {
         for pattern in value.split(',').map(str::trim).filter(|it| !it.is_empty()) {
             match check_pattern(pattern) {
                 Ok(()) => units.push(pattern.to_owned()),
-                Err(why) => {
-                    errors
-                        .push(format!("{name}:{line}:{column}: units: {} {why}", quoted(pattern)));
-                }
+                Err(why) => errors.push(format!("{name}:{line}:{column}: units: {why}")),
             }
         }
     }
@@ -245,7 +242,8 @@ fn find(name: &str) -> Result<&'static PolicyKey, String> {
         let names = POLICY_KEYS.iter().map(|key| key.name);
         let similar =
             names.clone().find(|name| *name == spelled).or_else(|| nearest(&spelled, names));
-        format!("{} is not a key of a policy file{}", quoted(name), did_you_mean(similar))
+        let name = key_value::unknown_key(name, similar.is_some());
+        format!("{name} is not a key of a policy file{}", did_you_mean(similar))
     })
 }
 
@@ -296,7 +294,7 @@ mod tests {
             (&format!("{good}units = {}", "x*,".repeat(513)), "f: units: has more than 512 units"),
             (
                 &format!("{good}units = c"),
-                "f:7:9: units: \"c\" is not the name of a service, such as backup.service",
+                "f:7:9: units: is not the name of a service, such as backup.service",
             ),
             (&many, "f: any-writer: has 257 users, at most 256"),
             (

@@ -335,7 +335,7 @@ fn a_start_that_fails_says_what_was_wrong_and_what_would_be_right() {
     let long = "x".repeat(5_000);
     let rows = [
         ("cd", "\"cd\" is a command of the shell, not a program: set \"shell\": true"),
-        ("A=1", "\"A=1\" is an assignment, not a program"),
+        ("A=1", "\"A=…\" is an assignment, not a program"),
         ("~/backup", "there is no program \"~/backup\", and only a shell expands it"),
         ("$HOME/backup", "set \"shell\": true"),
         ("no-such", "there is no program \"no-such\" in PATH, \"/usr/local/sbin:"),

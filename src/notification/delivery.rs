@@ -10,6 +10,7 @@ use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::fields::http::{CURL, CurlOption, STATUS, config};
 use bellwether_core::job::fields::recipient::Recipient;
+use bellwether_core::job::fields::url::Url;
 use bellwether_core::job::fields::value::ZERO_TIME;
 use bellwether_core::job::shell_words::command_words;
 use bellwether_core::store::{Execution, Notification};
@@ -178,7 +179,7 @@ fn curl(options: impl IntoIterator<Item = CurlOption>) -> (Program, String) {
 /// The options of each request over HTTP.
 fn request(url: &str) -> Vec<CurlOption> {
     vec![
-        ("url", Some(url.to_owned())),
+        ("url", Some(Url::parse(url).map_or(url.to_owned(), |url| url.for_curl()))),
         ("globoff", None),
         ("proto", Some("=http,https".into())),
         // The option `fail` would discard the body, which often says what is wrong.

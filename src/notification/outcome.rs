@@ -1,11 +1,13 @@
 //! Decides from the end of a delivery process whether its message was delivered, or why not.
 
 use bellwether_api::why_not_started;
-use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, ListedRun};
+use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, ListedRun, StartFailure};
 use bellwether_base::text::shortened;
 use bellwether_core::job::fields::http;
 use bellwether_core::job::fields::notify::addresses;
 use bellwether_core::job::fields::recipient::Recipient;
+use bellwether_core::job::fields::url::Url;
+use bellwether_core::job::fields::value::MASK;
 
 use super::redirect::Exchange;
 use super::settings::NotificationSettings;
@@ -15,7 +17,6 @@ use super::smtp::SmtpLog;
 const QUOTE_MAX_BYTES: usize = 300;
 /// A word of a URL or of a header counts as a secret from this length on, in bytes.
 const SECRET_MIN_BYTES: usize = 8;
-const MASK: &str = "********";
 /// Begins each line in which a command that succeeds names what it could not deliver.
 const NOT_DELIVERED: &str = "not delivered: ";
 /// Most rejected recipients that one line names.
@@ -40,13 +41,40 @@ pub fn outcome(
     Some(match process {
         ListedRun::Running(..) => return None,
         ListedRun::Failed(failure) => Err(why_not_started(failure.stage, failure.errno).into()),
-        ListedRun::Explained(_, message) => Err(quote(&String::from_utf8_lossy(message))),
+        ListedRun::Explained(failure, message) => Err(not_started(failure, message, recipient)),
         ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..) => match recipient {
             Recipient::Webhook(url) => of_request(exit, url, settings),
             Recipient::Mail(_) if settings.mail_server.is_some() => of_mail(exit),
-            Recipient::Mail(_) | Recipient::Command(_) => of_process(exit, &exit.tail),
+            Recipient::Mail(_) => of_process(exit, &exit.tail),
+            Recipient::Command(command) => {
+                let output = String::from_utf8_lossy(&exit.tail);
+                of_process(exit, without_arguments(&output, command).as_bytes())
+            }
         },
     })
+}
+
+/// Why the process for `recipient` has not started. The `message` of the launcher quotes the
+/// program, of which the label of the recipient may hide a part.
+fn not_started(failure: &StartFailure, message: &[u8], recipient: &Recipient) -> String {
+    let label = recipient.label();
+    if !matches!(recipient, Recipient::Command(_)) || !label.ends_with(MASK) {
+        return quote(&String::from_utf8_lossy(message));
+    }
+    if label.ends_with(&format!("={MASK}")) && !label.contains('/') {
+        return "the command begins with an assignment; write env before it".into();
+    }
+    why_not_started(failure.stage, failure.errno).into()
+}
+
+/// `output` without the arguments of `command` that may be secrets. Programs repeat a wrong one.
+fn without_arguments(output: &str, command: &str) -> String {
+    let arguments = command.split_whitespace().skip(1);
+    let words = arguments.flat_map(|argument| argument.split(['=', ':', '"', '\'']));
+    // The files and options of a command explain its errors.
+    let secrets = words.filter(|word| word.starts_with("//") || !word.starts_with(['/', '-']));
+    let secrets = secrets.filter(|word| word.len() >= SECRET_MIN_BYTES);
+    secrets.fold(output.to_owned(), |output, secret| output.replace(secret, MASK))
 }
 
 /// Whether a webhook has refused this very request, and is not just unavailable at the moment.
@@ -189,14 +217,12 @@ fn with_body(message: String, body: &str, exit: &Exit) -> String {
 /// `body` without the secrets of the request. Error pages often repeat the path or a token, which
 /// neither the log nor the role `run` may see.
 fn masked(body: &str, url: &str, settings: &NotificationSettings) -> String {
-    let (_, rest) = url.split_once("://").unwrap_or_default();
-    let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-    let (credentials, _) = authority.rsplit_once('@').unwrap_or_default();
+    let (credentials, path) = Url::parse(url).map_or((url, ""), |url| (url.credentials, url.path));
     let formats = settings.webhook.iter().chain(&settings.start_webhook);
     let headers = formats.filter(|format| format.url == url).flat_map(|format| &format.headers);
     let values = headers.filter_map(|header| Some(header.split_once(':')?.1));
     let parts = [path, credentials].into_iter().chain(values);
-    let words = parts.flat_map(|part| part.split(['/', '?', '&', '=', ':', ' ']));
+    let words = parts.flat_map(|part| part.split(['/', '?', '&', '=', ':', '@', ' ']));
     let words = words.filter(|word| word.len() >= SECRET_MIN_BYTES);
     let secrets = path.splitn(2, '?').filter(|part| part.len() > 1).chain(words);
     secrets.fold(body.to_owned(), |body, secret| body.replace(secret, MASK))

@@ -133,7 +133,7 @@ fn the_same_file_on_a_server_and_a_worker_defines_jobs_for_each() {
     etc.run(Some(&server), "bellwether job history dump.n2", 0, &[&format!("n2:{file}")]);
 
     others.write("jobs.d/backup.conf", "[dump]\nschedule = 61 * * * *\ncommand = x\nhunter2\n");
-    let errors = ["backup.conf:2: schedule", "backup.conf:4: \"hunter2\" has no"];
+    let errors = ["backup.conf:2: schedule", "backup.conf:4: the line has no key"];
     others.run(Some(&worker), "reload", 1, &errors);
     let status = others.run(Some(&worker), "bellwether status", 1, &["backup.conf:2 has an error"]);
     assert!(!status.contains("hunter2"), "{status}");

@@ -4,7 +4,6 @@
 
 use std::str::FromStr;
 
-use bellwether_base::text::quoted;
 use bellwether_http::Request;
 
 use super::caller::{Caller, CallerOrigin, SignOnError};
@@ -95,10 +94,9 @@ impl FromStr for ProxyRole {
         let mut scope = Scope::default();
         let role = loop {
             let Some((before, word)) = rest.rsplit_once(char::is_whitespace) else {
-                return Err(format!(
-                    "{} is not WHO ROLE, as in group:shop run jobs=shop-* jobs=cart",
-                    quoted(text)
-                ));
+                return Err(
+                    "is not WHO ROLE, as in group:shop run jobs=shop-* jobs=cart".to_owned()
+                );
             };
             rest = before.trim_end();
             match word.split_once('=') {
@@ -107,7 +105,7 @@ impl FromStr for ProxyRole {
                     scope = scope.with_user(user).map_err(|why| format!("user {why}"))?;
                 }
                 Some(_) => {
-                    return Err(format!("{} is neither jobs= nor the only user=", quoted(word)));
+                    return Err("has an option that is neither jobs= nor the only user=".into());
                 }
                 None => break word,
             }
@@ -115,13 +113,13 @@ impl FromStr for ProxyRole {
         if !patterns.is_empty() {
             scope = scope.with_jobs(&patterns.join(",")).map_err(|why| format!("jobs {why}"))?;
         }
-        let unknown = || format!("{} is none of read, audit, run, write, admin", quoted(role));
-        let role = Role::from_name(role).ok_or_else(unknown)?;
+        let unknown = "the role must be one of read, audit, run, write, admin";
+        let role = Role::from_name(role).ok_or(unknown)?;
         TokenRights { scope: scope.clone(), ..role.into() }.check()?;
         let holder = match rest.split_once(':').map(|(kind, name)| (kind, name.trim())) {
             Some(("user", name)) if is_name(name) => Holder::User(name.into()),
             Some(("group", name)) if !name.is_empty() => Holder::Group(name.into()),
-            _ => return Err(format!("{} is neither user:NAME nor group:NAME", quoted(rest))),
+            _ => return Err("begins with neither user:NAME nor group:NAME".into()),
         };
         Ok(Self { holder, role, scope })
     }

@@ -12,7 +12,7 @@ use bellwether_core::job::node_files::{
     FileFault, LockDefinitions, NODE_TAG, NodeFile, NodeFiles, Source, check_together,
     first_beyond_limits,
 };
-use bellwether_core::job::{Context, DefinitionError, Draft, Spec, ValidJob};
+use bellwether_core::job::{Context, DefinitionError, Draft, Feature, Spec, ValidJob};
 use bellwether_core::schedule::fits;
 use bellwether_core::store::{ACTOR_MAX_BYTES, JOBS_MAX, Job, NewFileJob, Record};
 
@@ -28,6 +28,8 @@ pub struct FilePlan {
     pub changes: Vec<FileChange>,
     /// Why files are not stored.
     pub faults: Vec<FileFault>,
+    /// Whether jobs get other names when all servers are upgraded.
+    pub awaits_upgrade: bool,
 }
 
 /// The change of one job.
@@ -57,7 +59,7 @@ type WantedJobs = BTreeMap<String, ValidJob>;
 
 /// Compares the `files` of the node with the name `node` with its stored jobs.
 pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan {
-    let refusal = |fault: FileFault| FilePlan { changes: Vec::new(), faults: vec![fault] };
+    let refusal = |fault: FileFault| FilePlan { faults: vec![fault], ..FilePlan::default() };
     if !files.files.is_empty()
         && let Err(why) = check_placement(view, node)
     {
@@ -90,7 +92,13 @@ pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan
     let (mut changes, last) = deletions(view, removed.clone());
     changes.extend(definitions(view, node, wanted, &stored, &removed));
     changes.extend(last);
-    FilePlan { changes, faults: selection.faults }
+    let awaits_upgrade = !view.state.supports(Feature::Privacy) && has_safe_names(files);
+    FilePlan { changes, faults: selection.faults, awaits_upgrade }
+}
+
+fn has_safe_names(files: &NodeFiles) -> bool {
+    let jobs = files.files.iter().flat_map(|file| &file.jobs);
+    jobs.filter_map(|keys| Draft::parse(keys).ok()).any(|draft| draft.has_safe_name())
 }
 
 /// Checks that `node` would run the jobs of its files.
@@ -227,7 +235,10 @@ fn define(
 ) -> Result<Vec<ValidJob>, (usize, DefinitionError)> {
     let mut jobs = Vec::new();
     for (at, keys) in file.jobs.iter().enumerate() {
-        let draft = Draft::parse(keys).map_err(|why| (at, DefinitionError::of_whole(why)))?;
+        let mut draft = Draft::parse(keys).map_err(|why| (at, DefinitionError::of_whole(why)))?;
+        if view.state.supports(Feature::Privacy) {
+            draft.use_safe_name();
+        }
         let job = source.define(draft, context).map_err(|error| (at, error))?;
         check_others(view, &source.node, job.spec()).map_err(|error| (at, error))?;
         jobs.push(job);

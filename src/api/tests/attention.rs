@@ -206,10 +206,14 @@ fn a_rule_that_can_never_deliver_is_a_warning() {
     for (keys, has_mail_server, wanted) in [
         (mail, false, r#"nothing reaches "root", because n1 has no "sendmail"; install a mail"#),
         (mail, true, ""),
-        (r#""notify":{"command":"'/usr/bin/no such' secret"}"#, true, r#"no "/usr/bin/no such""#),
+        (
+            r#""notify":{"command":"'/usr/bin/no such' secret"}"#,
+            true,
+            r#"no "/usr/bin/no ********""#,
+        ),
         (r#""notify":{"command":"curl x","webhook":"http://a/"}"#, false, ""),
         (r#""notify":{"mail":"owner_email"}"#, true, "stands for the owner only in notify-mail"),
-        (r#""owner_email":"ask Ann""#, true, r#"owner_email: "ask Ann" is not a mail address"#),
+        (r#""owner_email":"ask Ann""#, true, "owner_email: has an invalid mail address"),
         (r#""owner_email":"ann@example.org","keep":0"#, true, ""),
         (r#""keep":2,"notify":{"mail":"a","after":3}"#, true, "waits for 3 in a row"),
         (r#""keep":3,"notify":{"mail":"a","after":3}"#, true, ""),

@@ -504,7 +504,7 @@ fn a_time_zone_is_checked_only_when_it_changes() {
     let backup = body_text(&world.ask("GET /v1/backup"));
     world.zones.remove("Europe/Paris");
     let warned = "~ has no \\\"Europe/Paris\\\", so that the job is never due\"]";
-    let unknown = "400 | ~ \\\"Europe/Paris\\\" is not a known time zone";
+    let unknown = "400 | ~ timezone: is not a known time zone";
     world.talk(&[
         ("GET /v1/jobs", &format!("200 | {warned}")),
         ("PATCH /v1/jobs/a\n\n{\"owner\":\"x\"}", &format!("201 | {warned}")),

@@ -63,7 +63,8 @@ fn an_error_names_its_job_field_and_position() {
     for (keys, field, column) in [
         (json!({ "schedule": "0 25 * * *" }), "schedule", json!(3)),
         (json!({ "command": "echo 'a" }), "command", json!(6)),
-        (json!({ "env": { "A: b": 1 } }), "env.A: b", Value::Null),
+        (json!({ "env": { "A: b": 1 } }), "env.********", Value::Null),
+        (json!({ "env": { "A.b": 1 } }), "env.A.b", Value::Null),
         (json!({ "notify": [{ "mail": "a b" }] }), "notify[0].mail", Value::Null),
         (json!({ "limits": { "memory": "1x" } }), "limits.memory", Value::Null),
         (json!({ "executor": "http" }), "executor_config.url", Value::Null),

@@ -87,7 +87,7 @@ fn a_restore_answers_with_the_warnings_about_each_job() {
     let counts = [0, 1, 2].map(|at| answer[at]["warnings"].as_array().map_or(0, Vec::len));
     assert_eq!(counts, [0, 2, 1], "{answer}");
     assert_eq!(answer[0], serde_json::json!({"name": "a", "result": "created"}));
-    assert!(answer[1]["warnings"][0].as_str().unwrap().contains("> b 2>&1"), "{answer}");
+    assert!(answer[1]["warnings"][0].as_str().unwrap().contains("redirection"), "{answer}");
     assert!(answer[1]["warnings"][1].as_str().unwrap().contains("timeout"), "{answer}");
 }
 

@@ -86,11 +86,11 @@ fn a_line_becomes_a_job_with_what_cron_adds() {
 fn debian_ignores_the_whole_file_and_cronie_only_the_line() {
     for (line, why) in [
         ("nonsense\n", "fewer than five fields"),
-        ("0 25 * * * x\n", "\"25\" in the hour field"),
-        ("0/15 * * * * x\n", "\"0/15\" in the minute field"),
+        ("0 25 * * * x\n", "accept the hour field"),
+        ("0/15 * * * * x\n", "accept the minute field"),
         ("*/5 * * * * * echo six\n", "more than five fields"),
         ("0 */5 * * * * * echo b\n", "more than five fields"),
-        ("@every 5m x\n", "\"@every\""),
+        ("@every 5m x\n", "accept the schedule"),
         ("export A=b\n", "only NAME=value"),
         ("A=\"b\" # c\n", "only NAME=value"),
         ("0\u{a0}3 * * * x\n", "no-break space (U+00A0)"),
@@ -121,7 +121,7 @@ fn a_line_that_no_job_can_follow_is_left_out_alone() {
         (b"0 0 3 * * ? x", "no command begins with \"?\""),
         (b"0 0 3 * * MON-FRI x", "no field for seconds"),
         (b"@monthly 45 month echo x", "anacron"),
-        (b"@daily -x y", "no command begins with \"-x\""),
+        (b"@daily -x y", "no command begins with \"-\""),
         (b"@daily /srv/m\xfcll", "byte 0xfc"),
         (b"@daily x\r", "ends in a carriage return"),
         (b"@daily run-parts /etc/cron.daily", "belongs to the system"),
@@ -145,7 +145,7 @@ fn what_cron_does_not_run_is_at_most_a_disabled_job() {
         ("0 3 * * * x", "0 3 * * *", "no line end"),
         ("0 3 * * * x\r\n", "0 3 * * *", "carriage return"),
         ("\u{feff}0\u{a0}3 * * * x\n", "0 3 * * *", "byte-order mark"),
-        ("0/15 * * * * x\n", "0/15 * * * *", "\"0/15\""),
+        ("0/15 * * * * x\n", "0/15 * * * *", "the minute field"),
         ("0 3 * * FRI-SUN x\n", "0 3 * * FRI-SUN", "matches nothing in cron"),
     ] {
         check(&rules, text, &format!("[x] {schedule} | x | disabled=true"), &[why]);
@@ -155,7 +155,7 @@ fn what_cron_does_not_run_is_at_most_a_disabled_job() {
 #[test]
 fn what_people_should_know_is_remarked() {
     for (text, job, remark) in [
-        ("0 3 * * 1#2 x", "[x] 0 3 * * 1 | x", "ignores \"#2\" in \"1#2\"; the schedule is"),
+        ("0 3 * * 1#2 x", "[x] 0 3 * * 1 | x", "day-of-week field after \"1\"; the schedule is"),
         ("0 3 1 * 1 x", "[x] 0 3 1 * 1 | x", "both restricted"),
         ("*/90 * * * * x", "[x] */90 * * * * | x", "larger than the range"),
         ("*/5 1-3 * * * x", "[x] */5 1-3 * * * | x", "cron repeats or skips the hour"),
@@ -170,7 +170,7 @@ fn what_people_should_know_is_remarked() {
         ("A=b # c\n@daily x", "[x] @daily | x | env.A=b # c", "a part of the value"),
         ("MAILFROM=a\n@daily x", "[x] @daily | x | env.MAILFROM=a", "has no effect"),
         ("LOGNAME=a\n@daily x", "[x] @daily | x", "cron sets LOGNAME"),
-        ("a,b=c\n@daily x", "[x] @daily | x", "with the name \"a,b\""),
+        ("a,b=c\n@daily x", "[x] @daily | x", "whose name has other signs"),
     ] {
         check(&debian(), format!("{text}\n"), job, &[remark]);
     }
@@ -199,7 +199,7 @@ fn mailto_says_who_is_notified() {
         ("ann,b@x.org", " | notify.mail=ann, b@x.org", &["now a mail is sent when"][..]),
         ("ann, bob", " | notify.mail=ann, bob", &["cron sent no mail"]),
         ("", " | notify=none", &[]),
-        ("a b", "", &["\"a b\" is not a mail address"]),
+        ("a b", "", &["has an invalid mail address"]),
         ("$USER@example.org", "", &["does not expand the $"]),
     ] {
         let wanted = format!("[x] @daily | x | env.MAILTO={mailto}{notify}");

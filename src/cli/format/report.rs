@@ -11,6 +11,7 @@ use bellwether_api::types::RestoreResult::{
 };
 use bellwether_api::types::RestoredJob;
 use bellwether_base::text::escape_control;
+use bellwether_core::audit::shown_changed_part;
 use bellwether_core::job::FIELDS;
 use bellwether_core::job::fields::value::{MASK, Word};
 use bellwether_core::json::object::ToJson;
@@ -152,8 +153,12 @@ pub(in crate::cli) fn difference(key: &str, old: &Value, new: &Value) -> String 
     {
         let parts: BTreeSet<_> = before.keys().chain(after.keys()).collect();
         let changed = parts.into_iter().filter(|part| old[*part] != new[*part]);
-        let line = |part: &String| difference(&format!("{key}.{part}"), &old[part], &new[part]);
-        return changed.map(line).collect();
+        let mut lines = String::new();
+        for part in changed {
+            let name = shown_changed_part(key, part, [&old[part], &new[part]]);
+            lines += &difference(&format!("{key}.{name}"), &old[part], &new[part]);
+        }
+        return lines;
     }
     let is_secret =
         FIELDS.iter().any(|field| field.is_secret && key.split('.').next() == Some(field.key));

@@ -110,13 +110,13 @@ fn a_wrong_line_is_refused_with_one_clause() {
         (&["launcher", "--data-dir="], "--data-dir: must not be empty"),
         (
             &["launcher", "--data-dir", "~somebody/d"],
-            "--data-dir: \"~somebody/d\" is not expanded here; write the absolute \
+            "--data-dir: is not expanded here; write the absolute \
              path",
         ),
         (&["launcher", "--data-dir", "d", "x"], "\"x\" is not an option"),
         (
             &["launcher", "--data-dir", "d", "--idle-exit", "soon"],
-            "--idle-exit: \"soon\" is not a duration; write it like \"90s\" or \"1m30s\", or never",
+            "--idle-exit: is not a duration; write it like \"90s\" or \"1m30s\", or never",
         ),
         (&["launcher", "--node-name", "x"], "\"--node-name\" is not an option"),
         (&["agent", "x"], "\"x\" is not an option; an option starts with --"),

@@ -55,11 +55,16 @@ fn each_wrong_line_is_named_with_its_place() {
         (b"node_name = a", &["f:1:1: \"node_name\" is not a setting; did you mean node-name?"]),
         (b"\n  nodename = a", &["f:2:3: \"nodename\" is not a setting; did you mean node-name?"]),
         (b"node = a", &["f:1:1: \"node\" is not a setting; did you mean node-name?"]),
+        (b"c2Vj+cmV0=", &["f:1:1: the text before \"=\" is not a setting"]),
+        (
+            b"data-dir = /amail-password = b",
+            &["f:1:12: data-dir: the line has a second setting; add a line end"],
+        ),
         (b"wings = 2", &["f:1:1: \"wings\" is not a setting"]),
         (b"config = /x", &["f:1:1: config: a file cannot name another one"]),
         (b"= x", &["f:1:1: \"\" is not a setting"]),
-        (b"node-name: a\ntag = a=b", &["f:1:1: \"node-name: a\" has no \"=\"; write key = value"]),
-        (b" [agent]", &["f:1:2: \"[agent]\" has no \"=\"; write key = value"]),
+        (b"node-name: a\ntag = a=b", &["f:1:1: node-name: has no \"=\"; write key = value"]),
+        (b" [agent]", &["f:1:2: the line has no \"=\"; write key = value"]),
         (b"node-name =", &["f:1:1: node-name: has no value; write node-name = NAME"]),
         (b"node-name = # a", &["f:1:1: node-name: has no value; write node-name = NAME"]),
         (b"node-name = \"a\"", &["f:1:13: node-name: a value is written without quotes"]),
@@ -83,7 +88,7 @@ fn each_wrong_line_is_named_with_its_place() {
         ),
         (
             b"x = 1\nnode-name = a\ny",
-            &["f:1:1: \"x\" is not a setting", "f:3:1: \"y\" has no \"=\"; write key = value"],
+            &["f:1:1: \"x\" is not a setting", "f:3:1: the line has no \"=\"; write key = value"],
         ),
     ];
     for (text, errors) in rows {

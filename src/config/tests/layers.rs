@@ -181,10 +181,10 @@ fn a_value_that_loses_is_checked_all_the_same() {
     assert_eq!(
         errors,
         [
-            "--max-running: \"0\" is out of range (1-10000)".to_owned(),
-            "BELLWETHER_MAX_RUNNING: \"many\" is not an integer (1-10000)".to_owned(),
-            format!("{path}:2:15: max-running: \"none\" is not an integer (1-10000)"),
-            format!("{path}:3:13: log-level: \"x\" is none of error, warn, info, debug"),
+            "--max-running: is out of range (1-10000)".to_owned(),
+            "BELLWETHER_MAX_RUNNING: is not an integer (1-10000)".to_owned(),
+            format!("{path}:2:15: max-running: is not an integer (1-10000)"),
+            format!("{path}:3:13: log-level: must be one of error, warn, info, debug"),
         ]
     );
 }
@@ -193,7 +193,7 @@ fn a_value_that_loses_is_checked_all_the_same() {
 fn one_of_several_values_is_named_at_its_own_place() {
     let (_file, path) = file("tag = a=1,  b, c=1\n");
     let errors = load(&["--config", &path], &[]).unwrap_err();
-    assert_eq!(errors, [format!("{path}:1:13: tag: \"b\" has no \"=\"; write KEY=VALUE")]);
+    assert_eq!(errors, [format!("{path}:1:13: tag: has no \"=\"; write KEY=VALUE")]);
 }
 
 #[test]
@@ -418,7 +418,7 @@ fn an_address_for_others_is_refused_with_the_lines_that_would_work() {
     }
     // Whose setting could not be read is told that, and no more.
     for (name, value, error) in [
-        ("--anonymous", "all", "\"all\" is none of none, read, run, write, admin"),
+        ("--anonymous", "all", "must be one of none, read, run, write, admin"),
         ("--token-file", "", "must not be empty"),
     ] {
         let errors = load(&["--http-addr", "0.0.0.0:9", name, value], &[]).unwrap_err();
@@ -437,11 +437,8 @@ fn other_wrong_settings_are_refused() {
         (["--http-addr", &many(17)], "--http-addr: has more than 16 values"),
         (["--http-addr", "[::1]:1, [::1]:1"], "--http-addr: [::1]:1 is given twice"),
         (["--tag", "a=1,a=2"], "--tag: the key \"a\" is given twice"),
-        (["--tag", "a=1,"], "--tag: \"\" has no \"=\"; write KEY=VALUE"),
-        (
-            ["--timezone", "Mars/Olympus"],
-            "--timezone: \"Mars/Olympus\" is not a time zone of this system",
-        ),
+        (["--tag", "a=1,"], "--tag: has no \"=\"; write KEY=VALUE"),
+        (["--timezone", "Mars/Olympus"], "--timezone: is not a time zone of this system"),
         (
             ["--config", "/nowhere"],
             "/nowhere: cannot be read: No such file or directory (os error 2)",
@@ -470,7 +467,7 @@ fn paths_that_only_a_shell_expands_are_refused_with_the_path_to_write() {
         ("%h/bw", whole),
         ("/srv/{{ name }}", whole),
     ] {
-        let error = format!("\"{path}\" is not expanded here; write {wanted}");
+        let error = format!("is not expanded here; write {wanted}");
         for name in ["data-dir", "encrypt-file", "server-key", "worker-key"] {
             let flag = format!("--{name}={path}");
             let errors = load(&[&flag], &variables).unwrap_err();
@@ -558,10 +555,10 @@ fn the_roles_behind_a_proxy_need_its_one_user() {
         ("user:web proxy", "group:a b run jobs=a* jobs=b user=c", ""),
         ("user:web proxy, user:www proxy", "group:a run", "only one user can have the role proxy"),
         ("user:web read", "group:a run", "requires the user of the proxy"),
-        ("user:web proxy", "group:a own", "\"own\" is none of read,"),
+        ("user:web proxy", "group:a own", "the role must be one of read,"),
         ("user:web proxy", "group:a admin jobs=a", "cannot be limited to some jobs"),
-        ("user:web proxy", "group:a run jobs=a,b", "\"b\" is not WHO ROLE"),
-        ("user:web proxy", "group:a run job=a", "\"job=a\" is neither jobs= nor"),
+        ("user:web proxy", "group:a run jobs=a,b", "is not WHO ROLE"),
+        ("user:web proxy", "group:a run job=a", "has an option that is neither jobs= nor"),
         ("user:web proxy", "group:a run user=a user=b", "nor the only user="),
         ("user:web proxy", "group:a run jobs=", "jobs must be names of jobs"),
         ("user:web proxy", "ops run", "neither user:NAME nor group:NAME"),
@@ -590,10 +587,10 @@ fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
     let both = load(&["--socket", "/run/a.sock", "--http-addr", "127.0.0.1:9"], &[]).unwrap();
     assert_eq!(both.http_addrs.len(), 1);
     for (role, error) in [
-        ("alice write", "\"alice\" is neither user:NAME nor group:NAME"),
-        ("user: write", "\"user:\" is neither user:NAME nor group:NAME"),
-        ("user:alice", "\"user:alice\" is not WHO ROLE, as in user:alice write"),
-        ("user:alice none", "\"none\" is none of own, read, audit, run, write, admin, proxy"),
+        ("alice write", "begins with neither user:NAME nor group:NAME"),
+        ("user: write", "begins with neither user:NAME nor group:NAME"),
+        ("user:alice", "is not WHO ROLE, as in user:alice write"),
+        ("user:alice none", "the role must be one of own, read, audit, run, write, admin, proxy"),
         ("user:root proxy", "the proxy must be one user, and not root; \"user:root\" is not"),
         ("group:web proxy", "the proxy must be one user, and not root; \"group:web\" is not"),
         ("user:web proxy", "the role proxy requires proxy-role"),
@@ -610,7 +607,7 @@ fn a_configuration_file_of_dkron_gets_one_error_that_names_its_format() {
         ("\u{feff}mail-payload: |\r\n  a = b\r\n", "is YAML"),
         ("{\n  \"server\": true\n}\n", "is JSON"),
         ("bootstrap-expect: 3\n", "KEY=VALUE. The translation is:\n    bootstrap-expect = 3"),
-        ("tag = a=b\nserver: true\n", ":2:1: \"server: true\" has no \"=\""),
+        ("tag = a=b\nserver: true\n", ":2:1: server: has no \"=\""),
     ] {
         let (_, errors) = file::parse("f", text.as_bytes());
         assert!(errors.len() == 1 && errors[0].text.contains(error), "{errors:?}");

@@ -102,8 +102,8 @@ fn links_and_heartbeats_are_read() {
 #[test]
 fn wrong_settings_for_notices_are_refused_with_a_reason() {
     for (flag, why) in [
-        ("--notify-mail=Ann a@b", "\"Ann a@b\" is not a mail address; write ann@example.org"),
-        ("--mail-from=Cron <>", "\"Cron <>\" is not a mail address"),
+        ("--notify-mail=Ann a@b", "has an invalid mail address; write ann@example.org"),
+        ("--mail-from=Cron <>", "has an invalid mail address"),
         ("--mail-ca-file=ca.pem", "must be an absolute path"),
         ("--notify-mail=", "must not be empty"),
         ("--notify-on=failed", "must hold \"failure\", \"recovery\""),
@@ -111,8 +111,8 @@ fn wrong_settings_for_notices_are_refused_with_a_reason() {
         ("--notify-command=a 'b", "never closed"),
         ("--webhook-headers=secret", "must be like \"Name: value\""),
         ("--webhook-payload={{ .Nobody }}", "has {{ .Nobody }}, which is none of .Report"),
-        ("--mail-host=http://a", "\"http://a\""),
-        ("--notify-remind=1s", "\"1s\" is out of range"),
+        ("--mail-host=http://a", "is neither the address nor the name"),
+        ("--notify-remind=1s", "is out of range"),
     ] {
         let errors = load(&[flag], &[]).unwrap_err();
         let name = flag.split('=').next().unwrap();

@@ -135,7 +135,7 @@ fn settings_that_cannot_be_meant_are_refused() {
         ("--join :8946", "--join", "is not the address of one node"),
         ("--join 127.0.0.1:0", "--join", "is not the address of one node"),
         ("--join 0.0.0.0", "--join", "is not the address of one node"),
-        ("--bootstrap-expect 8", "--bootstrap-expect", "\"8\" is out of range (0-7)"),
+        ("--bootstrap-expect 8", "--bootstrap-expect", "is out of range (0-7)"),
         ("--bootstrap-expect 3 --server=false", "--server", "only servers create a cluster"),
         (
             "--server=false",

@@ -14,7 +14,7 @@ use super::actor::Actor;
 use crate::job::fields::params::ParamValues;
 use crate::job::fields::processors::Processors;
 use crate::job::fields::value::MASK;
-use crate::job::{FIELDS, Spec};
+use crate::job::{FIELDS, MaskRules, Spec, shown_part};
 use crate::json::object::{is_default, json_struct};
 use crate::json::rfc3339;
 use crate::json::string::JsonStr;
@@ -141,13 +141,13 @@ pub struct AuditedChange {
     pub after: Vec<u8>,
     /// The other values of the request.
     pub details: AuditDetails,
-    /// Whether all servers had [`Feature::MasksByKey`](crate::job::Feature::MasksByKey).
-    pub masks_by_key: bool,
+    /// The newest masks that all servers had.
+    pub masks: MaskRules,
 }
 
 impl From<AuditEvent> for AuditedChange {
     fn from(event: AuditEvent) -> Self {
-        let AuditEvent { number, entry, before, after, details, masks_by_key } = event;
+        let AuditEvent { number, entry, before, after, details, masks } = event;
         let bytes = |spec: Option<std::rc::Rc<[u8]>>| spec.as_deref().unwrap_or_default().to_vec();
         Self {
             number,
@@ -155,7 +155,7 @@ impl From<AuditEvent> for AuditedChange {
             before: bytes(before),
             after: bytes(after),
             details,
-            masks_by_key,
+            masks,
         }
     }
 }
@@ -173,7 +173,7 @@ impl AuditedChange {
             action: action.name().into(),
             name: subject.into(),
             version: index.0,
-            changes: masked_changes(&self.before, &self.after, self.masks_by_key),
+            changes: masked_changes(&self.before, &self.after, self.masks),
             rolled_back_to: self.details.rolled_back_to,
             scheduled_for: self.details.due.map(Second::wall),
             until: self.details.until.map(Second::wall),
@@ -232,14 +232,14 @@ impl LogEntry {
 /// The keys in which two canonical definitions differ. A secret that has changed is listed, with
 /// its values masked.
 pub fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
-    masked_changes(before, after, true)
+    masked_changes(before, after, MaskRules::ByType)
 }
 
-/// Without `masks_by_key`, the result must stay what older servers write.
-fn masked_changes(before: &[u8], after: &[u8], masks_by_key: bool) -> Vec<KeyChange> {
-    let mask = if masks_by_key { Spec::masked } else { Spec::masked_by_executor };
+/// With former `masks`, the result must stay what older servers write.
+fn masked_changes(before: &[u8], after: &[u8], masks: MaskRules) -> Vec<KeyChange> {
     let without_secrets = |definition: &[u8]| {
-        Spec::from_bytes(definition).map(|spec| object(&mask(&spec).to_bytes())).unwrap_or_default()
+        let spec = Spec::from_bytes(definition);
+        spec.map(|spec| object(&spec.masked_by(masks).to_bytes())).unwrap_or_default()
     };
     let old = object(before);
     let new = object(after);
@@ -256,8 +256,8 @@ fn masked_changes(before: &[u8], after: &[u8], masks_by_key: bool) -> Vec<KeyCha
         } else {
             values
         };
-        found.extend(parts(field.key, values, shown));
-        if masks_by_key && field.key == "processors" {
+        found.extend(parts(field.key, values, shown, masks));
+        if masks != MaskRules::ByExecutor && field.key == "processors" {
             found.extend(change_of_directory(values));
         }
     }
@@ -273,17 +273,27 @@ fn change_of_directory(processors: [&Value; 2]) -> Option<KeyChange> {
 }
 
 /// One change for a value, or one for each changed part of an object.
-fn parts(key: &str, values: [&Value; 2], shown: [&Value; 2]) -> Vec<KeyChange> {
+fn parts(key: &str, values: [&Value; 2], shown: [&Value; 2], masks: MaskRules) -> Vec<KeyChange> {
     if !values.iter().all(|value| value.is_object() || value.is_null()) {
         return vec![change(key.to_owned(), values, shown)];
     }
     let names: BTreeSet<&String> =
         values.iter().filter_map(|value| value.as_object()).flat_map(Map::keys).collect();
     let changed = names.into_iter().filter(|name| values[0][name] != values[1][name]);
-    let part = |name: &String| {
-        change(format!("{key}.{name}"), values.map(|all| &all[name]), shown.map(|all| &all[name]))
-    };
-    changed.map(part).collect()
+    let mut found = Vec::new();
+    for name in changed {
+        let values = values.map(|all| &all[name]);
+        let label =
+            if masks == MaskRules::ByType { shown_changed_part(key, name, values) } else { name };
+        found.push(change(format!("{key}.{label}"), values, shown.map(|all| &all[name])));
+    }
+    found
+}
+
+/// What everybody may see of the `name` of a part of `key`, whose old and new `values` differ.
+pub fn shown_changed_part<'n>(key: &str, name: &'n str, values: [&Value; 2]) -> &'n str {
+    let mut texts = values.into_iter().filter_map(Value::as_str);
+    if texts.any(|text| shown_part(key, name, text) == MASK) { MASK } else { name }
 }
 
 fn change(key: String, values: [&Value; 2], shown: [&Value; 2]) -> KeyChange {

@@ -21,7 +21,7 @@ mod verify;
 
 pub use actor::Actor;
 pub use archive::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Excerpt, Gap, Reader};
-pub use entry::{AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes};
+pub use entry::{AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes, shown_changed_part};
 pub use files::Retention;
 pub use node::{AccessRule, AccessSource, NodeAction, NodeEvent};
 pub use positions::{Landmark, Position, Positions, PositionsKind};

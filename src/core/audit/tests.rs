@@ -15,7 +15,7 @@ use super::files::{WAITING_MAX_BYTES, lines, parse};
 use super::refusals::{CALLERS_MAX, REQUESTS_MAX, WINDOW};
 use super::verify::FINDINGS_MAX;
 use super::*;
-use crate::job::Spec;
+use crate::job::{MaskRules, Spec};
 use crate::json::object::ToJson;
 use crate::store::{AuditAction, AuditCounts, AuditDetails, AuditEntry};
 
@@ -117,7 +117,7 @@ fn change(number: u64, action: AuditAction) -> AuditedChange {
         before: Vec::new(),
         after: Vec::new(),
         details: AuditDetails::default(),
-        masks_by_key: true,
+        masks: MaskRules::ByType,
     }
 }
 
@@ -214,7 +214,7 @@ fn an_entry_names_the_changed_keys_without_their_secrets() {
 }
 
 #[test]
-fn an_entry_masks_by_key_only_if_all_servers_do() {
+fn an_entry_has_the_masks_that_all_servers_have() {
     let shell = r#""command":"x""#;
     let http = r#""executor":"http""#;
     for (kind, key, value, by_executor, by_key) in [
@@ -224,16 +224,26 @@ fn an_entry_masks_by_key_only_if_all_servers_do() {
         (http, "Headers", "hush", "hush", "********"),
         (http, "url", "http://u:hush@h/", "http://u:********@h/", "http://u:********@h/"),
         (http, "url", "http://u:hu/sh@h/", "http://u:hu/sh@h/", "http://u:********@h/"),
+        (http, "url", "http:///u:hush@h/", "http:///u:hush@h/", "http:///u:hush@h/"),
         (http, "method", "PUT", "PUT", "PUT"),
     ] {
         let json = format!(r#"{{"name":"a",{kind},"executor_config":{{"{key}":"{value}"}}}}"#);
-        for (masks_by_key, wanted) in [(false, by_executor), (true, by_key)] {
+        let by_type = match value {
+            "http://u:hu/sh@h/" => "********",
+            "http:///u:hush@h/" => "http:///u:********@h/",
+            _ => by_key,
+        };
+        for (masks, wanted) in [
+            (MaskRules::ByExecutor, by_executor),
+            (MaskRules::ByKey, by_key),
+            (MaskRules::ByType, by_type),
+        ] {
             let before = Spec::from_bytes(json.as_bytes()).unwrap().to_bytes();
             let mut deletion = AuditedChange { before, ..change(1, AuditAction::Delete) };
-            deletion.masks_by_key = masks_by_key;
+            deletion.masks = masks;
             let changes = deletion.into_entry().changes;
             let found = changes.iter().find(|it| it.key.raw() == format!("executor_config.{key}"));
-            assert_eq!(found.unwrap().old, wanted, "{json} {masks_by_key}");
+            assert_eq!(found.unwrap().old, wanted, "{json} {masks:?}");
         }
     }
 }

@@ -6,8 +6,6 @@
 use std::fmt;
 use std::time::Duration;
 
-use bellwether_base::text::escape_control;
-
 /// Longest text of a duration, in bytes.
 pub const TEXT_MAX_BYTES: usize = 1_024;
 
@@ -88,7 +86,10 @@ pub fn parse(text: &str) -> Result<Duration, DurationError> {
         let Some((_, factor)) = UNITS.iter().find(|(name, _)| *name == unit) else {
             let what = match unit {
                 "" => format!("\"{number}\" has no unit"),
-                _ => format!("unknown unit \"{}\"", escape_control(unit)),
+                _ if unit.chars().all(|c| c.is_alphabetic() || c == ' ') => {
+                    format!("unknown unit \"{unit}\"")
+                }
+                _ => "unknown unit".into(),
             };
             return wrong(at + number.len(), &format!("{what} (ns, us, ms, s, m or h)"));
         };

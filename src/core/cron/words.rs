@@ -61,7 +61,9 @@ fn unknown(word: Token<'_>) -> Diagnostic {
         Some(meant) => format!("unknown word \"{shown}\"; did you mean {meant}?"),
         None => {
             let known: Vec<&str> = known.collect();
-            format!("unknown word \"{shown}\"; there are {}", known.join(", "))
+            let is_word = word.text.chars().skip(1).all(char::is_alphabetic);
+            let shown = if is_word { format!(" \"{shown}\"") } else { String::new() };
+            format!("unknown word{shown}; there are {}", known.join(", "))
         }
     })
 }
@@ -96,11 +98,8 @@ fn after(word: Token<'_>, arguments: &[Token<'_>]) -> Result<ExpressionKind, Dia
     };
     let at = parse_time(after::KEYWORD, *time)?;
     let Some(grace_seconds) = after::parse_grace(grace.text) else {
-        let shown = escape_control(grace.text);
-        return Err(grace.complaint(format!(
-            "@after: \"{shown}\" is not a period of up to 1000 years; \
-             write one such as <PT2H or <P1D"
-        )));
+        let why = "@after needs a period of up to 1000 years; write one such as <PT2H or <P1D";
+        return Err(grace.complaint(why));
     };
     Ok(ExpressionKind::After(After { at, grace_seconds }))
 }
@@ -108,13 +107,10 @@ fn after(word: Token<'_>, arguments: &[Token<'_>]) -> Result<ExpressionKind, Dia
 fn parse_time(name: &str, time: Token<'_>) -> Result<Second, Diagnostic> {
     match parse_rfc3339_strict(time.text) {
         Some(wall) => Ok(wall.second()),
-        None => {
-            let shown = escape_control(time.text);
-            Err(time.complaint(format!(
-                "{name}: \"{shown}\" is not an RFC 3339 time; write one such as \
-                 2026-01-02T03:04:05Z or 2026-01-02T03:04:05+01:00"
-            )))
-        }
+        None => Err(time.complaint(format!(
+            "{name} needs an RFC 3339 time; write one such as 2026-01-02T03:04:05Z or \
+             2026-01-02T03:04:05+01:00"
+        ))),
     }
 }
 

@@ -1,49 +1,69 @@
 //! Hides the secrets of a definition from clients that may only read it.
 
-use std::ops::Range;
+mod former;
+mod names;
+
+use serde_json::{Map, Value};
 
 use super::error::DefinitionError;
-use super::fields::config::{HEADERS, URL};
+use super::fields::config::URL;
 use super::fields::http::get;
-use super::fields::process::Executor;
-use super::fields::url::password;
+use super::fields::url::Url;
 use super::fields::value::{MASK, check_text};
 use super::spec::{FIELDS, PAYLOAD_MAX_BYTES, Spec};
+
+/// How the versions of bellwether mask a definition, oldest first.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MaskRules {
+    /// The headers and the password of a request are masked only if the job sends one.
+    ByExecutor,
+    /// See [`Feature::MasksByKey`](super::Feature::MasksByKey).
+    ByKey,
+    /// See [`Feature::MasksByType`](super::Feature::MasksByType).
+    ByType,
+}
 
 impl Spec {
     /// The definition with [`MASK`] instead of secrets, for clients that may not see them. A client
     /// can send it back without changing the stored secrets.
     pub fn masked(&self) -> Self {
+        let mut shown = self.with_masked_values();
+        names::mask(self, &mut shown);
+        if let Some(text) = shown.executor_config.get_mut(URL).filter(|text| !text.is_empty()) {
+            match Url::parse(text).map(|url| url.password()) {
+                Ok(Some(password)) => text.replace_range(password, MASK),
+                Ok(None) => {}
+                Err(_) => *text = MASK.into(),
+            }
+        }
+        shown.sent = self.sent.masked();
+        shown
+    }
+
+    /// The definition as servers with these `rules` mask it.
+    pub(crate) fn masked_by(&self, rules: MaskRules) -> Self {
+        match rules {
+            MaskRules::ByExecutor => former::by_executor(self),
+            MaskRules::ByKey => former::by_key(self),
+            MaskRules::ByType => self.masked(),
+        }
+    }
+
+    fn with_masked_values(&self) -> Self {
         let mut shown = self.clone();
         for field in FIELDS.iter().filter(|field| field.is_secret) {
             for (_, text) in (field.texts)(&mut shown) {
                 *text = MASK.into();
             }
         }
-        mask_password(&mut shown, password);
-        shown.sent = self.sent.masked();
         shown
     }
 
-    /// The definition as servers without [`Feature::MasksByKey`](super::Feature::MasksByKey) mask
-    /// it. Only for the lines of the audit log that they write too; it must never change.
-    pub(crate) fn masked_by_executor(&self) -> Self {
-        let mut shown = Self { executor_config: self.executor_config.clone(), ..self.masked() };
-        if self.executor == Executor::Http {
-            if let Some(headers) = shown.executor_config.get_mut(HEADERS) {
-                *headers = MASK.into();
-            }
-            mask_password(&mut shown, well_formed_password);
-        }
-        shown
-    }
-}
-
-fn mask_password(spec: &mut Spec, find: fn(&str) -> Option<Range<usize>>) {
-    if let Some(url) = spec.executor_config.get_mut(URL)
-        && let Some(password) = find(url)
-    {
-        url.replace_range(password, MASK);
+    /// Puts what this stored job has in the place of the masks in `request` that are no value of a
+    /// field.
+    pub(super) fn unmask_request(&self, request: &mut Map<String, Value>) {
+        self.sent.unmask(request);
+        names::unmask(request, self);
     }
 }
 
@@ -52,31 +72,26 @@ fn mask_password(spec: &mut Spec, find: fn(&str) -> Option<Range<usize>>) {
 /// # Errors
 /// If `stored` has no password for the same scheme, user and host.
 pub(super) fn unmask_password(spec: &mut Spec, stored: &Spec) -> Result<(), DefinitionError> {
-    let url = get(spec, URL);
-    let old_url = get(stored, URL);
-    let Some(mask) = password(url).filter(|password| url[password.clone()] == *MASK) else {
+    let text = get(spec, URL);
+    let old_text = get(stored, URL);
+    let old_url = Url::parse(old_text).ok();
+    if text == MASK && old_url.is_none() && !old_text.is_empty() {
+        spec.executor_config.insert(URL.into(), old_text.into());
+        return Ok(());
+    }
+    let Ok(url) = Url::parse(text) else { return Ok(()) };
+    let Some(mask) = url.password().filter(|password| text[password.clone()] == *MASK) else {
         return Ok(());
     };
-    let account = |url: &str, password: &Range<usize>| {
-        let host = url[password.end..].split(['/', '?', '#']).next().unwrap_or_default();
-        [&url[..password.start], host].concat()
-    };
-    let Some(old) = password(old_url).filter(|old| account(old_url, old) == account(url, &mask))
-    else {
+    let old_url = old_url.filter(|old| old.origin() == url.origin() && old.user() == url.user());
+    let Some(old) = old_url.and_then(|old| old.password()) else {
         let detail = "has a masked password, but no stored one for this user and host";
         return Err(invalid(detail));
     };
-    let unmasked = [&url[..mask.start], &old_url[old], &url[mask.end..]].concat();
+    let unmasked = [&text[..mask.start], &old_text[old], &text[mask.end..]].concat();
     check_text(&unmasked, PAYLOAD_MAX_BYTES).map_err(invalid)?;
     spec.executor_config.insert(URL.into(), unmasked);
     Ok(())
-}
-
-fn well_formed_password(url: &str) -> Option<Range<usize>> {
-    let start = url.find("://")? + "://".len();
-    let authority = url[start..].split(['/', '?', '#']).next()?;
-    let (credentials, _) = authority.rsplit_once('@')?;
-    Some(start + credentials.find(':')? + 1..start + credentials.len())
 }
 
 fn invalid(detail: impl Into<String>) -> DefinitionError {
@@ -86,6 +101,7 @@ fn invalid(detail: impl Into<String>) -> DefinitionError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::job::Executor;
 
     fn request(url: &str) -> Spec {
         let executor_config = [(URL.to_owned(), url.to_owned())].into();
@@ -98,8 +114,11 @@ mod tests {
             ("http://u:secret@h/?k=1", "http://u:********@h/?k=1"),
             ("https://u:a:b@c@h:81", "https://u:********@h:81"),
             (" http://:é@[::1]#a@b", " http://:********@[::1]#a@b"),
-            ("http://svc:kJ8/x9Qz@host/", "http://svc:********@host/"),
-            ("http://svc:a#b@host/", "http://svc:********@host/"),
+            ("http:///ann:secret@h/", "http:///ann:********@h/"),
+            ("http://svc:kJ8/x9Qz@host/", "********"),
+            ("http://svc:secrethost/", "********"),
+            ("http:////svc:secret@host/", "********"),
+            ("", ""),
             ("http://token@h:81/a:b@c", "http://********@h:81/a:b@c"),
             ("http://token:@h", "http://********:@h"),
             ("http://:@h", "http://:@h"),

@@ -35,6 +35,7 @@ pub use error::DefinitionError;
 pub use feature::Feature;
 pub use fields::lock::LockScope;
 pub use fields::notify::{NotificationKind, NotificationRule};
+pub use fields::part_names::shown_part;
 pub use fields::policy::{Catchup, Concurrency, RunOn};
 pub use fields::process::{Executor, Shell};
 pub use fields::processors::Processors;
@@ -45,6 +46,7 @@ pub use format::render::{
 pub use format::request::{Context, Draft, known_keys};
 pub use format::schema::{definition_schema, job_schema};
 pub use lock::Lock;
+pub use mask::MaskRules;
 pub use new::script;
 pub use spec::reader::{FromStored, SpecReader, StoredValue};
 pub use spec::{FIELDS, JobField, Spec};

@@ -5,8 +5,10 @@ use bellwether_base::text::quoted;
 
 use super::error::DefinitionError;
 use super::fields::config::URL;
+use super::fields::http;
+use super::fields::mailbox::{ASSIGNMENT, has_assignment};
 use super::fields::process::Executor;
-use super::fields::{http, url};
+use super::fields::url::Url;
 use super::spec::Spec;
 
 impl Spec {
@@ -14,16 +16,24 @@ impl Spec {
     /// exists.
     ///
     /// # Errors
-    /// If the name can be taken for another one, or a URL cannot work.
+    /// If the name can be taken for another one, or a URL or an address cannot work.
     pub fn check_new(&self, stored: Option<&[u8]>) -> Result<(), DefinitionError> {
         if stored.is_none() {
             check_scripts(&self.name).map_err(|why| DefinitionError::new("name", why))?;
         }
         for (key, text) in self.urls() {
-            let Err(why) = url::check(text) else { continue };
+            let Err(why) = Url::parse(text) else { continue };
             let stored = stored.and_then(|stored| Self::from_bytes(stored).ok());
             if stored.is_none_or(|stored| !stored.urls().contains(&(key, text))) {
                 return Err(DefinitionError::new(key, why));
+            }
+        }
+        let has_assignment =
+            |spec: &Self| spec.notify.iter().any(|rule| has_assignment(&rule.mail));
+        if has_assignment(self) {
+            let stored = stored.and_then(|stored| Self::from_bytes(stored).ok());
+            if !stored.is_some_and(|stored| has_assignment(&stored)) {
+                return Err(DefinitionError::new("notify.mail", ASSIGNMENT));
             }
         }
         Ok(())

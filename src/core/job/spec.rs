@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use bellwether_base::exec::unit;
 use bellwether_base::ident::{JOB_NAME_MAX_CHARS, check_job_name};
-use bellwether_base::text::{Diagnostic, quoted, shown_name};
+use bellwether_base::text::{Diagnostic, shown_name};
 use bellwether_base::time::Wall;
 
 use super::dkron::as_sent::SentValues;
@@ -474,7 +474,7 @@ impl Spec {
         check_job_name(&self.name).map_err(|why| DefinitionError::new("name", why.to_string()))?;
         if !self.cwd.is_empty() && !self.cwd.starts_with('/') {
             let why = "is not an absolute path; begin it with \"/\"";
-            return Err(DefinitionError::new("cwd", format!("{} {why}", quoted(&self.cwd))));
+            return Err(DefinitionError::new("cwd", why));
         }
         check_user(&self.run_as_user)?;
         if self.run_as_uid.is_some() && self.run_as_user.is_empty() {
@@ -499,14 +499,14 @@ impl Spec {
         }
         // Dkron's `executor_config` separates variables by commas, so a name with a comma is
         // ambiguous.
-        if let Some(name) = self.env.keys().find(|name| name.contains(['=', ','])) {
+        if self.env.keys().any(|name| name.contains(['=', ','])) {
             let why = "the name of a variable must not hold \"=\" or \",\"";
-            return Err(DefinitionError::new(format!("env.{}", shown_name(name)), why));
+            return Err(DefinitionError::new("env", why));
         }
         let is_wrong =
             |tag: &str| split_tag(tag).1.is_some_and(|n| !(1..=TARGETS_MAX).contains(&n));
-        if let Some((key, tag)) = self.tags.iter().find(|(_, tag)| is_wrong(tag)) {
-            let why = format!("the count in {} is out of range 1-{TARGETS_MAX}", quoted(tag));
+        if let Some((key, _)) = self.tags.iter().find(|(_, tag)| is_wrong(tag)) {
+            let why = format!("the count is out of range 1-{TARGETS_MAX}");
             return Err(DefinitionError::new(format!("tags.{}", shown_name(key)), why));
         }
         Ok(())

@@ -12,9 +12,10 @@ use bellwether_base::text::{character, nearest, quoted, shown_name};
 
 use super::fields::config::REQUEST_KEYS;
 use super::fields::mailbox::mailboxes;
+use super::fields::part_names::shown_part;
 use super::fields::policy::{Catchup, Concurrency, RunOn};
 use super::fields::process::{Executor, RUN_VARIABLES};
-use super::fields::value::Texts;
+use super::fields::value::{MASK, Texts};
 use super::shell_words::command_words;
 use super::spec::reader::SpecReader;
 use super::spec::{FIELDS, NEW_JOB, Spec};
@@ -124,13 +125,10 @@ pub(super) fn about_command(command: &str, shell: bool) -> Vec<String> {
         return Vec::new();
     }
     let Ok(words) = command_words(command) else { return Vec::new() };
-    let deceptive = words.deceptive().map(|(c, word)| {
-        format!(
-            "command: there is {} in {}; write a plain character instead, or put the word in \
-             quotes",
-            character(c),
-            quoted(word)
-        )
+    // The warnings of a file go to the log, which does not have the command.
+    let deceptive = words.deceptive().map(|(c, _)| {
+        let c = character(c);
+        format!("command: it has {c}; write a plain character instead, or put the word in quotes")
     });
     let mut warnings = Vec::new();
     if shell {
@@ -144,19 +142,18 @@ pub(super) fn about_command(command: &str, shell: bool) -> Vec<String> {
     }
     if let Some((at, word)) = words.shell_syntax() {
         let what = if at == 0 { "the name" } else { "an argument" };
+        let is_operator = !word.contains(char::is_alphanumeric);
+        let word = if is_operator { quoted(word) } else { format!("its word {}", at + 1) };
         warnings.push(format!(
-            "command: no shell reads it, so that {} is {what} of the program; set \"shell\": true \
-             if a shell is meant",
-            quoted(word)
+            "command: no shell reads it, so that {word} is {what} of the program; set \"shell\": \
+             true if a shell is meant"
         ));
     }
-    let redirections = words.redirections().join(" ");
-    if !redirections.is_empty() {
-        warnings.push(format!(
-            "command: no shell reads it, so that {} is left out; the history keeps the end of the \
-             output; set \"shell\": true if a shell is meant",
-            quoted(&redirections)
-        ));
+    if !words.redirections().is_empty() {
+        let warning = "command: no shell reads it, so that its redirection is left out; the \
+                       history keeps the end of the output; set \"shell\": true if a shell is \
+                       meant";
+        warnings.push(warning.to_owned());
     }
     warnings.extend(deceptive);
     warnings
@@ -186,10 +183,10 @@ pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<St
     let request: &[&str] = if spec.executor == Executor::Http { &REQUEST_KEYS } else { &[] };
     let is_unused =
         |(key, value): &(&String, &String)| !value.is_empty() && !request.contains(&key.as_str());
-    for (key, _) in spec.executor_config.iter().filter(is_unused) {
+    for (key, value) in spec.executor_config.iter().filter(is_unused) {
         let mut known = dkron.clone().chain(request.iter().copied());
         let suggestion = suggestion(key, &mut known);
-        let key = shown_name(key);
+        let key = shown_name(shown_part("executor_config", key, value));
         warnings.push(format!("executor_config.{key}: is kept, but has no effect{suggestion}"));
     }
     let unusable = mailboxes(&spec.owner_email).filter_map(Result::err);
@@ -232,7 +229,10 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
         if RUN_VARIABLES.contains(&name.as_str()) {
             warnings.push(format!("env.{name}: has no effect, because the agent sets it"));
         }
-        let name = shown_name(name);
+        if name.contains(':') || name.contains(char::is_whitespace) {
+            warnings.push(format!("env.{MASK}: the name has \":\" or a blank; is \"=\" meant?"));
+        }
+        let name = shown_name(shown_part("env", name, value));
         warnings.extend(unexpanded(value, spec).map(|what| format!("env.{name}: {what}")));
     }
     warnings.extend(unexpanded(&spec.cwd, spec).map(|what| format!("cwd: {what}")));
@@ -343,44 +343,44 @@ mod tests {
     fn commands_that_need_a_shell_get_warnings() {
         let needs = |word: &str, what: &str| {
             format!(
-                "command: no shell reads it, so that \"{word}\" is {what} of the program; set \
+                "command: no shell reads it, so that {word} is {what} of the program; set \
                  \"shell\": true if a shell is meant"
             )
         };
-        let deceptive = |what: &str, word: &str| {
+        let deceptive = |what: &str| {
             let end = "write a plain character instead, or put the word in quotes";
-            vec![format!("command: there is {what} in \"{word}\"; {end}")]
+            vec![format!("command: it has {what}; {end}")]
         };
         let argument = |word: &str| vec![needs(word, "an argument")];
         let name = |word: &str| vec![needs(word, "the name")];
         for (command, wanted) in [
             ("echo 'a; b' \"c | d\" e\\;f {} (x)", vec![]),
             ("curl http://a/#top -d a=1", vec![]),
-            ("echo a; echo b", argument("a;")),
-            ("echo a | cat", argument("|")),
-            ("ls|wc", name("ls|wc")),
-            ("sort <in out", argument("<in")),
-            ("sleep 5 &", argument("&")),
-            ("test -d /tmp && ls", argument("&&")),
-            ("cd /tmp && ls", name("cd")),
-            ("source /etc/profile", name("source")),
+            ("echo a; echo b", argument("its word 2")),
+            ("echo a | cat", argument("\"|\"")),
+            ("ls|wc", name("its word 1")),
+            ("sort <in out", argument("its word 2")),
+            ("sleep 5 &", argument("\"&\"")),
+            ("test -d /tmp && ls", argument("\"&&\"")),
+            ("cd /tmp && ls", name("its word 1")),
+            ("source /etc/profile", name("its word 1")),
             ("cdrecord cd", vec![]),
-            ("ls \u{2013}l", deceptive("a dash (U+2013)", "\u{2013}l")),
-            ("echo \u{201c}a b\u{201d}", deceptive("a curly quote (U+201C)", "\u{201c}a")),
-            ("ls\u{a0}-l", deceptive("a no-break space (U+00A0)", "ls\\u{a0}-l")),
+            ("ls \u{2013}l", deceptive("a dash (U+2013)")),
+            ("echo \u{201c}a b\u{201d}", deceptive("a curly quote (U+201C)")),
+            ("ls\u{a0}-l", deceptive("a no-break space (U+00A0)")),
             ("echo été 日本 \u{2014} it\u{2019}s '\u{2013}l'", vec![]),
             ("a\r\n", vec![]),
-            ("echo $HOME", argument("$HOME")),
-            ("echo \"in ${HOME}\"", argument("in ${HOME}")),
-            ("echo `date`", argument("`date`")),
-            ("rm *.log", argument("*.log")),
-            ("ls ~/x", argument("~/x")),
-            ("~/bin/x", name("~/bin/x")),
-            ("echo a\necho b", argument("echo")),
+            ("echo $HOME", argument("its word 2")),
+            ("echo \"in ${HOME}\"", argument("its word 2")),
+            ("echo `date`", argument("its word 2")),
+            ("rm *.log", argument("its word 2")),
+            ("ls ~/x", argument("its word 2")),
+            ("~/bin/x", name("its word 1")),
+            ("echo a\necho b", argument("its word 3")),
             ("echo a\n", vec![]),
             ("echo a \\\n  b", vec![]),
-            ("backup # at night", argument("#")),
-            ("LANG=C sort x", name("LANG=C")),
+            ("backup # at night", argument("\"#\"")),
+            ("LANG=C sort x", name("its word 1")),
         ] {
             assert_eq!(about_command(command, false), wanted, "{command:?}");
         }
@@ -389,7 +389,7 @@ mod tests {
         for (command, wanted) in [
             ("cd /tmp && ls $HOME > x", vec![]),
             ("a\r\nb\r\n", vec![returns.to_owned()]),
-            ("ls | wc \u{2013}l", deceptive("a dash (U+2013)", "\u{2013}l")),
+            ("ls | wc \u{2013}l", deceptive("a dash (U+2013)")),
         ] {
             assert_eq!(about_command(command, true), wanted, "{command:?}");
         }
@@ -423,9 +423,9 @@ mod tests {
             assert_eq!(words.join(" "), argv, "{command:?}");
             let spec = Spec { command: command.into(), ..Spec::default() };
             assert_eq!(spec.argv().unwrap(), words, "{command:?}");
-            let message = format!("so that {} is left out", quoted(left_out));
+            let message = "so that its redirection is left out";
             let warns =
-                about_command(command, false).iter().any(|warning| warning.contains(&message));
+                about_command(command, false).iter().any(|warning| warning.contains(message));
             assert_eq!(warns, !left_out.is_empty(), "{command:?}");
         }
     }

@@ -6,7 +6,6 @@ use bellwether_base::codec::{Codec, fields};
 use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
 use bellwether_base::exec::unit::timer_warning;
 use bellwether_base::rng::stable_hash;
-use bellwether_base::text::quoted;
 
 use crate::cron;
 use crate::job::shell_words::command_words;
@@ -253,8 +252,8 @@ pub fn dropped_redirection(spec: &Spec) -> Option<DefinitionError> {
     if spec.executor != Executor::Shell || spec.shell != Shell::None {
         return None;
     }
-    let file = quoted(command_words(&spec.command).ok()?.redirected_file()?);
-    let why =
-        format!("no shell reads it, so the redirection to {file} has no effect; add shell = true");
+    // Notifications have this text, and what follows a ">" may be the end of a password.
+    command_words(&spec.command).ok()?.redirected_file()?;
+    let why = "no shell reads it, so the redirection to a file has no effect; add shell = true";
     Some(DefinitionError::new("command", why))
 }

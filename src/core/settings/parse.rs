@@ -3,8 +3,6 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use bellwether_base::text::quoted;
-
 use crate::cron::duration;
 
 /// Longest path, in bytes: the system's own limit.
@@ -15,7 +13,7 @@ pub fn flag(text: &str) -> Result<bool, String> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
         "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(false),
-        _ => Err(format!("{} is neither true nor false", quoted(text))),
+        _ => Err("is neither true nor false".to_owned()),
     }
 }
 
@@ -23,7 +21,7 @@ pub fn flag(text: &str) -> Result<bool, String> {
 pub fn path(text: &str) -> Result<String, String> {
     match text.len() {
         0 => Err("must not be empty".into()),
-        1..=PATH_MAX_BYTES if text.contains('\0') => Err(format!("{} has a NUL", quoted(text))),
+        1..=PATH_MAX_BYTES if text.contains('\0') => Err("has a NUL".to_owned()),
         1..=PATH_MAX_BYTES => Ok(text.into()),
         bytes => Err(format!("is {bytes} bytes long, at most {PATH_MAX_BYTES} are allowed")),
     }
@@ -34,8 +32,8 @@ pub fn count(text: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
     let bounds = || format!("({}-{})", range.start(), range.end());
     match whole(text) {
         Some(number) if range.contains(&number) => Ok(number),
-        Some(_) => Err(format!("{} is out of range {}", quoted(text), bounds())),
-        None => Err(format!("{} is not an integer {}", quoted(text), bounds())),
+        Some(_) => Err(format!("is out of range {}", bounds())),
+        None => Err(format!("is not an integer {}", bounds())),
     }
 }
 
@@ -48,11 +46,11 @@ pub fn size(text: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
     let bounds = format!("({}-{})", show_size(*range.start()), show_size(*range.end()));
     let (Some(number), Some(factor)) = (whole(number), factor) else {
         let units = "an integer with the unit B, KiB, MiB, GiB or TiB";
-        return Err(format!("{} is not {units} {bounds}", quoted(text)));
+        return Err(format!("is not {units} {bounds}"));
     };
     match number.checked_mul(factor).filter(|bytes| range.contains(bytes)) {
         Some(bytes) => Ok(bytes),
-        None => Err(format!("{} is out of range {bounds}", quoted(text))),
+        None => Err(format!("is out of range {bounds}")),
     }
 }
 
@@ -81,9 +79,9 @@ pub fn time(text: &str, range: &RangeInclusive<Duration>) -> Result<Duration, St
         Ok(_) => {
             let from = duration::format(*range.start());
             let to = duration::format(*range.end());
-            Err(format!("{} is out of range ({from}-{to})", quoted(text)))
+            Err(format!("is out of range ({from}-{to})"))
         }
-        Err(error) => Err(format!("{} {error}", quoted(text))),
+        Err(error) => Err(error.to_string()),
     }
 }
 
@@ -93,6 +91,6 @@ pub fn word(text: &str, words: &[&str], synonyms: &[(&str, &str)]) -> Result<Str
     let synonym = synonyms.iter().find(|(old, _)| *old == lower).map(|(_, word)| *word);
     match synonym.unwrap_or(&lower) {
         word if words.contains(&word) => Ok(word.to_owned()),
-        _ => Err(format!("{} is none of {}", quoted(text), words.join(", "))),
+        _ => Err(format!("must be one of {}", words.join(", "))),
     }
 }

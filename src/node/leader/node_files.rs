@@ -11,7 +11,7 @@ use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::Mono;
 use bellwether_core::job::node_files::{FileFault, FileReceipt, NodeFiles};
 use bellwether_core::run::session::SessionBody;
-use bellwether_core::store::{Feature, MemberState};
+use bellwether_core::store::{Feature, MemberState, State};
 
 use super::changes::keep_decided_due_times;
 use super::{Context, Leader};
@@ -48,6 +48,19 @@ struct Delivery {
     not_before: Mono,
     after: Index,
     rounds: u8,
+    /// Whether it is stored, and is compared again when all servers are upgraded.
+    awaits_upgrade: bool,
+}
+
+impl Delivery {
+    fn new(from: Option<NodeId>, node: String, files: Box<NodeFiles>, not_before: Mono) -> Self {
+        Self { from, node, files, not_before, after: Index(0), rounds: 0, awaits_upgrade: false }
+    }
+
+    /// Whether it waits for nothing but its time.
+    fn is_ready(&self, state: &State) -> bool {
+        self.after <= state.applied() && (!self.awaits_upgrade || state.supports(Feature::Privacy))
+    }
 }
 
 impl Leader {
@@ -63,12 +76,11 @@ impl Leader {
             waiting.from = Some(from);
             waiting.files = files;
             waiting.rounds = 0;
+            waiting.awaits_upgrade = false;
             return;
         }
         let not_before = next_at.get(&from).map_or(view.now.mono, |at| view.now.mono.max(*at));
-        let node = member.name.clone();
-        let after = Index(0);
-        queue.push_back(Delivery { from: Some(from), node, files, not_before, after, rounds: 0 });
+        queue.push_back(Delivery::new(Some(from), member.name.clone(), files, not_before));
     }
 
     /// Gives each name that has jobs of files, but no node any more, an empty delivery.
@@ -92,9 +104,8 @@ impl Leader {
         });
         let after = last_index(view);
         for node in former {
-            let files = Box::default();
-            let not_before = view.now.mono;
-            queue.push_back(Delivery { from: None, node, files, not_before, after, rounds: 0 });
+            let empty = Delivery::new(None, node, Box::default(), view.now.mono);
+            queue.push_back(Delivery { after, ..empty });
         }
     }
 
@@ -103,7 +114,7 @@ impl Leader {
         if self.files.queue.is_empty() || !self.may_store_files(view) {
             return None;
         }
-        let ready = self.files.queue.iter().filter(|it| it.after <= view.state().applied());
+        let ready = self.files.queue.iter().filter(|it| it.is_ready(view.state()));
         ready.map(|delivery| delivery.not_before).min()
     }
 
@@ -113,8 +124,7 @@ impl Leader {
         if self.files_timeout(cx.view())? > now {
             return None;
         }
-        let applied = cx.replica.state().applied();
-        let is_ready = |it: &Delivery| it.after <= applied && it.not_before <= now;
+        let is_ready = |it: &Delivery| it.is_ready(cx.replica.state()) && it.not_before <= now;
         let at = self.files.queue.iter().position(is_ready)?;
         let mut delivery = self.files.queue.remove(at)?;
         let mut plan = api::plan_files(&self.api_view(cx), &delivery.node, &delivery.files);
@@ -132,7 +142,13 @@ impl Leader {
             let why = format!("another job is in the way of the change of {}", change.name);
             plan.faults.push(FileFault::of_all(why));
         }
-        self.finish_delivery(cx, &delivery, plan.faults)
+        let receipt = self.finish_delivery(cx, &delivery, plan.faults);
+        if plan.awaits_upgrade {
+            let Delivery { from, node, files, .. } = delivery;
+            let again = Delivery::new(from, node, files, now + DELIVERY_EVERY);
+            self.files.queue.push_back(Delivery { awaits_upgrade: true, ..again });
+        }
+        receipt
     }
 
     fn may_store_files(&self, view: View<'_>) -> bool {

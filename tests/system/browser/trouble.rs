@@ -53,7 +53,7 @@ fn a_standing_problem_is_on_the_first_view_and_on_its_job_until_it_is_gone() {
     add_job(&agent, "backup", json!({"command": "dump > '<b>'", "shell": false}));
     add_job(&agent, "other", json!({"command": "true"}));
     let tab = open(&browser, &agent, "");
-    let message = "the redirection to \"<b>\" has no effect";
+    let message = "the redirection to a file has no effect";
     tab.sees(message);
     tab.sees("1 standing problem");
     assert!(!tab.text().contains("No job needs"));

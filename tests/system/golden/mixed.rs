@@ -199,6 +199,58 @@ fn the_files_of_a_node_wait_until_all_servers_know_them() {
     }
 }
 
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn a_name_loses_its_password_when_all_servers_are_upgraded_and_its_job_stays_suspended() {
+    if !baseline().has_job_files {
+        return;
+    }
+    let mut cluster = Cluster::found();
+    let dir = tempfile::tempdir().expect("a directory");
+    let file =
+        OpenOptions::new().create_new(true).write(true).mode(0o600).open(dir.path().join("a"));
+    let lines = b"0 1 1 1 * root dump.sh --password hush\n0 1 1 1 * root pg_dump shop\n";
+    file.and_then(|mut it| it.write_all(lines)).expect("room");
+    cluster.agents[3].add_flag("--cron-dir", dir.path().to_str().expect("a path"));
+    cluster.replace(3, Version::Released, false);
+    // The name, and whether the job is disabled and silenced.
+    let jobs = |cluster: &Cluster| {
+        let reply = cluster.agents[0].unix().get("/v1/jobs?consistent");
+        let list = if reply.status == 200 { reply.json() } else { json!([]) };
+        let facts = |job: &Value| {
+            let is_held = job["disabled"] == true && job["silence"].is_object();
+            (job["name"].as_str().expect("a name").to_owned(), is_held)
+        };
+        Vec::from_iter(list.as_array().expect("a list").iter().map(facts))
+    };
+    let two_jobs = |cluster: &Cluster| {
+        wait_until(AGAIN_WITHIN, "two jobs", || Some(jobs(cluster)).filter(|it| it.len() == 2))
+    };
+    for (name, _) in two_jobs(&cluster) {
+        let client = cluster.agents[0].unix();
+        client.post(&format!("/v1/jobs/{name}/disable"), "").expect(200);
+        client.post(&format!("/v1/jobs/{name}/silence"), json!({"for": "1h"})).expect(200);
+    }
+    let mut wanted = two_jobs(&cluster);
+    assert!(wanted[0].0.starts_with("dump-hush-") && wanted[0].1, "{wanted:?}");
+    for at in [3, 0, 1] {
+        cluster.replace(at, Version::This, false);
+    }
+    for leader in [2, 0] {
+        cluster.transfer_to(leader);
+        let mut reload = Command::new(program());
+        reload.args(["reload", "--data-dir"]).arg(cluster.agents[3].data_dir());
+        wait_until(AGAIN_WITHIN, "a reload", || {
+            reload.output().ok().filter(|it| it.status.success())
+        });
+        assert_eq!(two_jobs(&cluster), wanted);
+    }
+    // The leader stays, so the worker does not deliver its files again.
+    cluster.replace(2, Version::This, false);
+    wanted[0].0 = wanted[0].0.replace("-hush", "");
+    wait_until(AGAIN_WITHIN, "the job is renamed", || (jobs(&cluster) == wanted).then_some(()));
+}
+
 #[track_caller]
 fn wait_for_job(cluster: &Cluster, path: &str) {
     let is_there = || (cluster.agents[0].unix().get(path).status == 200).then_some(());

@@ -463,7 +463,7 @@ fn a_rejected_address_harms_no_other_and_is_named() {
     let line = agent.wait_for_log("has not reached all its addresses");
     assert!(line.contains(rejected), "{line}");
     let stored = agent.post("/v1/jobs", job("alone", "the team, gone@a.example")).expect(201);
-    let warning = "owner_email: \"the team\" is not a mail address; write ann@example.org";
+    let warning = "owner_email: has an invalid mail address; write ann@example.org";
     assert_eq!(stored.json()["warnings"], json!([warning]));
     for (name, others) in [("both", true), ("alone", false)] {
         let tested = agent.post(&format!("/v1/jobs/{name}/notify-test"), "").expect(200).json();

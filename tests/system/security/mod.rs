@@ -5,6 +5,7 @@
 //! only a part.
 
 mod browser;
+mod canary;
 mod files;
 mod login;
 mod revocation;

@@ -467,7 +467,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         let hostname = &self.cx.world.hostname;
         let mut remarks = Vec::new();
         found.jobs.retain(|job| {
-            let name = Some(job.full_name(hostname)).filter(|name| self.stored.contains(name));
+            let names = [job.full_name(hostname), job.with_former_name().full_name(hostname)];
+            let name = names.into_iter().find(|name| self.stored.contains(name));
             let text =
                 |name| format!("{STAYS}it was imported as the job {name}; delete that first");
             remarks.extend(name.as_ref().map(|name| (job.line, text(name))));

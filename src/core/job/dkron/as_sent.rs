@@ -8,6 +8,7 @@
 
 use serde_json::{Map, Value};
 
+use crate::job::fields::part_names::shown_part;
 use crate::job::fields::value::MASK;
 use crate::json::write::push_text;
 
@@ -104,9 +105,10 @@ fn mask_texts(value: &mut Value) {
     }
 }
 
-/// Replaces the values in `K=V,K=V` by [`MASK`].
+/// Replaces the values in `K=V,K=V` by [`MASK`], and the names that may hold one.
 fn masked_pairs(text: &str) -> String {
-    let names = text.split(',').filter_map(|pair| Some(pair.split_once('=')?.0));
+    let pairs = text.split(',').filter_map(|pair| pair.split_once('='));
+    let names = pairs.map(|(name, value)| shown_part("env", name, value));
     names.map(|name| format!("{name}={MASK}")).collect::<Vec<_>>().join(",")
 }
 

@@ -9,7 +9,7 @@ pub(super) mod spelling;
 
 use serde_json::{Map, Value};
 
-use bellwether_base::text::{from_base64, quoted};
+use bellwether_base::text::from_base64;
 
 use super::error::DefinitionError;
 use super::fields::limits::{Limits, TOTAL_MEMORY};
@@ -111,9 +111,8 @@ fn read_pairs<'p>(
             }
             None if pair.is_empty() => {}
             None => warnings.push(format!(
-                "{key}: {} is left out, because it has no \"=\"; give a value with a comma in the \
-                 object env",
-                quoted(pair)
+                "{key}: a part is left out, because it has no \"=\"; give a value with a comma in \
+                 the object env"
             )),
         }
     }

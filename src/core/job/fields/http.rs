@@ -7,12 +7,10 @@
 
 use std::ops::Range;
 
-use bellwether_base::text::quoted;
-
 use super::config::{HEADERS, URL};
 use super::expression;
 use super::process::Executor;
-use super::url::is_url;
+use super::url::{Url, is_url};
 use super::value;
 use crate::job::error::DefinitionError;
 use crate::job::spec::Spec;
@@ -126,14 +124,13 @@ fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
             _ => invalid(URL, format!("is not an HTTP URL; {example}")),
         });
     }
-    let mut options = vec![
-        ("url", Some(url.replace(' ', "%20"))),
-        ("globoff", None),
-        ("proto", Some("=http,https".into())),
-    ];
+    // Released versions have stored invalid URLs, which are left to curl.
+    let url = Url::parse(url).map_or_else(|_| url.replace(' ', "%20"), |url| url.for_curl());
+    let mut options =
+        vec![("url", Some(url)), ("globoff", None), ("proto", Some("=http,https".into()))];
     let method = get(spec, "method").trim().to_ascii_uppercase();
     if !method.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'-') {
-        return Err(invalid("method", format!("{} is not an HTTP method", quoted(&method))));
+        return Err(invalid("method", "is not an HTTP method"));
     }
     // The standard input is free, because curl gets its options there.
     let body = Some(get(spec, "body")).filter(|body| !body.is_empty()).unwrap_or(&spec.payload);
@@ -223,11 +220,7 @@ fn response(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     ] {
         let path = get(spec, key);
         if !path.is_empty() && !path.starts_with('/') {
-            let path = quoted(path);
-            return Err(invalid(
-                key,
-                format!("{path} is not an absolute path; begin it with \"/\""),
-            ));
+            return Err(invalid(key, "is not an absolute path; begin it with \"/\""));
         }
         let path = match name {
             // A password may follow after a colon.
@@ -271,8 +264,7 @@ pub(in crate::job) fn check(spec: &Spec) -> Result<(), DefinitionError> {
     match get(spec, "expectBody") {
         "" => Ok(()),
         text => expression::compile(text).map(drop).map_err(|error| {
-            let text = quoted(text);
-            invalid("expectBody", format!("{text} is not a valid regular expression: {error}"))
+            invalid("expectBody", format!("is not a valid regular expression: {error}"))
         }),
     }
 }
@@ -282,10 +274,8 @@ fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
     let text = get(spec, "expectCode");
     let codes = text.split(',').map(str::trim).filter(|code| !code.is_empty());
     let codes = codes.map(|code| code.parse().ok().filter(|code| (100..1_000).contains(code)));
-    codes.collect::<Option<_>>().ok_or_else(|| {
-        let text = quoted(text);
-        invalid("expectCode", format!("must be status codes, such as \"200,204\", not {text}"))
-    })
+    let error = || invalid("expectCode", "must be status codes, such as \"200,204\"");
+    codes.collect::<Option<_>>().ok_or_else(error)
 }
 
 /// `output` without the line that says whether the body matches, and what that line says.
@@ -544,7 +534,7 @@ mod tests {
         let long = "x".repeat(9_000);
         for (key, value, message) in [
             ("url", "", "executor_config.url: is missing; give one such as "),
-            ("method", "GET /x", "executor_config.method: \"GET /X\" is not an HTTP method"),
+            ("method", "GET /x", "executor_config.method: is not an HTTP method"),
             (
                 "headers",
                 "A: b",
@@ -557,12 +547,12 @@ mod tests {
             (
                 "expectCode",
                 "2xx",
-                "executor_config.expectCode: must be status codes, such as \"200,204\", not \"2xx",
+                "executor_config.expectCode: must be status codes, such as \"200,204\"",
             ),
-            ("expectBody", "(", "executor_config.expectBody: \"(\" is not a valid regular "),
-            ("expectBody", "(a{99}){99}", "executor_config.expectBody: \"(a{99}){99}\" is not "),
+            ("expectBody", "(", "executor_config.expectBody: is not a valid regular "),
+            ("expectBody", "(a{99}){99}", "executor_config.expectBody: is not a valid "),
             ("tlsNoVerifyPeer", "x", "executor_config.tlsNoVerifyPeer: must be true or false"),
-            ("tlsRootCAsFile", "ca", "executor_config.tlsRootCAsFile: \"ca\" is not an absolute "),
+            ("tlsRootCAsFile", "ca", "executor_config.tlsRootCAsFile: is not an absolute "),
             ("body", &"\"".repeat(40_000), "executor_config: the request has 80"),
         ] {
             let why = check(&with(&[(key, value)])).unwrap_err();

@@ -6,9 +6,8 @@ use serde_json::{Map, Value, json};
 
 use bellwether_base::exec::{NICE_MAX, ProcessLimits, RunLimits};
 
-use super::value::{FieldType, Invalid, requests_nothing};
+use super::value::{FieldType, Invalid, instead, requests_nothing};
 use crate::job::Feature;
-use crate::json::shown;
 use crate::json::write::Object;
 
 /// The key of the limit on the memory of each process.
@@ -91,14 +90,12 @@ impl FieldType for Limits {
             let mut number = 0;
             let size = if is_size(key) { value.as_str().and_then(parse_size) } else { None };
             number.read(&size.map_or_else(|| value.clone(), Value::from), range).map_err(|_| {
-                let value = shown(value);
+                let instead = instead(value);
                 let bounds = u64::describe(range);
                 if is_size(key) {
-                    refused(format!(
-                        "must be a size of 1MiB to 1PiB, such as \"512MiB\", not {value}"
-                    ))
+                    refused(format!("must be a size of 1MiB to 1PiB, such as \"512MiB\"{instead}"))
                 } else {
-                    refused(format!("must be {bounds}, not {value}"))
+                    refused(format!("must be {bounds}{instead}"))
                 }
             })?;
             *slot(self) = Some(number);

@@ -1,7 +1,5 @@
 //! Lists of mail addresses, as people write them in a header (RFC 5322, section 3.4).
 
-use bellwether_base::text::quoted;
-
 /// A mail address or the name of a local user, perhaps with the name of a person.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Mailbox<'a> {
@@ -29,9 +27,18 @@ pub fn mailboxes(text: &str) -> impl Iterator<Item = Result<Mailbox<'_>, String>
         false
     };
     text.split(is_separator).map(str::trim).filter(|item| !item.is_empty()).map(|item| {
-        let error = || format!("{} is not a mail address; write ann@example.org", quoted(item));
-        Mailbox::read(item).ok_or_else(error)
+        let error = "has an invalid mail address; write ann@example.org";
+        Mailbox::read(item).ok_or_else(|| error.into())
     })
+}
+
+/// The error for [`has_assignment`].
+pub const ASSIGNMENT: &str = "has \"=\" in the name of a user or a host; is a line end missing?";
+
+/// Whether one of `addresses` runs into the next line of its file, which may set a secret.
+pub fn has_assignment(addresses: &str) -> bool {
+    let mut ends = addresses.split(',').filter_map(|address| address.rsplit('@').next());
+    ends.any(|end| end.contains('='))
 }
 
 impl<'a> Mailbox<'a> {

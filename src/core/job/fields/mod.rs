@@ -12,6 +12,7 @@ pub mod lock;
 pub mod mailbox;
 pub mod notify;
 pub mod params;
+pub(super) mod part_names;
 pub mod policy;
 pub mod process;
 pub mod processors;

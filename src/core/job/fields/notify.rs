@@ -7,17 +7,15 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-use bellwether_base::text::quoted;
-
 use super::mailbox::mailboxes;
 use super::url::is_url;
 use super::value::{
-    FieldType, Invalid, MASK, OptionalDuration, Word, check_text, requests_nothing,
+    FieldType, Invalid, MASK, OptionalDuration, Word, check_text, instead, requests_nothing,
 };
 use crate::job::Feature;
 use crate::job::shell_words::command_words;
+use crate::json::kind;
 use crate::json::write::Object;
-use crate::json::{kind, shown};
 
 /// Most rules of one job.
 pub const RULES_MAX: usize = 8;
@@ -292,9 +290,7 @@ pub fn kinds(json: &Value) -> Result<Vec<NotificationKind>, String> {
     };
     let read = |word: &&str| {
         let known = NotificationKind::from_word(&word.to_ascii_lowercase());
-        known.ok_or_else(|| {
-            format!("must hold {}, not {}", NotificationKind::describe(&()), quoted(word))
-        })
+        known.ok_or_else(|| format!("must hold {}", NotificationKind::describe(&())))
     };
     let mut kinds: Vec<NotificationKind> = words.iter().map(read).collect::<Result<_, _>>()?;
     kinds.sort_unstable();
@@ -309,7 +305,7 @@ impl FieldType for Vec<NotificationRule> {
         let nobody = || NotificationRule { on: Vec::new(), ..NotificationRule::default() };
         let read = |json: &Value| match json {
             Value::Object(object) => NotificationRule::from_json(object),
-            other => Err(Invalid::because(format!("must be an object, not {}", shown(other)))),
+            other => Err(Invalid::because(format!("must be an object{}", instead(other)))),
         };
         *self = match json {
             Value::String(text) if text.trim() == NONE => vec![nobody()],
@@ -520,7 +516,7 @@ mod tests {
                 json!([{ "on": ["late"] }]),
                 "notify[0]: has no recipient; give mail, command or webhook",
             ),
-            (json!(["a"]), r#"notify[0]: must be an object, not "a""#),
+            (json!(["a"]), "notify[0]: must be an object"),
             (
                 json!({ "mial": "a" }),
                 "notify.mial: is not a key; the keys are mail, command, webhook, \
@@ -528,11 +524,11 @@ mod tests {
             ),
             (
                 json!({ "mail": "a\nBcc: b" }),
-                r#"notify.mail: "a\nBcc: b" is not a mail address; write ann@example.org"#,
+                "notify.mail: has an invalid mail address; write ann@example.org",
             ),
             (
                 json!({ "mail": "-oQ/tmp" }),
-                r#"notify.mail: "-oQ/tmp" is not a mail address; write ann@example.org"#,
+                "notify.mail: has an invalid mail address; write ann@example.org",
             ),
             (
                 json!({ "webhook": "ftp://x" }),
@@ -543,7 +539,7 @@ mod tests {
         ] {
             assert_eq!(read(&json), expected, "{json}");
         }
-        assert!(read(&json!({ "mail": "a", "on": ["fail"] })).contains("not \"fail\""));
+        assert!(read(&json!({ "mail": "a", "on": ["fail"] })).contains("must hold \"failure\""));
         assert!(read(&json!({ "command": "a 'b" })).starts_with("notify.command: "));
         let long = "x".repeat(RECIPIENT_MAX_BYTES + 1);
         assert!(read(&json!({ "mail": long })).contains("at most 2048 are allowed"));

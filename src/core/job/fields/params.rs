@@ -174,7 +174,7 @@ impl Param {
             }
             None => return Ok(()),
         };
-        Err(format!("{} {why}", quoted(value)))
+        Err(why)
     }
 
     /// Merges `parts` into the declaration. A null removes its part.

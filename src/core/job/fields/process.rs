@@ -42,13 +42,14 @@ impl Word for Executor {
 /// If it is not the name of a user.
 pub fn check_user(name: &str) -> Result<(), DefinitionError> {
     let is_strange = |c: char| !c.is_alphanumeric() && !"_.-@$\\".contains(c);
-    let detail = match name.split_once(':') {
-        Some((user, _)) => format!(
-            "a job cannot choose its group; write {} to give it the groups of that user",
-            quoted(user)
-        ),
-        None if name.contains(is_strange) => format!("{} is not the name of a user", quoted(name)),
-        None => return Ok(()),
+    let (user, group) = name.split_at(name.find(':').unwrap_or(name.len()));
+    let detail = if user.contains(is_strange) {
+        "is not the name of a user".to_owned()
+    } else if !group.is_empty() {
+        let user = quoted(user);
+        format!("a job cannot choose its group; write {user} to give it the groups of that user")
+    } else {
+        return Ok(());
     };
     Err(DefinitionError::new("run_as_user", detail))
 }

@@ -6,7 +6,7 @@ use bellwether_base::ident::RecipientId;
 use bellwether_base::rng::stable_hash;
 
 use super::mailbox::mailboxes;
-use super::url::server;
+use super::url::Url;
 use super::value::{MASK, Texts};
 use crate::job::{NotificationKind, NotificationRule, SpecReader};
 
@@ -40,10 +40,7 @@ impl Recipient {
             Self::Command(command) => {
                 program_label(command.split_whitespace().next().unwrap_or_default())
             }
-            Self::Webhook(url) => {
-                let (scheme, _) = url.split_once("://").unwrap_or_default();
-                format!("{scheme}://{}", server(url))
-            }
+            Self::Webhook(url) => Url::parse(url).map_or(MASK.into(), |url| url.origin()),
         }
     }
 
@@ -60,11 +57,19 @@ impl Recipient {
     }
 }
 
-/// The first word of a command, without its value if it is meant to set a variable.
+/// The first word of a command, up to a sign that paths rarely have. The word may be meant to set a
+/// variable, be a mistyped URL, or lack the blank before an argument.
 pub fn program_label(word: &str) -> String {
-    match word.split_once('=') {
-        Some((name, _)) if !name.contains('/') => format!("{name}={MASK}"),
-        Some(_) | None => word.to_owned(),
+    let word = word.trim_matches(['"', '\'']);
+    if word.bytes().take_while(u8::is_ascii_uppercase).count() > 1 && !word.contains(['=', ':']) {
+        // Without its sign, nobody knows where the name of a variable ends.
+        return MASK.into();
+    }
+    let is_sign = |c: char| !c.is_alphanumeric() && !"/._-+~$".contains(c);
+    let end = word.match_indices(is_sign).next().map(|(at, sign)| at + sign.len());
+    match end.into_iter().chain(word.find("--")).min() {
+        Some(end) => format!("{}{MASK}", &word[..end]),
+        None => word.to_owned(),
     }
 }
 
@@ -164,10 +169,10 @@ mod tests {
     #[test]
     fn a_label_has_no_secret() {
         for (recipient, wanted) in [
-            (Recipient::Command("/opt/a=b/tell --token hush".into()), "/opt/a=b/tell"),
+            (Recipient::Command("/opt/a=b/tell --token hush".into()), "/opt/a=********"),
             (Recipient::Command("TOKEN=hu/sh tell".into()), "TOKEN=********"),
             (Recipient::Webhook("https://u:hush@h:81/hush".into()), "https://h:81"),
-            (Recipient::Webhook("https://u:hu/sh@h/".into()), "https://h"),
+            (Recipient::Webhook("https://u:hu/sh@h/".into()), MASK),
         ] {
             assert_eq!(recipient.label(), wanted);
         }

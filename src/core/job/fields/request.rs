@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::http::{self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header};
 use super::secrets::Secrets;
+use super::url::Url;
 use crate::job::error::DefinitionError;
 use crate::job::spec::Spec;
 
@@ -122,7 +123,8 @@ impl HttpRequest {
     /// Becomes the request that follows a redirect, as in Go's package `net/http`. Returns false if
     /// there were too many.
     pub fn follow(&mut self, status: u16, location: &str) -> bool {
-        let is_same_server = origin(self.get("url").unwrap_or_default()) == origin(location);
+        let server = self.get("url").and_then(origin);
+        let is_same_server = server.is_some() && server == origin(location);
         let keeps_body = matches!(status, 307 | 308);
         self.options.retain(|(name, value)| match (&**name, value) {
             ("url", _) => false,
@@ -177,11 +179,9 @@ pub(in crate::job) fn check_secrets(spec: &Spec) -> Result<(), DefinitionError> 
     Ok(())
 }
 
-/// The scheme, the host and the port of `url`.
-fn origin(url: &str) -> String {
-    let (scheme, rest) = url.split_once("://").unwrap_or_default();
-    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-    format!("{scheme}://{}", authority.rsplit('@').next().unwrap_or_default()).to_ascii_lowercase()
+/// The scheme, the host and the port of `url`; `None` if it is invalid.
+fn origin(url: &str) -> Option<String> {
+    Some(Url::parse(url).ok()?.origin().to_ascii_lowercase())
 }
 
 /// The value that [`config`] has written as `text`.

@@ -1,7 +1,6 @@
 //! The rules for a job that starts a systemd unit.
 
 use bellwether_base::exec::unit::check_name;
-use bellwether_base::text::quoted;
 
 use super::limits::Limits;
 use super::process::Executor;
@@ -14,7 +13,7 @@ impl Spec {
             return Ok(());
         }
         if let Err(why) = check_name(&self.unit) {
-            return Err(DefinitionError::new("unit", format!("{} {why}", quoted(&self.unit))));
+            return Err(DefinitionError::new("unit", why));
         }
         for (key, is_set, instead) in [
             ("command", !self.command.is_empty(), "ExecStart="),

@@ -1,9 +1,9 @@
-//! The server and the password in a URL of a job.
-//!
-//! People write passwords with `/`, `?` or `#` as they are. Each of these ends the server's part of
-//! a URL, so such a URL cannot work. Its password is a secret all the same.
+//! A URL that gets requests. Validation, masking, labels and the request all read this one type.
 
 use std::ops::Range;
+
+/// The characters that end the user, the password, the host and the port.
+pub(in crate::job) const ENDS: [char; 3] = ['/', '?', '#'];
 
 /// Whether a text begins as a URL for HTTP.
 pub fn is_url(text: &str) -> bool {
@@ -11,68 +11,86 @@ pub fn is_url(text: &str) -> bool {
     matches!(scheme.as_deref(), Some("http" | "https"))
 }
 
-/// The characters that end the user, the password, the host and the port.
-const ENDS: [char; 3] = ['/', '?', '#'];
+/// The parts of a valid URL, as they were written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Url<'a> {
+    scheme: &'a str,
+    /// The user and the password, without the `@`; empty if there are none.
+    pub credentials: &'a str,
+    /// The position of the credentials in the text, in bytes.
+    credentials_at: usize,
+    /// The host and the port.
+    server: &'a str,
+    /// The path, the query and the fragment.
+    pub path: &'a str,
+}
 
-/// The position of the password in `url`; `None` if it has none. A user without a password is a
-/// token, and counts as one.
-pub(in crate::job) fn password(url: &str) -> Option<Range<usize>> {
-    let account = account(url)?;
-    let found = match url[account.clone()].split_once(':') {
-        None => account,
-        Some((token, "")) => account.start..account.start + token.len(),
-        Some((_, password)) => account.end - password.len()..account.end,
+impl<'a> Url<'a> {
+    /// Reads `text` as curl does.
+    ///
+    /// # Errors
+    /// A clause that does not quote the text. Any part of such a text may be a password.
+    pub fn parse(text: &'a str) -> Result<Self, &'static str> {
+        let trimmed = text.trim();
+        let parts = trimmed.split_once("://").filter(|_| is_url(trimmed));
+        let (scheme, rest) = parts.ok_or("is not an HTTP URL")?;
+        // curl passes over a third slash.
+        let rest = rest.strip_prefix('/').unwrap_or(rest);
+        let (authority, path) = rest.split_at(rest.find(ENDS).unwrap_or(rest.len()));
+        let (credentials, server) = authority.rsplit_once('@').unwrap_or(("", authority));
+        let (host, port) = host_and_port(server);
+        // What is no port is the beginning of a password.
+        if port.is_some_and(|port| !is_port(port)) && path.contains('@') {
+            return Err("has \"/\", \"?\" or \"#\" in its password; write %2F, %3F or %23 instead");
+        }
+        if host.is_empty() || host.contains(char::is_whitespace) {
+            return Err("has no valid host");
+        }
+        if port.is_some_and(|port| !port.is_empty() && !is_port(port)) {
+            return Err("has a port that is not 0-65535");
+        }
+        let credentials_at = text.trim_end().len() - rest.len();
+        Ok(Self { scheme, credentials, credentials_at, server, path })
+    }
+
+    /// The scheme, the host and the port.
+    pub fn origin(&self) -> String {
+        format!("{}://{}", self.scheme, self.server)
+    }
+
+    /// The position of the password in the text; `None` if there is none.
+    pub(in crate::job) fn password(&self) -> Option<Range<usize>> {
+        let found = password_in(self.credentials)?;
+        Some(self.credentials_at + found.start..self.credentials_at + found.end)
+    }
+
+    /// What precedes the password in the credentials.
+    pub(in crate::job) fn user(&self) -> &'a str {
+        let password = password_in(self.credentials);
+        password.map_or(self.credentials, |password| &self.credentials[..password.start])
+    }
+
+    /// The URL in a spelling that every version of curl splits in the same way.
+    pub fn for_curl(&self) -> String {
+        let Self { scheme, server, path, .. } = self;
+        let credentials = self.credentials.replace('@', "%40");
+        let sign = if credentials.is_empty() { "" } else { "@" };
+        format!("{scheme}://{credentials}{sign}{server}{path}").replace(' ', "%20")
+    }
+}
+
+/// The position of the password in `credentials`. A user without a password is a token, and counts
+/// as one.
+pub(in crate::job) fn password_in(credentials: &str) -> Option<Range<usize>> {
+    let found = match credentials.split_once(':') {
+        None => 0..credentials.len(),
+        Some((token, "")) => 0..token.len(),
+        Some((user, _)) => user.len() + ":".len()..credentials.len(),
     };
-    (!found.is_empty()).then_some(found)
+    if found.is_empty() { None } else { Some(found) }
 }
 
-/// The host and the port in `url`.
-pub(in crate::job) fn server(url: &str) -> &str {
-    let start = account(url).map_or(after_scheme(url), |account| account.end + "@".len());
-    url[start..].split(ENDS).next().unwrap_or_default()
-}
-
-/// Checks that `url` names a server in a way that curl accepts.
-///
-/// # Errors
-/// A clause that does not quote the URL.
-pub(in crate::job) fn check(url: &str) -> Result<(), &'static str> {
-    if account(url).is_some_and(|account| url[account].contains(ENDS)) {
-        return Err("has \"/\", \"?\" or \"#\" in its password; write %2F, %3F or %23 instead");
-    }
-    // curl passes over a third slash.
-    let rest = url[after_scheme(url)..].trim_end();
-    let (host, port) = host_and_port(rest.strip_prefix('/').unwrap_or(rest));
-    if host.is_empty() || host.contains(char::is_whitespace) {
-        return Err("has no valid host");
-    }
-    match port {
-        Some(port) if !port.is_empty() && !is_port(port) => Err("has a port that is not 0-65535"),
-        Some(_) | None => Ok(()),
-    }
-}
-
-/// The position of the user with the password.
-fn account(url: &str) -> Option<Range<usize>> {
-    let start = after_scheme(url);
-    let rest = url[start..].trim_end();
-    // What is no port is the beginning of a password.
-    let is_cut = host_and_port(rest).1.is_some_and(|port| !is_port(port));
-    let searched = if is_cut { rest } else { rest.split(ENDS).next()? };
-    Some(start..start + searched.rfind('@')?)
-}
-
-fn after_scheme(url: &str) -> usize {
-    match url.split_once("://") {
-        Some((scheme, _)) if !scheme.contains([':', '/', '@']) => scheme.len() + "://".len(),
-        Some(_) | None => 0,
-    }
-}
-
-/// The host and the port as curl finds them in `rest`, which follows the scheme.
-fn host_and_port(rest: &str) -> (&str, Option<&str>) {
-    let authority = rest.split(ENDS).next().unwrap_or_default();
-    let server = authority.rsplit('@').next().unwrap_or_default();
+pub(in crate::job) fn host_and_port(server: &str) -> (&str, Option<&str>) {
     // An IPv6 address has colons within its brackets.
     let brackets = if server.starts_with('[') { server.find(']').unwrap_or(0) } else { 0 };
     match server[brackets..].find(':') {
@@ -81,7 +99,7 @@ fn host_and_port(rest: &str) -> (&str, Option<&str>) {
     }
 }
 
-fn is_port(text: &str) -> bool {
+pub(in crate::job) fn is_port(text: &str) -> bool {
     !text.starts_with('+') && text.parse::<u16>().is_ok()
 }
 
@@ -90,29 +108,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_password_and_the_server_are_found_even_if_the_url_cannot_work() {
-        let cut = "has \"/\", \"?\" or \"#\" in its password";
-        for (url, wanted_password, wanted_server, fault) in [
-            ("http://h", None, "h", ""),
-            ("http://h:/", None, "h:", ""),
-            ("http://[::1]:81/a:b@c", None, "[::1]:81", ""),
-            ("http://u@h:81?mail=a:b@c", Some("u"), "h:81", ""),
-            ("https://u:a:b@c@h:81/", Some("a:b@c"), "h:81", ""),
-            ("http://u:a%2Fb@h/", Some("a%2Fb"), "h", ""),
-            ("http://svc:kJ8/x9Qz@host/", Some("kJ8/x9Qz"), "host", cut),
-            ("http://svc:/x9Qz@host/", Some("/x9Qz"), "host", cut),
-            ("http://svc:a#b?c@host:81", Some("a#b?c"), "host:81", cut),
-            ("http://svc:99999/x@host", Some("99999/x"), "host", cut),
-            ("svc:é://x@host", Some("é://x"), "host", cut),
-            ("http://h:http/", None, "h:http", "has a port that"),
-            ("http://[::1/", None, "[::1", "has a port that"),
-            ("http://u:p@/", Some("p"), "", "has no valid host"),
-            ("http://a b/", None, "a b", "has no valid host"),
+    fn the_password_and_the_server_are_those_that_curl_gets() {
+        for (text, password, origin, sent) in [
+            ("http://h", None, "http://h", "http://h"),
+            ("HTTP://h:/", None, "HTTP://h:", "HTTP://h:/"),
+            ("http://[::1]:81/a:b@c", None, "http://[::1]:81", "http://[::1]:81/a:b@c"),
+            ("http://u@h:81?mail=a:b@c", Some("u"), "http://h:81", "http://u@h:81?mail=a:b@c"),
+            ("https://u:a:b@c@h:81/", Some("a:b@c"), "https://h:81", "https://u:a:b%40c@h:81/"),
+            ("http://u:a%2Fb@h/", Some("a%2Fb"), "http://h", "http://u:a%2Fb@h/"),
+            (" http:///u:é@h/a b ", Some("é"), "http://h", "http://u:é@h/a%20b"),
         ] {
-            assert_eq!(password(url).map(|at| &url[at]), wanted_password, "{url}");
-            assert_eq!(server(url), wanted_server, "{url}");
-            let found = check(url).err().unwrap_or_default();
-            assert!(found.starts_with(fault) && found.is_empty() == fault.is_empty(), "{url}");
+            let url = Url::parse(text).unwrap();
+            assert_eq!(url.password().map(|at| &text[at]), password, "{text}");
+            assert_eq!((&*url.origin(), &*url.for_curl()), (origin, sent));
+        }
+    }
+
+    #[test]
+    fn a_url_that_cannot_work_is_refused_with_its_fault() {
+        let cut = "has \"/\", \"?\" or \"#\" in its password";
+        for (text, fault) in [
+            ("http://svc:kJ8/x9Qz@host/", cut),
+            ("http://svc:/x9Qz@host/", cut),
+            ("http:///svc:a#b?c@host:81", cut),
+            ("http://svc:99999/x@host", cut),
+            ("svc:é://x@host", "is not an HTTP URL"),
+            ("http:/u:p@h", "is not an HTTP URL"),
+            ("http://h:http/", "has a port that"),
+            ("http://[::1/", "has a port that"),
+            ("http://u:p@/", "has no valid host"),
+            ("http:////u:p@h/", "has no valid host"),
+            ("http://a b/", "has no valid host"),
+        ] {
+            assert!(Url::parse(text).is_err_and(|why| why.starts_with(fault)), "{text}");
         }
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use bellwether_base::english::any_of;
-use bellwether_base::text::{quoted, shown_name};
+use bellwether_base::text::{deceptive, quoted, shown_name};
 use bellwether_base::time::Wall;
 
 use crate::cron::{civil, duration};
@@ -51,11 +51,23 @@ pub(in crate::job) fn read<T: FieldType>(
     };
     read.map_err(|invalid| match invalid {
         Invalid::Value => {
-            let detail = format!("must be {}, not {}", T::describe(bounds), shown(json));
+            let detail = format!("must be {}{}", T::describe(bounds), instead(json));
             DefinitionError::new(key, detail)
         }
         Invalid::Because { part, why } => DefinitionError::new(format!("{key}{part}"), why),
     })
+}
+
+/// The end of a message that says what was given instead. A text is not repeated: after a missing
+/// line end, it has the secret of the next line.
+pub(in crate::job) fn instead(json: &Value) -> String {
+    let Value::String(text) = json else { return format!(", not {}", shown(json)) };
+    text.chars().find_map(deceptive).map(|name| format!("; it has {name}")).unwrap_or_default()
+}
+
+/// Whether `name` can only be a key, and not a key with its value after a wrong separator.
+pub fn is_plain_key(name: &str) -> bool {
+    name.chars().all(|c| c.is_alphanumeric() || "_.-/".contains(c))
 }
 
 /// Why a value is refused.
@@ -74,6 +86,7 @@ impl Invalid {
 
     /// The value that an object has under `name` is refused because of `why`.
     pub(super) fn in_part(name: &str, why: impl Into<String>) -> Self {
+        let name = if is_plain_key(name) { name } else { MASK };
         Self::Because { part: format!(".{}", shown_name(name)), why: why.into() }
     }
 }

@@ -155,13 +155,11 @@ mod tests {
             ),
             (
                 r#"{"anchor":"1969-12-31T23:59:59Z"}"#,
-                "anchor: must be a time of the years 1970-9999, such as \"2030-01-31T08:00:00Z\", \
-                 not \"1969-12-31T23:59:59Z\"",
+                "anchor: must be a time of the years 1970-9999, such as \"2030-01-31T08:00:00Z\"",
             ),
             (
                 r#"{"status":"good"}"#,
-                "status: must be \"\", \"success\", \"failed\" or \"partially_failed\", not \
-                 \"good\"",
+                "status: must be \"\", \"success\", \"failed\" or \"partially_failed\"",
             ),
             (
                 r#"{"status":[]}"#,

@@ -444,7 +444,7 @@ mod tests {
             (
                 good.replace("\"keep\"", "\"starts_at\":\"x\",\"keep\""),
                 "has an invalid value: starts_at: must be a time of the years 1970-9999, such as \
-                 \"2030-01-31T08:00:00Z\", not \"x\"",
+                 \"2030-01-31T08:00:00Z\"",
             ),
             (
                 good.replace("\"keep\"", "\"notify\":[2],\"keep\""),

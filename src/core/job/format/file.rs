@@ -12,10 +12,12 @@ use serde_json::{Map, Value};
 
 use bellwether_base::english::did_you_mean;
 use bellwether_base::text;
-use bellwether_base::text::{nearest, quoted, shown_name};
+use bellwether_base::text::{is_key_like, nearest, quoted, shown_name};
 
-use super::request::ZONE;
+use super::request::{SAFE_NAME, ZONE};
 use crate::job::dkron::is_default_zone;
+use crate::job::fields::part_names::shown_part;
+use crate::job::fields::value::{MASK, is_plain_key};
 use crate::job::warnings::same_meaning;
 use crate::job::{Context, Draft, FIELDS, JobField, Mode, RunOn, RunTotals, Spec, render};
 use crate::{cron, json};
@@ -41,16 +43,30 @@ pub struct FileJob {
     pub warnings: Vec<FileError>,
     /// What is valid, but certainly not meant: lines of a block that were to end it.
     pub traps: Vec<FileError>,
+    /// The name that former versions gave to this line of a crontab, if that was another one.
+    pub former_name: Option<String>,
 }
 
 impl FileJob {
+    /// The keys for the leader, which decides when a job gives up its former name.
+    pub fn delivered_keys(&self) -> Map<String, Value> {
+        let mut keys = self.keys.clone();
+        if let Some(former) = &self.former_name
+            && let Some(name) = keys.insert("name".into(), former.as_str().into())
+        {
+            keys.insert(SAFE_NAME.into(), name);
+        }
+        keys
+    }
+
     /// The line of `field`, such as `env.PATH`; else that of another part of the same key; else
     /// that of the section.
     pub fn line_of(&self, field: &str) -> usize {
         let key = |field: &str| field.split(['.', '[']).next().map(str::to_owned);
         // A single rule has no index in a file.
         let field = field.replace("[0]", "");
-        let exact = self.places.iter().find(|(known, _)| *known == field);
+        let exact =
+            self.places.iter().find(|(known, _)| *known == field || shown_key(known) == field);
         let place =
             exact.or_else(|| self.places.iter().find(|(known, _)| key(known) == key(&field)));
         place.map_or(self.line, |(_, line)| *line)
@@ -59,7 +75,7 @@ impl FileJob {
     /// Notes what is suspicious about the entry that begins with `line`, which has this `number`.
     fn examine_entry(&mut self, line: &str, number: usize, value: &str) {
         let Ok((key, kind)) = split(line) else { return };
-        let shown = shown_name(key);
+        let shown = shown_key(key);
         match kind {
             EntryValue::Plain(_) if is_quoted(value) => {
                 self.warnings.push((number, format!("{shown}: {QUOTES}")));
@@ -74,7 +90,7 @@ impl FileJob {
                 let ends = || lines().filter(|(inner, _)| last_word(inner) == end);
                 let is_swallowing = ends().any(|(inner, _)| inner.contains("<<"));
                 let Some((inner, at)) = ends().next().filter(|_| is_swallowing) else { return };
-                let end = quoted(end);
+                let end = shown_end(end);
                 let why = if inner.contains("<<") {
                     format!(
                         "a line {end} is missing before; if not, end the value with another word"
@@ -189,7 +205,7 @@ fn entry_at<'a>(
             Some(line) if line == end => return Ok((key, value.join("\n"))),
             Some(line) => value.push(line),
             None => {
-                return Err(format!("{}: the line {} is missing", shown_name(key), quoted(end)));
+                return Err(format!("{}: the line {} is missing", shown_key(key), shown_end(end)));
             }
         }
     }
@@ -223,27 +239,92 @@ enum EntryValue<'a> {
 /// Splits a line into its key and its value.
 fn split(line: &str) -> Result<(&str, EntryValue<'_>), String> {
     let equals = line.find('=').unwrap_or(line.len());
-    // A password with a `=` would become part of the name, which is not masked.
+    // A password with a `=` would become part of the name.
     let key = line[..equals].split("<<").next().unwrap_or_default().trim();
-    if let Some((word, _)) = key.split_once(char::is_whitespace)
-        && word.starts_with("env.")
+    if key.starts_with("env.") && key.contains(char::is_whitespace)
+        || key.starts_with("processors.") && !is_plain_key(key)
     {
-        return Err(format!("{} has no \"=\"; write key = value", quoted(word)));
+        return Err(without_sign(line));
     }
     if let Some((key, end)) = line.split_once("<<").filter(|(key, _)| key.len() < equals) {
         let key = key.trim();
         let end = end.trim();
         return if end.is_empty() || end.contains(char::is_whitespace) {
-            let key = shown_name(key);
+            let key = shown_key(key);
             Err(format!("{key}: after << comes one word, which ends the value"))
         } else {
             Ok((key, EntryValue::Until(end)))
         };
     }
     match line.split_once('=') {
+        Some((key, value)) if has_next_entry(value.trim()) => Err(format!(
+            "{}: the line has a second key; add a line end, or write the value after <<END",
+            shown_key(key.trim())
+        )),
         Some((key, value)) => Ok((key.trim(), EntryValue::Plain(value.trim()))),
-        None => Err(format!("{} has no \"=\"; write key = value", quoted(line.trim()))),
+        None => Err(without_sign(line)),
     }
+}
+
+/// Whether `value` runs into an entry that may have a secret, as after `echo … >> FILE` if the last
+/// line had no end. Everybody would see that secret in a command or a note.
+fn has_next_entry(value: &str) -> bool {
+    let mut start = 0;
+    let mut quotes: [usize; 2] = [0, 0];
+    for (at, _) in value.match_indices(" = ") {
+        let part = &value[start..at];
+        start = at;
+        quotes[0] += part.matches('"').count();
+        quotes[1] += part.matches('\'').count();
+        let word = part.rsplit([' ', '\t']).next().unwrap_or(part);
+        let mut before =
+            ["env.", "notify.", "executor_config."].iter().filter_map(|key| word.rsplit_once(key));
+        // A script may have the same words, as in `process.env.A = 1`.
+        let is_joined = before.any(|(before, _)| !before.is_empty() && !before.ends_with('.'));
+        if is_joined && quotes.iter().all(|count| count.is_multiple_of(2)) {
+            return true;
+        }
+    }
+    false
+}
+
+/// The error for a line in which no `=` follows a key. The line may be a part of a secret, so only
+/// a key of a job is repeated.
+fn without_sign(line: &str) -> String {
+    let line = line.trim();
+    // Without a separator, the name of a part would run into the value.
+    let key = line.split_once([' ', '\t', ':']).map(|(key, _)| shown_key(key));
+    match leading_field(line).map(|field| key.unwrap_or(field.into())) {
+        Some(key) => format!("{key}: no \"=\" follows the key; write key = value"),
+        None => "the line has no key of a job; write key = value, and a value of several lines \
+                 after key <<END"
+            .into(),
+    }
+}
+
+/// The key of a job with which `text` begins.
+fn leading_field(text: &str) -> Option<&'static str> {
+    let word = text.split(|c: char| !c.is_ascii_lowercase() && c != '_').next()?;
+    FIELDS.iter().map(|field| field.key).find(|key| *key == word)
+}
+
+/// The key of an entry for a message, without anything that may be its value.
+fn shown_key(key: &str) -> String {
+    match (leading_field(key), key.split_once('.')) {
+        (Some(field), Some((own, part))) if field == own => {
+            let part = if is_plain_key(part) { shown_part(own, part, "") } else { MASK };
+            format!("{own}.{}", shown_name(part))
+        }
+        (Some(field), _) => field.to_owned(),
+        (None, _) if is_key_like(key) => key.to_owned(),
+        (None, _) => MASK.to_owned(),
+    }
+}
+
+/// The word that ends a value, for a message. After a missing line end, it has a line of the value.
+fn shown_end(word: &str) -> String {
+    let is_plain = word.chars().all(|c| c.is_ascii_uppercase() || "_'\"-".contains(c));
+    if is_plain { quoted(word) } else { "with the word after <<".into() }
 }
 
 /// Adds the entry `key = value` to the keys of a job.
@@ -258,8 +339,11 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
     let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
     let Some(field) = FIELDS.iter().find(|field| field.key == own) else {
         let similar = nearest(own, FIELDS.iter().map(|field| field.key));
-        let suggestion = did_you_mean(similar.or_else(|| same_meaning(own)));
-        return Err(format!("{} is not a key of a job{suggestion}", quoted(own)));
+        let similar = similar.or_else(|| same_meaning(own));
+        if similar.is_none() && !is_key_like(own) {
+            return Err(without_sign(key));
+        }
+        return Err(format!("{} is not a key of a job{}", quoted(own), did_you_mean(similar)));
     };
     let is_twice = match part {
         None if is_object(field) => {
@@ -291,7 +375,7 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
             object.insert(part.to_owned(), value).is_some()
         }
     };
-    if is_twice { Err(format!("{}: is given again", shown_name(key))) } else { Ok(()) }
+    if is_twice { Err(format!("{}: is given again", shown_key(key))) } else { Ok(()) }
 }
 
 /// The key whose value is a list. A single rule is written like an object.
@@ -314,7 +398,7 @@ fn typed(field: &JobField, value: String) -> Result<Value, String> {
     match field.stored_default.as_bytes().first() {
         Some(b't' | b'f') if is_word => Ok(is_true.into()),
         Some(b't' | b'f') if field.key != "shell" => {
-            Err(format!("{}: must be true or false, and is {}", field.key, quoted(&value)))
+            Err(format!("{}: must be true or false", field.key))
         }
         Some(b'0'..=b'9') => value
             .parse::<u64>()
@@ -452,14 +536,19 @@ fn is_plain(key: &str, (part, value): (&String, &Value)) -> bool {
         value => value.is_string() || value.is_number(),
     };
     let has_blank = key == "env" && part.contains(char::is_whitespace);
-    is_name(part) && is_value && !has_blank
+    is_name(part) && is_value && !has_blank && (key != "processors" || has_plain_keys(part, value))
+}
+
+fn has_plain_keys(part: &str, value: &Value) -> bool {
+    let mut options = value.as_object().into_iter().flat_map(Map::keys);
+    is_plain_key(part) && options.all(|option| is_plain_key(option))
 }
 
 /// Writes one entry.
 pub fn entry(out: &mut String, key: &str, value: &Value) {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    if text.trim() == text && !text.contains('\n') && !is_quoted(&text) && !has_comment(key, &text)
-    {
+    let is_misleading = is_quoted(&text) || has_comment(key, &text) || has_next_entry(&text);
+    if text.trim() == text && !text.contains('\n') && !is_misleading {
         let _ = writeln!(out, "{key} = {text}");
         return;
     }
@@ -573,6 +662,21 @@ mod tests {
     }
 
     #[test]
+    fn a_line_that_runs_into_a_secret_is_refused() {
+        for (value, is_refused) in [
+            ("backup.shenv.PW = x", true),
+            ("echo 'a = b'notify.webhook = x", true),
+            ("helm --set=env.A=b", false),
+            ("node -e process.env.A = 1", false),
+            ("echo env.A = b", false),
+            ("echo 'env.A = b' \"myenv.A = b\"", false),
+        ] {
+            let found = parse_one(&format!("[a]\ncommand = {value}"));
+            assert_eq!(found.is_err(), is_refused, "{value}");
+        }
+    }
+
+    #[test]
     fn each_mistake_is_named_with_its_line() {
         let text = "schedule = x\n[a]\nscedule = x\nretries = many\ntags = x\nowner.x = 1\nnote\n\
                     disabled = yes\nnote = 1\nnote = 2\n[b\npayload <<END\n";
@@ -583,8 +687,8 @@ mod tests {
             "4: retries: must be an integer",
             "5: tags: write one part in each line, as in tags.key = value",
             "6: owner: has no parts",
-            "7: \"note\" has no \"=\"; write key = value",
-            "8: disabled: must be true or false, and is \"yes\"",
+            "7: note: no \"=\" follows the key; write key = value",
+            "8: disabled: must be true or false",
             "10: note: is given again",
             "11: the line has no \"]\"",
             "12: payload: the line \"END\" is missing",
@@ -653,6 +757,7 @@ mod tests {
             "[b]",
             "# no",
             "<<",
+            "aenv.A = b",
             "",
             "'a'",
         ] {
@@ -672,7 +777,7 @@ mod tests {
             ("# a\n", (1, NO_NAME)),
             ("[a]\n\n[b]\n", (3, "another job begins here; give only one")),
             ("[a]\nx = 1\n[b]\n", (2, "\"x\" is not a key of a job")),
-            ("[a]\ntags.\u{1b}=\ntags.\u{1b}=", (3, "tags.\\x1b: is given again")),
+            ("[a]\ntags.\u{1b}=\ntags.\u{1b}=", (3, "tags.********: is given again")),
         ] {
             assert_eq!(parse_one(text), Err((wanted.0, wanted.1.to_owned())), "{text}");
         }

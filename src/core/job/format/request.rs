@@ -40,6 +40,9 @@ pub const IGNORED_MAX_CHARS: usize = 64;
 
 /// The key of the time zone that the agent has chosen.
 pub(super) const ZONE: &str = "zone";
+/// In what a node delivers, the name of a job from a crontab if its `name` may hold a credential.
+/// Older leaders ignore this key, and would not keep the suspension of a renamed job.
+pub(super) const SAFE_NAME: &str = "safe_name";
 
 /// The data that the validation of a definition needs.
 #[derive(Clone, Copy)]
@@ -75,6 +78,18 @@ impl Draft {
     pub fn of(mut object: Map<String, Value>) -> Self {
         match_keys(&mut object, known_keys());
         Self { object }
+    }
+
+    /// Whether this is a job of a crontab with a `SAFE_NAME`.
+    pub fn has_safe_name(&self) -> bool {
+        self.object.contains_key(SAFE_NAME)
+    }
+
+    /// Gives the job its `SAFE_NAME`, if it has one.
+    pub fn use_safe_name(&mut self) {
+        if let Some(name) = self.object.remove(SAFE_NAME) {
+            self.object.insert("name".into(), name);
+        }
     }
 
     /// The text of the job file that the body has instead of the keys of a job.
@@ -190,7 +205,7 @@ impl Draft {
         object.remove("name");
         let stored = stored.filter(|stored| stored.name == name);
         if let Some(stored) = stored {
-            stored.sent.unmask(&mut object);
+            stored.unmask_request(&mut object);
             keep_stored_note(&mut object, stored);
         }
         let mut spec = match (mode, stored) {
@@ -467,12 +482,11 @@ fn check_schedule(
         return Err(DefinitionError::new("schedule", format!("is missing; {example}{suggestion}")));
     }
     if !spec.timezone.is_empty() && context.zones.zone(&spec.timezone).is_none() {
-        let zone = quoted(&spec.timezone);
         let example = match context.zones.zone("Europe/Paris") {
             Some(_) => "give a name such as \"Europe/Paris\" or \"UTC\"",
             None => "this system has only \"UTC\"; install tzdata for others",
         };
-        let detail = format!("{zone} is not a known time zone; {example}");
+        let detail = format!("is not a known time zone; {example}");
         return Err(DefinitionError::new("timezone", detail));
     }
     if is_blank {

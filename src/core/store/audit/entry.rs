@@ -39,8 +39,8 @@ pub struct AuditEvent {
     pub after: Option<Rc<[u8]>>,
     /// The other values of the request.
     pub details: AuditDetails,
-    /// Whether all servers had [`Feature::MasksByKey`](crate::job::Feature::MasksByKey).
-    pub masks_by_key: bool,
+    /// The newest masks that all servers had.
+    pub masks: crate::job::MaskRules,
 }
 
 /// The values of a request that only the audit log has.

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::{State, StateChange};
-use crate::job::Feature;
+use crate::job::{Feature, MaskRules};
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::Wall;
@@ -157,12 +157,22 @@ impl State {
             *count = count.saturating_add(1);
             let number = *count;
             let entry = Rc::clone(&entry);
-            let masks_by_key = self.supports(Feature::MasksByKey);
-            let event = AuditEvent { number, entry, before, after, details, masks_by_key };
+            let masks = self.mask_rules();
+            let event = AuditEvent { number, entry, before, after, details, masks };
             self.events.audit_events.push(event);
         } else if !has_log && self.audit.len() >= AUDIT_MAX {
             self.audit.pop();
         }
         self.audit.push(entry);
+    }
+
+    fn mask_rules(&self) -> MaskRules {
+        if self.supports(Feature::MasksByType) {
+            MaskRules::ByType
+        } else if self.supports(Feature::MasksByKey) {
+            MaskRules::ByKey
+        } else {
+            MaskRules::ByExecutor
+        }
     }
 }

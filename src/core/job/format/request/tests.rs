@@ -125,21 +125,21 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
         (r#""owner":5"#, "owner: must be a string of at most 256 bytes, not 5"),
         (r#""note":["a"]"#, "note: must be a string of at most 4096 bytes, not an array"),
         (r#""note":"a\u0000b""#, "note: has a NUL, which is not allowed in a string (column 2)"),
-        (r#""disabled":"maybe""#, "disabled: must be true or false, not \"maybe\""),
+        (r#""disabled":"maybe""#, "disabled: must be true or false"),
         (r#""disabled":1"#, "disabled: must be true or false, not 1"),
         (r#""keep":-1"#, "keep: must be an integer 0-10000, not -1"),
         (r#""keep":1.5"#, "keep: must be an integer 0-10000, not 1.5"),
-        (r#""keep":"ten""#, "keep: must be an integer 0-10000, not \"ten\""),
+        (r#""keep":"ten""#, "keep: must be an integer 0-10000"),
         (r#""keep":true"#, "keep: must be an integer 0-10000, not a boolean"),
         (r#""keep":10001"#, "keep: must be an integer 0-10000, not 10001"),
-        (r#""keep":"10001""#, "keep: must be an integer 0-10000, not \"10001\""),
+        (r#""keep":"10001""#, "keep: must be an integer 0-10000"),
         (r#""catchup_max":0"#, "catchup_max: must be an integer 1-10000, not 0"),
         (r#""catchup_max":10001"#, "catchup_max: must be an integer 1-10000, not 10001"),
         (r#""retries":11"#, "retries: must be an integer 0-10, not 11"),
         (r#""retries":-1"#, "retries: must be an integer 0-10, not -1"),
         (
             r#""retry_backoff":"99ms""#,
-            "retry_backoff: must be a duration of 100ms to 5m0s, such as \"90s\", not \"99ms\"",
+            "retry_backoff: must be a duration of 100ms to 5m0s, such as \"90s\"",
         ),
         (
             r#""retry_backoff":301"#,
@@ -155,12 +155,9 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
         ),
         (
             r#""timeout":"5 minutes""#,
-            "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\", not \"5 minutes\"",
+            "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\"",
         ),
-        (
-            r#""timeout":"-5s""#,
-            "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\", not \"-5s\"",
-        ),
+        (r#""timeout":"-5s""#, "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\""),
         (
             r#""timeout":-5"#,
             "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\", not -5",
@@ -175,12 +172,9 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
         ),
         (
             r#""timeout":"8760h1s""#,
-            "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\", not \"8760h1s\"",
+            "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\"",
         ),
-        (
-            r#""timeout":"1ns""#,
-            "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\", not \"1ns\"",
-        ),
+        (r#""timeout":"1ns""#, "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\""),
         (
             r#""kill_grace":3601"#,
             "kill_grace: must be a duration of 0s to 1h0m0s, such as \"90s\", not 3601",
@@ -191,7 +185,7 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
         ),
         (
             r#""start_deadline":"25h""#,
-            "start_deadline: must be a duration of 1s to 24h0m0s, such as \"90s\", not \"25h\"",
+            "start_deadline: must be a duration of 1s to 24h0m0s, such as \"90s\"",
         ),
         (
             r#""catchup_window":0"#,
@@ -199,12 +193,12 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
         ),
         (
             r#""catchup_window":"9000h""#,
-            "catchup_window: must be a duration of 1s to 8760h0m0s, such as \"90s\", not \"9000h\"",
+            "catchup_window: must be a duration of 1s to 8760h0m0s, such as \"90s\"",
         ),
-        (r#""catchup":"both""#, "catchup: must be \"latest\", \"all\" or \"skip\", not \"both\""),
+        (r#""catchup":"both""#, "catchup: must be \"latest\", \"all\" or \"skip\""),
         (
             r#""concurrency":"no""#,
-            "concurrency: must be \"allow\", \"forbid\", \"queue\" or \"replace\", not \"no\"",
+            "concurrency: must be \"allow\", \"forbid\", \"queue\" or \"replace\"",
         ),
         (r#""queue_max":101"#, "queue_max: must be an integer 0-100, not 101"),
         (r#""run_on":0"#, "run_on: must be \"all\", \"any\", \"parent\" or a number 1-1024, not 0"),
@@ -212,10 +206,7 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
             r#""run_on":1025"#,
             "run_on: must be \"all\", \"any\", \"parent\" or a number 1-1024, not 1025",
         ),
-        (
-            r#""run_on":"one""#,
-            "run_on: must be \"all\", \"any\", \"parent\" or a number 1-1024, not \"one\"",
-        ),
+        (r#""run_on":"one""#, "run_on: must be \"all\", \"any\", \"parent\" or a number 1-1024"),
         (
             r#""run_on":[]"#,
             "run_on: must be \"all\", \"any\", \"parent\" or a number 1-1024, not an array",
@@ -231,25 +222,25 @@ fn invalid_objects_zones_and_times_get_an_error_message() {
         (r#""tags":[]"#, "tags: must be an object of at most 64 strings, not an array"),
         (r#""tags":{"a":5}"#, "tags.a: must be a string, not a number"),
         (r#""tags":{"":"x"}"#, "tags: has an empty key; give it a name"),
-        (r#""tags":{"a\nb":{}}"#, "tags.a\\nb: must be a string, not an object"),
-        (r#""tags":{"role":"web:0"}"#, "tags.role: the count in \"web:0\" is out of range 1-1024"),
+        (r#""tags":{"a\nb":{}}"#, "tags.********: must be a string, not an object"),
+        (r#""tags":{"role":"web:0"}"#, "tags.role: the count is out of range 1-1024"),
         (
             r#""tags":{"role":"web:99999999999999999999"}"#,
-            "tags.role: the count in \"web:99999999999999999999\" is out of range 1-1024",
+            "tags.role: the count is out of range 1-1024",
         ),
         (
             r#""tags":{"role":"web:2"},"run_on":"any""#,
             "run_on: must be \"all\" beside the tag \"role\", whose count 2 says how many nodes \
              run it",
         ),
-        (r#""env":{"A=B":"1"}"#, "env.A=B: the name of a variable must not hold \"=\" or \",\""),
+        (r#""env":{"A=B":"1"}"#, "env: the name of a variable must not hold \"=\" or \",\""),
         (
             LONG_NAME,
             "env.xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx…: must be a \
              string, not an object",
         ),
-        (r#""success_codes":[0,"24"]"#, "success_codes[1]: must be an integer 0-255, not \"24\""),
-        (r#""env":{"A,B":"1"}"#, "env.A,B: the name of a variable must not hold \"=\" or \",\""),
+        (r#""success_codes":[0,"24"]"#, "success_codes[1]: must be an integer 0-255"),
+        (r#""env":{"A,B":"1"}"#, "env: the name of a variable must not hold \"=\" or \",\""),
         (r#""env":{"A":"********"}"#, "env.A: has a masked value, but no stored value to keep"),
         (
             r#""executor_config":{"env":"=1"}"#,
@@ -258,23 +249,18 @@ fn invalid_objects_zones_and_times_get_an_error_message() {
         (r#""executor_config":{"x":[]}"#, "executor_config.x: must be a string, not an array"),
         (
             r#""executor_config":{"timeout":"x"}"#,
-            "executor_config.timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\", \
-             not \"x\"",
+            "executor_config.timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\"",
         ),
-        (r#""cwd":"tmp""#, "cwd: \"tmp\" is not an absolute path; begin it with \"/\""),
-        (
-            r#""executor_config":{"cwd":"tmp"}"#,
-            "cwd: \"tmp\" is not an absolute path; begin it with \"/\"",
-        ),
+        (r#""cwd":"tmp""#, "cwd: is not an absolute path; begin it with \"/\""),
+        (r#""executor_config":{"cwd":"tmp"}"#, "cwd: is not an absolute path; begin it with \"/\""),
         (
             r#""timezone":"Mars/Olympus""#,
-            "timezone: \"Mars/Olympus\" is not a known time zone; give a name such as \
+            "timezone: is not a known time zone; give a name such as \
              \"Europe/Paris\" or \"UTC\"",
         ),
         (
             r#""starts_at":"someday""#,
-            "starts_at: must be a time of the years 1970-9999, such as \"2030-01-31T08:00:00Z\", \
-             not \"someday\"",
+            "starts_at: must be a time of the years 1970-9999, such as \"2030-01-31T08:00:00Z\"",
         ),
         (
             r#""starts_at":5"#,
@@ -283,8 +269,7 @@ fn invalid_objects_zones_and_times_get_an_error_message() {
         ),
         (
             r#""starts_at":"1969-12-31T23:59:59Z""#,
-            "starts_at: must be a time of the years 1970-9999, such as \"2030-01-31T08:00:00Z\", \
-             not \"1969-12-31T23:59:59Z\"",
+            "starts_at: must be a time of the years 1970-9999, such as \"2030-01-31T08:00:00Z\"",
         ),
         (
             r#""starts_at":"2030-01-02T00:00:00Z","expires_at":"2030-01-02T00:00:00Z""#,
@@ -372,7 +357,7 @@ fn values_that_ask_for_nothing_are_accepted() {
         (
             r#""executor_config":{"mem_limit":"1 sack"}"#,
             "executor_config.mem_limit: must be a size of 1MiB to 1PiB, such as \
-             \"512MiB\", not \"1 sack\"",
+             \"512MiB\"",
         ),
         (
             r#""limits":{"memory":1000}"#,
@@ -387,7 +372,7 @@ fn values_that_ask_for_nothing_are_accepted() {
         (
             r#""limits":"small""#,
             "limits: must be an object with some of the limits cpu_percent, cpu_seconds, \
-             memory, nice, open_files, processes, tasks, total_memory, not \"small\"",
+             memory, nice, open_files, processes, tasks, total_memory",
         ),
         (
             r#""limits":{"memory":"2GB"},"executor_config":{"mem_limit":"1GB"}"#,
@@ -405,15 +390,14 @@ fn values_that_ask_for_nothing_are_accepted() {
         ),
         (
             r#""shell":"bash""#,
-            "shell: must be true, false or the path of a shell, such as \"/bin/bash\", not \
-             \"bash\"",
+            "shell: must be true, false or the path of a shell, such as \"/bin/bash\"",
         ),
         (r#""processors":{"log":1}"#, "processors.log: must be an object, not a number"),
         (
             r#""processors":1"#,
             "processors: must be an object with an object for each processor, not 1",
         ),
-        (r#""executor":"grpc""#, "executor: must be \"shell\" or \"http\", not \"grpc\""),
+        (r#""executor":"grpc""#, "executor: must be \"shell\" or \"http\""),
         (r#""executor":0"#, "executor: must be \"shell\" or \"http\", not 0"),
         (
             r#""executor":"http""#,
@@ -707,9 +691,9 @@ fn variables_can_be_given_as_an_object_or_as_a_text() {
 #[test]
 fn spellings_of_dkrons_clients_are_read() {
     let context = Context { default_zone: "Europe/Paris", ..context() };
-    let dropped = |key: &str, text: &str| {
+    let dropped = |key: &str| {
         format!(
-            "{key}: \"{text}\" is left out, because it has no \"=\"; give a value with a comma in \
+            "{key}: a part is left out, because it has no \"=\"; give a value with a comma in \
              the object env"
         )
     };
@@ -737,7 +721,7 @@ fn spellings_of_dkrons_clients_are_read() {
         (
             &job(r#""environment_variables":["A=1","B"]"#),
             r#""env":{"A":"1"}"#,
-            dropped("environment_variables", "B"),
+            dropped("environment_variables"),
         ),
         (
             &job(r#""environment_variables":["A=1"],"env":{"A":"2"}"#),
@@ -748,7 +732,7 @@ fn spellings_of_dkrons_clients_are_read() {
         (
             &job(r#""executor_config":{"env":"OPTS=a,b,"}"#),
             r#""env":{"OPTS":"a"}"#,
-            dropped("executor_config.env", "b"),
+            dropped("executor_config.env"),
         ),
         (&job(r#""processors":{"slack":{},"email":null}"#), "", "".into()),
         (&job(r#""processors":{"slack":{"webhook":"x"}}"#), "", "processors".into()),
