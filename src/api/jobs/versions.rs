@@ -24,7 +24,7 @@ use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::response::etag::check_version;
 use crate::response::paging::Page;
-use crate::router::params::{NAME_PART, VERSION};
+use crate::router::params::{NAME_PART, USER, VERSION};
 use crate::types::{DeletedJob, JobVersion};
 use crate::{
     ApiAction, ApiView, Call, ChangeKey, Handled, JobStyle, OnApplied, StoredJobResponse, conflict,
@@ -76,7 +76,6 @@ pub(crate) fn list_deleted(call: &Call<'_>) -> Handled {
         deleted_at: deletion.until,
         author: deletion.actor.to_string().into(),
         version: job.version,
-        run_as_user: SpecReader::new(&job.spec).run_as_user().get().into(),
     });
     let response = Response::json(200, Vec::from_iter(shown).to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", found.len().to_string())))
@@ -137,6 +136,11 @@ fn check_same_user(call: &Call<'_>, version: u64, spec: &Spec) -> Result<(), Api
 pub(crate) fn clear(call: &Call<'_>) -> Handled {
     let mut jobs = Vec::new();
     for job in namesakes(call)? {
+        if let Some(user) = call.text(&USER)
+            && SpecReader::new(&job.spec).run_as_user().get() != user
+        {
+            continue;
+        }
         jobs.push(call.editor().change(call.view, job)?.into_inner());
         // The record deletes all versions of a job.
         let versions = call.view.state.versions(job);

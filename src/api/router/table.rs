@@ -19,7 +19,7 @@ use super::params::{
     MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX,
     OWED_SINCE, PAGE, PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE,
     RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP,
-    TIMEZONE, TO, UNTIL, VERSION, WAIT, WITHOUT_NEXT,
+    TIMEZONE, TO, UNTIL, USER, VERSION, WAIT, WITHOUT_NEXT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -267,7 +267,8 @@ fn control_routes() -> Vec<Route> {
             .served_by(Source::Copy)
             .takes(&[START, END, NAME_PART, OF_USER]),
         controls(Delete, "/v1/jobs/{job}/versions", Role::Write, kept, versions::clear)
-            .does("Forget the former versions of a job", Filtered),
+            .does("Forget the former versions of a job", Filtered)
+            .takes(&[USER]),
         controls(Post, "/v1/jobs/{job}/rollback", Role::Write, ReplyBody::Job, versions::rollback)
             .does("Store an earlier version of a job again", Filtered)
             .with(BodyKind::Keys(&[VERSION])),

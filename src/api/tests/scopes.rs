@@ -464,7 +464,10 @@ fn a_new_account_with_the_old_name_is_a_stranger_to_the_old_jobs() {
 
 #[test]
 fn each_list_of_several_jobs_selects_by_user_within_the_scope() {
-    let takes_user = |route: &&Route| route.query.iter().any(|param| param.key == "user");
+    let takes_user = |route: &&Route| {
+        route.method == bellwether_http::Method::Get
+            && route.query.iter().any(|param| param.key == "user")
+    };
     let paths: Vec<&str> = table::ROUTES.iter().filter(takes_user).map(|it| it.path).collect();
     assert_eq!(paths.len(), 13, "{paths:?}");
     let mut world = planted();

@@ -41,8 +41,6 @@ json_struct! {
         pub author: JsonStr<'static>,
         /// Its last version.
         pub version: u64,
-        /// Its user; empty for the default user.
-        pub run_as_user: JsonStr<'static>,
     }
 
     /// The due times of a job that have failed or were missed, and have not succeeded since.

@@ -247,7 +247,7 @@ fn switch(
 }
 
 pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let Some(JobsOfUser { existing, deleted }) = selection::all_of_user(cx)? else {
+    let Some(JobsOfUser { existing, deleted, query }) = selection::all_of_user(cx)? else {
         delete_jobs(cx, &selection::to_change(cx)?, None)?;
         return Ok(ExitCode::SUCCESS);
     };
@@ -258,7 +258,7 @@ pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let what = format!("{}, with all former versions", named_jobs(&names));
     delete_jobs(cx, &existing, Some(&what))?;
     for name in &names {
-        let request = Request::change("DELETE", &format!("{}/versions", job_path(name)));
+        let request = Request::change("DELETE", &format!("{}/versions{query}", job_path(name)));
         match cx.client.send(request) {
             // Only the newest deletions are kept.
             Err(failure) if !failure.is(ErrorCode::NotFound) => return Err(failure.about(name)),

@@ -24,6 +24,8 @@ pub(super) struct Selected {
 pub(super) struct JobsOfUser {
     pub(super) existing: Vec<Selected>,
     pub(super) deleted: Vec<String>,
+    /// Limits a request to this user. The jobs of others may have had the same names.
+    pub(super) query: String,
 }
 
 impl Selected {
@@ -56,19 +58,19 @@ pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
 }
 
 /// If `--user` alone selects the jobs: those of that user, which may be none, and the names of its
-/// deleted jobs. `None` also if the agent is too old to list these.
+/// deleted jobs. `None` also if a server is too old to clear only these.
 pub(super) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failure> {
     let Some(user) = user(cx)?.filter(|_| cx.line.args.is_empty() && !cx.line.has("set")) else {
         return Ok(None);
     };
-    if cx.client.require_feature(Feature::Outcomes, "--user").is_err() {
+    if !cx.client.has_feature(Feature::Privacy)? {
         return Ok(None);
     }
-    let all: Vec<DeletedJob> = cx.client.get("/v1/deleted-jobs")?;
-    let of_user = all.iter().filter(|job| job.run_as_user == user);
-    let deleted: Vec<String> = of_user.map(|job| job.name.to_string()).collect();
+    let query = format!("?user={}", in_path(user));
+    let deleted: Vec<DeletedJob> = cx.client.get(&format!("/v1/deleted-jobs{query}"))?;
+    let deleted: Vec<String> = deleted.iter().map(|job| job.name.to_string()).collect();
     let existing = if deleted.is_empty() { listed(cx)? } else { matching(cx)? };
-    Ok(Some(JobsOfUser { existing, deleted }))
+    Ok(Some(JobsOfUser { existing, deleted, query }))
 }
 
 /// Whether the command is for many jobs, even if it finds only one.

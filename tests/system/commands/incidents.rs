@@ -296,8 +296,17 @@ fn the_jobs_of_a_user_are_listed_disabled_and_removed() {
         agent.unix().post("/v1/jobs", job).expect(201);
         agent.unix().delete(&format!("/v1/jobs/{name}"), "").expect(200);
     }
+    // Ann takes a name that Bob has had.
+    for note in ["first", "second"] {
+        let job = json!({"name": "b0", "schedule": "@daily", "command": "id", "note": note});
+        agent.unix().post("/v1/jobs", job).expect(201);
+    }
     follow(&agent, removal, &["b1 was deleted", "b2 was deleted", "former versions of"]);
-    for (name, status) in [("b0", 404), ("b1", 404), ("b2", 404), ("ann0", 200)] {
+    let versions = agent.unix().get("/v1/jobs/b0/versions").json();
+    let notes = versions.as_array().expect("a list").iter().map(|it| &it["definition"]["note"]);
+    assert_eq!(Vec::from_iter(notes), ["second", "first"]);
+    agent.unix().delete("/v1/jobs/b0", "").expect(200);
+    for (name, status) in [("b1", 404), ("b2", 404), ("ann0", 200)] {
         agent.unix().get(&format!("/v1/jobs/{name}/versions")).expect(status);
     }
     // A user may have only deleted jobs.
@@ -305,7 +314,8 @@ fn the_jobs_of_a_user_are_listed_disabled_and_removed() {
     agent.unix().patch("/v1/jobs/ann0", json!({"run_as_user": "bob"})).expect(201);
     agent.unix().delete("/v1/jobs/ann0", "").expect(200);
     follow(&agent, removal, &["former versions of"]);
-    agent.unix().get("/v1/jobs/ann0/versions").expect(404);
+    let versions = agent.unix().get("/v1/jobs/ann0/versions").expect(200).text();
+    assert!(versions.contains("\"ann\"") && !versions.contains("\"bob\""), "{versions}");
     assert_eq!(agent.unix().get("/v1/jobs?fields=name").json(), json!([{"name": "ann1"}]));
     check(&agent, &["job", "enable", "--user", "bob"], 1, &[], &["no job runs as \"bob\""]);
 }
