@@ -17,6 +17,7 @@ use bellwether_base::key_value;
 use bellwether_base::text::escape_control;
 use bellwether_core::settings;
 use bellwether_launcher::{POLICY_KEYS, PolicyFile, parse_policy};
+use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
 
 use crate::agent::secrets::{self, Reader};
@@ -324,6 +325,13 @@ fn check_policy(path: &Path, world: &World) -> Vec<String> {
     // Only root can read these files.
     if user::uid() != 0 {
         return errors;
+    }
+    if let Some(dir) = &parsed.grants.spool_dir {
+        // The launcher creates only the last directory.
+        let path = Path::new(dir);
+        let existing = if path.exists() { path } else { path.parent().unwrap_or(path) };
+        let error = PathHandle::of_root(existing).err();
+        errors.extend(error.map(|why| format!("{name}: spool-dir: {}: {why}", shown(path))));
     }
     for secret in &parsed.grants.secrets {
         errors.extend(secret.error().map(|why| format!("{name}: secret {}: {why}", secret.name)));
