@@ -9,9 +9,9 @@ use std::time::Duration;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_core::cron::civil::format_utc;
+use bellwether_sys::file::read_limited;
 
 use super::secrets::{self, Reader};
-use crate::job_files::directories::read_limited;
 use crate::tls::{self, Identity, Lifetime, Pem, Server, Validity};
 
 /// Maximum size of a file with certificates, in bytes. The trust store of a system fits.

@@ -17,9 +17,8 @@ use rustix::fs::StatVfsMountFlags;
 use bellwether_api::ApiToken;
 use bellwether_base::text::{escape_control, other_format};
 use bellwether_consensus::mesh::seal::{KeyPurpose, Keyring, Keys};
+use bellwether_sys::file::read_limited;
 use bellwether_sys::{self as sys, user};
-
-use crate::job_files::directories::read_limited;
 
 /// Maximum size of a file, in bytes. The largest one has tokens.
 const FILE_MAX_BYTES: u64 = 256 << 10;

@@ -43,7 +43,11 @@ fn has_next_entry(entry: &Entry<'_, Setting>) -> bool {
     let mut secrets = settings::all().filter(|setting| dkron::may_be_secret(setting));
     secrets.any(|setting| {
         let parts = entry.value.split_once(setting.name);
-        parts.is_some_and(|(before, after)| !before.is_empty() && after.starts_with(" = "))
+        let Some((before, after)) = parts else { return false };
+        // A tag may be `disk-encrypt=true`.
+        let has_sign =
+            after.starts_with(" = ") || after.starts_with('=') && setting.name.contains('-');
+        !before.is_empty() && has_sign
     })
 }
 

@@ -123,6 +123,9 @@ pub(super) fn name_in_comment(comment: &str) -> Option<String> {
 
 /// A name for a job from its command: the program and its next plain word, such as `pg-dump-shop`.
 pub(super) fn name_of(script: &str, naming: Naming) -> String {
+    if naming == Naming::Safe && credentials::begins_with_split_assignment(script) {
+        return UNKNOWN.into();
+    }
     let mut commands = simple_commands(script);
     if naming == Naming::Safe && script.contains('|') {
         for words in &mut commands {
@@ -185,7 +188,10 @@ fn name_of_command(words: &[String], naming: Naming, may_nest: bool) -> Option<S
         if is_plain(&word)
             && let Some(argument) = stem(word)
         {
-            if naming == Naming::Safe && credentials::may_be_credential(previous, word) {
+            let is_account = credentials::takes_account(&program) && word.contains('/');
+            if naming == Naming::Safe
+                && (is_account || credentials::may_be_credential(previous, word))
+            {
                 break;
             }
             return Some(slug(&format!("{program} {argument}"), NAME_MAX_CHARS));
@@ -329,6 +335,15 @@ mod tests {
             ("echo hush | kinit", "echo-hush", "echo"),
             ("KEY:hush dump", "key-hush-dump", "job"),
             ("PASSWORD hush dump", "password-hush", "job"),
+            ("KEY= hush dump", "hush-dump", "job"),
+            ("expdp system/hush full=y", "expdp-hush", "expdp"),
+            ("dump.sh ann:hush2", "dump-ann-hush2", "dump"),
+            ("dump.sh \u{2013}phush", "dump-phush", "dump"),
+            ("curl -s http://h/cron/hUsH", "curl-hush", "curl"),
+            ("KEY=\u{201c}a hush\u{201d} dump", "hush-dump", "job"),
+            ("KEY=$(cat key) LANG= /bin/dump shop", "dump-shop", ""),
+            ("KEY=$OTHER dump shop", "dump-shop", ""),
+            ("php bin/console app:sync", "php-console", ""),
             ("KEY=hush", "key-hush", "job"),
             ("dump.sh --password=hush shop", "dump-shop", ""),
             ("php -f /var/www/cron.php", "php-cron", ""),

@@ -1,11 +1,11 @@
 //! The lines that the cron of a system is running from `/etc`.
 
 use std::fs::{self, File, Metadata};
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use bellwether_base::text::escape_control;
 use bellwether_core::problems::{CRON_LINES_MAX, cron_line};
+use bellwether_sys::file::read_limited;
 
 use super::files::is_read_by_cron;
 use super::read::{FILE_MAX_BYTES, read_crontab};
@@ -42,12 +42,7 @@ pub(crate) fn running_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, Str
         let Some(file) = File::open(path).ok().or_else(|| open_copy(path, copies)) else {
             continue;
         };
-        let mut bytes = Vec::new();
-        // The last line of a file that was cut would be another command.
-        let length = file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes);
-        if !length.is_ok_and(|length| length as u64 <= FILE_MAX_BYTES) {
-            continue;
-        }
+        let Ok(bytes) = read_limited(file, FILE_MAX_BYTES) else { continue };
         let shown = Path::new("/").join(path.strip_prefix(root).unwrap_or(path));
         let shown = escape_control(&shown.to_string_lossy());
         for job in read_crontab(&bytes, &rules).jobs {

@@ -130,6 +130,12 @@ impl<'a> Variables<'a> {
         if self.bytes > SPEC_MAX_BYTES {
             return Err(format!("its variables have more than {SPEC_MAX_BYTES} bytes"));
         }
+        // These become keys of the job that everybody sees.
+        for name in ["HOME", "SHELL"] {
+            if self.values.get(name).is_some_and(|value| value.contains('=')) {
+                return Err(format!("{name} has \"=\" in its value; is a line end missing?"));
+            }
+        }
         let path = match self.rules.dialect {
             Dialect::Debian => "/usr/bin:/bin",
             Dialect::Cronie => "/usr/bin:/bin:/usr/sbin:/sbin",

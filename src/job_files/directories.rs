@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::{self, File, Metadata};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -23,6 +23,7 @@ use bellwether_core::job::node_files::{
 use bellwether_core::job::{Context, DefinitionError, Spec};
 use bellwether_core::settings::Settings;
 use bellwether_core::store::JOBS_MAX;
+use bellwether_sys::file::read_limited;
 use bellwether_sys::user;
 
 use super::misnamed::{has_jobs, is_set_aside};
@@ -374,18 +375,6 @@ fn unreadable(error: &io::Error) -> String {
         return error.to_string();
     }
     format!("{error}; let the group of the agent read it, and keep it out of home directories")
-}
-
-/// All bytes of `input`.
-///
-/// # Errors
-/// Also if they are more than `max_bytes`.
-pub(crate) fn read_limited(input: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if input.take(max_bytes + 1).read_to_end(&mut bytes)? as u64 > max_bytes {
-        return Err(io::Error::other(format!("it is larger than {max_bytes} bytes")));
-    }
-    Ok(bytes)
 }
 
 /// Whoever can write the file can run commands as each user in the policy.

@@ -3,18 +3,19 @@
 //! No message contains a value, or a part of a line that may be one.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use bellwether_base::codec::fields;
 use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, is_name};
 use bellwether_base::text::BYTE_ORDER_MARK;
+use bellwether_sys::file::read_limited;
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
 
 /// Largest value of a secret, in bytes.
-const VALUE_MAX_BYTES: usize = 64 * 1024;
+const VALUE_MAX_BYTES: u64 = 64 * 1024;
 /// How a source begins that names a credential of the launcher's service.
 const CREDENTIAL: &str = "credential:";
 
@@ -89,11 +90,7 @@ fn read(path: &Path, is_of_root: bool) -> io::Result<Vec<u8>> {
              defaultMode: 0400 (Kubernetes) or mode: 0400 (Docker)",
         ));
     }
-    let mut value = Vec::new();
-    File::open(handle.magic_path())?.take(VALUE_MAX_BYTES as u64 + 1).read_to_end(&mut value)?;
-    if value.len() > VALUE_MAX_BYTES {
-        return Err(io::Error::other(format!("is larger than {VALUE_MAX_BYTES} bytes")));
-    }
+    let value = read_limited(File::open(handle.magic_path())?, VALUE_MAX_BYTES)?;
     let content = value.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&value);
     if content.trim_ascii().is_empty() { Err(io::Error::other("is empty")) } else { Ok(value) }
 }

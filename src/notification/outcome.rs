@@ -8,6 +8,7 @@ use bellwether_core::job::fields::notify::addresses;
 use bellwether_core::job::fields::recipient::Recipient;
 use bellwether_core::job::fields::url::Url;
 use bellwether_core::job::fields::value::MASK;
+use bellwether_core::job::shell_words::command_words;
 
 use super::redirect::Exchange;
 use super::settings::NotificationSettings;
@@ -64,14 +65,18 @@ fn not_started(failure: &StartFailure, message: &[u8], recipient: &Recipient) ->
     if label.ends_with(&format!("={MASK}")) && !label.contains('/') {
         return "the command begins with an assignment; write env before it".into();
     }
+    if label.ends_with(&format!(" {MASK}")) {
+        return "the name of the program has a blank; remove the quotes around the command".into();
+    }
     why_not_started(failure.stage, failure.errno).into()
 }
 
 /// `output` without the arguments of `command` that may be secrets. Programs repeat a wrong one.
 fn without_arguments(output: &str, command: &str) -> String {
-    let arguments = command.split_whitespace().skip(1);
-    let words = arguments.flat_map(|argument| argument.split(['=', ':', '"', '\'']));
-    // The files and options of a command explain its errors.
+    let argv = command_words(command).map(|words| words.into_argv()).unwrap_or_default();
+    // The scripts, files and options of a command explain its errors.
+    let arguments = argv.iter().skip(1).filter(|it| it.split_whitespace().count() <= 2);
+    let words = arguments.flat_map(|argument| argument.split(['=', ':', ' ']));
     let secrets = words.filter(|word| word.starts_with("//") || !word.starts_with(['/', '-']));
     let secrets = secrets.filter(|word| word.len() >= SECRET_MIN_BYTES);
     secrets.fold(output.to_owned(), |output, secret| output.replace(secret, MASK))

@@ -6,7 +6,7 @@
 
 use std::ffi::OsString;
 use std::fs::{DirBuilder, File};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -461,6 +461,18 @@ impl FileVersion {
     }
 }
 
+/// Reads all of `input`.
+///
+/// # Errors
+/// Those of read(2), and one if it has more than `max_bytes`.
+pub fn read_limited(input: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if input.take(max_bytes + 1).read_to_end(&mut bytes)? as u64 > max_bytes {
+        return Err(io::Error::other(format!("it is larger than {max_bytes} bytes")));
+    }
+    Ok(bytes)
+}
+
 /// Waits until the descriptor can be read or its other end is closed, at most `limit`. Returns
 /// whether it can.
 ///
@@ -511,7 +523,6 @@ fn component(name: &str) -> io::Result<&str> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read;
     use std::os::fd::{AsFd, RawFd};
     use std::os::unix::fs::{FileExt, PermissionsExt, symlink};
 

@@ -106,7 +106,8 @@ fn check_of_root(found: &Metadata) -> io::Result<()> {
     if found.is_file() && found.uid() == 0 && found.mode() & OTHERS_WRITE == 0 {
         return Ok(());
     }
-    let why = "it must be a file that is owned by root and writable only by root";
+    let link = if found.is_symlink() { "it is a symbolic link, but " } else { "" };
+    let why = format!("{link}it must be a file that is owned by root and writable only by root");
     Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
 }
 

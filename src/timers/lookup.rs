@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 use bellwether_base::exec::unit::is_listed;
 use bellwether_base::text::escape_control;
 use bellwether_core::problems::UnitFiles;
+use bellwether_sys::file::read_limited;
 
 use super::name::UnitName;
 use super::unit::Unit;
-use crate::job_files::directories::{NOT_REGULAR, read_limited};
+use crate::job_files::directories::NOT_REGULAR;
 
 /// Largest unit file or drop-in, in bytes.
 const FILE_MAX_BYTES: u64 = 256 << 10;

@@ -103,13 +103,13 @@ fn a_wrong_command_line_exits_with_2_and_names_the_error_and_the_help() {
         ),
         (
             &["agent", "--max-running", "x"],
-            "bellwether: --max-running: \"x\" is not an integer (1-10000)\n\
+            "bellwether: --max-running: is not an integer (1-10000)\n\
              See: bellwether help agent\n",
         ),
         (
             &["agent", "--max-running=0", "--log-level=loud", "--keyspace", "x"],
-            "bellwether: --log-level: \"loud\" is none of error, warn, info, debug\n\
-             bellwether: --max-running: \"0\" is out of range (1-10000)\n\
+            "bellwether: --log-level: must be one of error, warn, info, debug\n\
+             bellwether: --max-running: is out of range (1-10000)\n\
              bellwether: --keyspace: is rejected: jobs are kept in the data directory, not in \
              another store\n\
              See: bellwether help agent\n",
@@ -212,9 +212,9 @@ fn a_wrong_value_is_reported_with_its_source_in_order_of_precedence() {
     let home = tempfile::tempdir().expect("a directory can be made");
     let bad = file(home.path(), "bad", "\nmax-running = c\n");
     let err = format!(
-        "bellwether: --max-running: \"a\" is not an integer (1-10000)\n\
-         bellwether: BELLWETHER_MAX_RUNNING: \"b\" is not an integer (1-10000)\n\
-         bellwether: {bad}:2:15: max-running: \"c\" is not an integer (1-10000)\n\
+        "bellwether: --max-running: is not an integer (1-10000)\n\
+         bellwether: BELLWETHER_MAX_RUNNING: is not an integer (1-10000)\n\
+         bellwether: {bad}:2:15: max-running: is not an integer (1-10000)\n\
          See: bellwether help agent\n"
     );
     let mut command = program(&["agent", "--config", &bad, "--max-running", "a"]);

@@ -13,6 +13,7 @@ use bellwether_api::types::RestoredJob;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::job::Feature;
 use bellwether_core::job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
+use bellwether_sys::file::read_limited;
 
 use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
@@ -20,7 +21,7 @@ use crate::cli::context::Context;
 use crate::cli::format::report::{Report, confirm_removals};
 use crate::cli::format::table::each;
 use crate::job_files::FileKind;
-use crate::job_files::directories::{list, read_limited};
+use crate::job_files::directories::list;
 
 /// The name of a file for standard input.
 pub(super) const STDIN: &str = "-";

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{Job, JobStateName, NotifyResult, PauseState};
-use bellwether_base::text::{escape_control, quoted};
+use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_core::job::format::file;
 
@@ -63,7 +63,7 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
             _ if option.value.is_none() => (key.to_owned(), "true"),
             Some((part, value)) if is_part => (format!("{key}.{part}"), value),
             None if is_part && (key, value.as_str()) != ("notify", "none") => {
-                return Err(format!("--{}: {} is not KEY=VALUE", option.name, quoted(value)));
+                return Err(format!("--{}: must be KEY=VALUE", option.name));
             }
             _ => (key.to_owned(), value.as_str()),
         };

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 
 use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, quoted};
+use bellwether_sys::file::read_limited;
 use bellwether_sys::user;
 
 use crate::cli::command::CommandLine;
@@ -27,7 +28,6 @@ use crate::crontab::names::JobNames;
 use crate::crontab::read::{FILE_MAX_BYTES, beyond_limits};
 use crate::crontab::session::session_env;
 use crate::crontab::{Crontab, CrontabKind, Dialect, ImportRules, Remark, read_crontab};
-use crate::job_files::directories::read_limited;
 use host::check_on_host;
 use sources::{STDIN, Source, sources};
 

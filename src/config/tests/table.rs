@@ -183,7 +183,7 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
         ("cors-origin", "http://*.a", "is not the name of a host".into()),
         ("tag", "a", "has no \"=\"; write KEY=VALUE".into()),
         ("tag", "=a", "the key is not 1-128 bytes long".into()),
-        ("tag", &format!("{long}=a"), format!("the key is not 1-128 bytes long")),
+        ("tag", &format!("{long}=a"), "the key is not 1-128 bytes long".into()),
         ("tag", "a=b:2", "the value ends like a count, so no job could select it".into()),
         ("tag", "a=\n", "has a control character".into()),
         ("log-level", "loud", "must be one of error, warn, info, debug".into()),

@@ -454,7 +454,7 @@ fn hostile_text_stays_text_in_fields_errors_and_conflicts() {
     assert_eq!([value(&tab, "command"), value(&tab, "owner")], [HOSTILE; 2]);
     fill(&tab, "cwd", HOSTILE);
     click(&tab, "Save");
-    tab.wait("document.querySelector('#field-cwd').innerText.includes('<img src=x>')");
+    tab.wait("document.querySelector('#field-cwd').innerText.includes('not an absolute path')");
     fill(&tab, "cwd", "");
     fill(&tab, "metadata.__proto__", "mine");
     let theirs = json!({"metadata": {HOSTILE: HOSTILE}}).to_string();

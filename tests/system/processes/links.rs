@@ -51,7 +51,9 @@ fn make_dir(dir: &Path, uid: u32, mode: u32) {
 fn print_much(agent: &Agent) {
     let job = json!({"name": "loud", "schedule": "@manually", "shell": true,
         "command": "head -c 100000 /dev/zero | tr '\\0' x"});
-    agent.post("/v1/jobs", job).expect(201);
+    // With an error in its policy, the agent never says that it is ready.
+    let store = || (agent.post("/v1/jobs", &job).status == 201).then_some(());
+    wait_until(DEADLINE, "the job is stored", store);
     assert_eq!(text(&run_to_end(agent, "loud"), "state"), "succeeded");
 }
 
@@ -74,7 +76,7 @@ fn root_writes_no_output_through_a_link_of_the_agent() {
                 make_dir(&home.join(dir), 0, 0o755);
             }
         };
-        let Some((home, agent)) = start_with(&[], &prepare) else { return };
+        let Some((home, mut agent)) = start_with(&[], &prepare) else { return };
         if let Some(dir) = spool_dir {
             let line = format!("spool-dir = {}\n", home.path().join(dir).display());
             fs::write(home.path().join("policy"), POLICY.to_owned() + &line).expect("written");
@@ -82,8 +84,12 @@ fn root_writes_no_output_through_a_link_of_the_agent() {
         }
         let victim = Victim::new(home.path());
         victim.replace(&home.path().join(replaced));
+        // The launcher opens its directories for each agent, and after a reload.
+        agent.stop();
+        agent.relaunch();
+        agent.wait_until_listening();
         print_much(&agent);
-        // The launcher opens its directories again, and the agent connects again.
+        victim.check_untouched(replaced);
         let said = reload_launcher(home.path());
         print_much(&agent);
         victim.check_untouched(replaced);

@@ -147,7 +147,7 @@ fn a_run_does_not_start_without_its_secret_and_says_why() {
         ("detour", "shared is not safe"),
         ("pipe", "pipe: is not a regular file"),
         ("empty", "empty: is empty"),
-        ("large", "large: is larger than 65536 bytes"),
+        ("large", "large: it is larger than 65536 bytes"),
         ("binary", "a variable cannot hold its NUL"),
     ];
     let mut granted = vec!["largest"];

@@ -87,7 +87,8 @@ fn a_change_comes_from_a_tool_or_from_our_own_page() {
         ("Origin: null".to_owned(), false),
         ("Origin:".to_owned(), false),
         ("Origin: http://evil.example".to_owned(), false),
-        (format!("Origin: https://{own}"), false),
+        // A proxy may add TLS.
+        (format!("Origin: https://{own}"), true),
         ("Origin: http://127.0.0.1".to_owned(), false),
         (format!("Origin: http://127.0.0.1:{}", port ^ 1), false),
         (format!("Origin: http://localhost:{port}"), false),

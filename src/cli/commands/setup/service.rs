@@ -11,6 +11,7 @@ use bellwether_base::key_value::FILE_MAX_BYTES;
 use bellwether_base::text::escape_control;
 use bellwether_consensus::mesh::seal::{KeyPurpose, Keys};
 use bellwether_core::settings::{CONFIG_FILE, PEERS_PORT};
+use bellwether_sys::file::read_limited;
 use bellwether_sys::user;
 
 use super::settings_file::SettingsFile;
@@ -24,7 +25,6 @@ use crate::cli::datadir::shown;
 use crate::cli::replace::replace;
 use crate::config::credentials::AGENT_UNIT;
 use crate::config::load;
-use crate::job_files::directories::read_limited;
 
 /// The name of the file with the key, beside the configuration file.
 const KEY_FILE: &str = "cluster.key";

@@ -5,9 +5,8 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::process::Executor;
-use super::value::{FieldType, Invalid};
+use super::value::{FieldType, Invalid, instead};
 use crate::job::error::DefinitionError;
-use crate::json::shown;
 
 /// A set of exit codes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -100,7 +99,7 @@ impl FieldType for ExitCodes {
         let codes = match json {
             Value::Array(values) => {
                 if let Some(at) = values.iter().position(|value| code(value).is_none()) {
-                    let why = format!("must be an integer 0-255, not {}", shown(&values[at]));
+                    let why = format!("must be an integer 0-255{}", instead(&values[at]));
                     return Err(Invalid::Because { part: format!("[{at}]"), why });
                 }
                 Some(Self::new(values.iter().filter_map(code)))

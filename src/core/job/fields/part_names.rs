@@ -12,8 +12,8 @@ const RANDOM_MIN_BYTES: usize = 10;
 /// What everybody may see of `name`, under which the job's `key` has `value`.
 pub fn shown_part<'n>(key: &str, name: &'n str, value: &str) -> &'n str {
     let is_shown = match key {
-        ENV => is_identifier(name) && !is_base64(name, value),
-        CONFIG => is_plain_key(name),
+        ENV => is_identifier(name) && !is_random(name) && !is_base64(name, value),
+        CONFIG => is_plain_key(name) && !is_random(name),
         _ => true,
     };
     if is_shown { name } else { MASK }
@@ -24,12 +24,17 @@ fn is_identifier(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-/// Whether `name=value` looks like a text in Base64, which has `=` at its end.
+fn is_random(name: &str) -> bool {
+    let has_digit = name.contains(|c: char| c.is_ascii_digit());
+    name.len() >= RANDOM_MIN_BYTES && has_digit && has_both_cases(name)
+}
+
+/// Whether `name=value` looks like the last line of a text in Base64.
 fn is_base64(name: &str, value: &str) -> bool {
-    let has_both_cases = name.contains(|c: char| c.is_ascii_lowercase())
-        && name.contains(|c: char| c.is_ascii_uppercase());
-    let is_padding = value.is_empty() || value.starts_with('=');
-    // The next line may have been joined to it.
-    let is_random = name.len() >= RANDOM_MIN_BYTES && name.contains(|c: char| c.is_ascii_digit());
-    has_both_cases && (is_padding || is_random)
+    (value.is_empty() || value.starts_with('=')) && has_both_cases(name)
+}
+
+fn has_both_cases(name: &str) -> bool {
+    name.contains(|c: char| c.is_ascii_lowercase())
+        && name.contains(|c: char| c.is_ascii_uppercase())
 }

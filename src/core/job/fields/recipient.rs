@@ -8,6 +8,7 @@ use bellwether_base::rng::stable_hash;
 use super::mailbox::mailboxes;
 use super::url::Url;
 use super::value::{MASK, Texts};
+use crate::job::shell_words::command_words;
 use crate::job::{NotificationKind, NotificationRule, SpecReader};
 
 /// A recipient of notifications.
@@ -38,7 +39,9 @@ impl Recipient {
         match self {
             Self::Mail(addresses) => addresses.clone(),
             Self::Command(command) => {
-                program_label(command.split_whitespace().next().unwrap_or_default())
+                // In quotes, the whole command is one word.
+                let words = command_words(command).map(|words| words.into_argv());
+                program_label(words.unwrap_or_default().first().map_or("", String::as_str))
             }
             Self::Webhook(url) => Url::parse(url).map_or(MASK.into(), |url| url.origin()),
         }
@@ -60,8 +63,10 @@ impl Recipient {
 /// The first word of a command, up to a sign that paths rarely have. The word may be meant to set a
 /// variable, be a mistyped URL, or lack the blank before an argument.
 pub fn program_label(word: &str) -> String {
-    let word = word.trim_matches(['"', '\'']);
-    if word.bytes().take_while(u8::is_ascii_uppercase).count() > 1 && !word.contains(['=', ':']) {
+    let start = word.split('/').next().unwrap_or(word);
+    let has_capitals =
+        start.as_bytes().windows(2).any(|two| two.iter().all(u8::is_ascii_uppercase));
+    if has_capitals && !start.contains(['=', ':', '$']) {
         // Without its sign, nobody knows where the name of a variable ends.
         return MASK.into();
     }

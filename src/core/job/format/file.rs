@@ -269,23 +269,33 @@ fn split(line: &str) -> Result<(&str, EntryValue<'_>), String> {
 /// Whether `value` runs into an entry that may have a secret, as after `echo … >> FILE` if the last
 /// line had no end. Everybody would see that secret in a command or a note.
 fn has_next_entry(value: &str) -> bool {
-    let mut start = 0;
-    let mut quotes: [usize; 2] = [0, 0];
-    for (at, _) in value.match_indices(" = ") {
-        let part = &value[start..at];
-        start = at;
-        quotes[0] += part.matches('"').count();
-        quotes[1] += part.matches('\'').count();
-        let word = part.rsplit([' ', '\t']).next().unwrap_or(part);
-        let mut before =
-            ["env.", "notify.", "executor_config."].iter().filter_map(|key| word.rsplit_once(key));
-        // A script may have the same words, as in `process.env.A = 1`.
-        let is_joined = before.any(|(before, _)| !before.is_empty() && !before.ends_with('.'));
-        if is_joined && quotes.iter().all(|count| count.is_multiple_of(2)) {
+    let mut quote = None;
+    let mut last = ' ';
+    for (at, c) in value.char_indices() {
+        // A script may have the same words, as in `process.env.A = 1` or `--set=env.A=1`.
+        if quote.is_none() && !" \t.".contains(last) && begins_entry(&value[at..], last) {
             return true;
         }
+        if quote == Some(c) {
+            quote = None;
+        } else if quote.is_none() && matches!(c, '"' | '\'') {
+            quote = Some(c);
+        }
+        last = c;
     }
     false
+}
+
+/// Whether `text`, which follows the character `last`, begins with a key for a secret and its `=`.
+fn begins_entry(text: &str, last: char) -> bool {
+    const NAME_MAX_CHARS: usize = 256;
+    let mut keys = ["env.", "notify.", "executor_config."].into_iter();
+    let Some(rest) = keys.find_map(|key| text.strip_prefix(key)) else { return false };
+    let is_of_name = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
+    let (name, rest) =
+        rest.split_at(rest.bytes().take(NAME_MAX_CHARS).take_while(is_of_name).count());
+    let is_variable = !name.is_empty() && !name.contains(|c: char| c.is_ascii_lowercase());
+    rest.starts_with(" = ") || rest.starts_with('=') && is_variable && last.is_alphanumeric()
 }
 
 /// The error for a line in which no `=` follows a key. The line may be a part of a secret, so only
@@ -666,6 +676,7 @@ mod tests {
         for (value, is_refused) in [
             ("backup.shenv.PW = x", true),
             ("echo 'a = b'notify.webhook = x", true),
+            ("/bin/falseenv.PW=x", true),
             ("helm --set=env.A=b", false),
             ("node -e process.env.A = 1", false),
             ("echo env.A = b", false),

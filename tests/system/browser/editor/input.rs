@@ -100,7 +100,7 @@ const WRONG: [(&str, &str, &str); 7] = [
     ("name", "my job", "Cannot contain spaces; letters"),
     ("schedule", "61 * * * *", "61 is out of range 0-59."),
     ("command", "", "Is missing"),
-    ("cwd", "<b>run_on 1h0m0s", "is not an absolute path"),
+    ("cwd", "<b>run_on 1h0m0s", "Is not an absolute path"),
     ("run_on", "parent", "needs “Parent job”"),
     ("timeout", "soon", "1ms to 365 days"),
     ("retries", "-1", "a whole number from 0 to"),

@@ -26,8 +26,9 @@ const ARGUMENT: &str = "Jy7rTb3nPc";
 const TOKEN: &str = "auditor";
 
 /// After a line with free text, a lost line end is only noticed if the next line has no typo.
-const JOB_FILES: [&str; 16] = [
+const JOB_FILES: [&str; 17] = [
     "command = false|\n|env.PASSWORD = SECRET\n",
+    "command = false\nowner = ann|\n|env.PASSWORD=SECRET\n",
     "command = false\nnote = Ask 'Ann'|\n|notify.command = false SECRET\n",
     "command = false\nretries = 0|\nenv.PASSWORD = SECRET\n|keep = 1\n",
     "command = false\ntimeout = 9s|\nenv.KEY=SECRET==\n|",
@@ -46,7 +47,9 @@ const JOB_FILES: [&str; 16] = [
      executor_config.headers = [\"Key: SECRET=\"]\n|",
 ];
 
-const CRONTABS: [&str; 12] = [
+const CRONTABS: [&str; 14] = [
+    "HOME=/|\n|PASSWORD=SECRET\n0 1 1 1 * root true\n",
+    "SHELL=/bin/sh|\n|PASSWORD=SECRET\n0 1 1 1 * root true\n",
     "SHELL=sh|\nPASSWORD=SECRET\n|0 1 1 1 * root true\n",
     "MAILTO=ann|\nKEY='SECRET=='\n|0 1 1 1 * root true\n",
     "|KEY=-----BEGIN\nSECRET+a/b\nSECRET==\n|0 1 1 1 * root true\n",
@@ -65,7 +68,8 @@ const CRONTABS: [&str; 12] = [
 const COMMANDS: [&str; 2] =
     ["command = false |--password 'a$ARGUMENT'|\n", "command = false |--password 'a>ARGUMENT'|\n"];
 
-const REQUESTS: [&str; 7] = [
+const REQUESTS: [&str; 8] = [
+    r#""command":"false","notify":{"command":"|'/bin/false --token SECRET'|"}"#,
     r#""command":"false",|"env":{"KEY":"SECRET"}|"#,
     r#""command":"false",|"env":"KEY=SECRET=="|"#,
     r#""executor_config":{"command":"false",|"env":"A=SECRET=,B=1"|}"#,
@@ -75,7 +79,8 @@ const REQUESTS: [&str; 7] = [
     r#""command":"false","notify":{"command":"|env 'KEY=SECRET' false --key=SECRET|"}"#,
 ];
 
-const SETTINGS: [&str; 8] = [
+const SETTINGS: [&str; 9] = [
+    "token-file = /none|\n|mail-password=SECRET\n",
     "token-file = /none|\n|mail-password = SECRET\n",
     "|mail-host = smtp://ann:SECRET@SERVER\n|",
     "server = true|\nencrypt = SECRET==\n|",
