@@ -214,5 +214,5 @@ export BELLWETHER_TOKEN_FILE="$HOME/token"
 soon "$PROGRAM" whoami --addr 127.0.0.1:8080
 grep -qw ci reply || fail "the token is not used"
 if "$PROGRAM" jobs --verbose --addr "$site/cron" >reply 2>&1; then fail "it has passed"; fi
-grep -qw 401 reply || fail "it has got another status"
+has "a proxy responds with status 401"
 step passed

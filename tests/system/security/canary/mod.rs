@@ -293,6 +293,14 @@ fn no_typo_in_a_request_shows_a_secret() {
         }
     }
     assert!(job_names(&agent).len() > 50);
+    // Whatever is masked, a client that sends it back changes nothing.
+    for name in job_names(&agent) {
+        let path = format!("/v1/jobs/{name}");
+        let before = agent.unix().get(&path).json();
+        let masked = agent.unix().get(&format!("{path}?masked")).json();
+        agent.unix().put(&path, &masked).expect(201);
+        assert_eq!(agent.unix().get(&path).json(), before, "{masked}");
+    }
     run_all(&agent);
     site.check(&agent, &mut leaks);
     leaks.assert_none();
