@@ -72,10 +72,8 @@ fn equivalent(name: &str) -> Option<&'static Setting> {
 
 fn translated((key, values): &Item) -> Vec<String> {
     let Some(setting) = equivalent(key) else {
-        return vec![format!(
-            "# {} is not a setting",
-            if is_key_like(key) { quoted(key) } else { "a key".into() }
-        )];
+        let shown = if is_key_like(key) { quoted(key) } else { "a key".into() };
+        return vec![format!("# {shown} is not a setting")];
     };
     let name = setting.name;
     if let Support::Ignored(why) | Support::Refused(why) = setting.status {

@@ -313,11 +313,8 @@ fn peer(text: &str, port: u16) -> Result<Address, String> {
     let tries = [text.to_owned(), format!("{text}:{port}"), format!("[{text}]:{port}")];
     let found =
         if text.is_empty() { None } else { tries.iter().find_map(|text| address(text).ok()) };
-    found.ok_or_else(|| {
-        "is not an address, and names are not looked up; write ADDRESS or ADDRESS:PORT, as \
-             in 192.0.2.1:8946"
-            .to_owned()
-    })
+    let example = "write ADDRESS or ADDRESS:PORT, as in 192.0.2.1:8946";
+    found.ok_or_else(|| format!("is not an address, and names are not looked up; {example}"))
 }
 
 /// The name of a host with an optional port, which is `port` by default.
@@ -330,9 +327,10 @@ fn host_port(text: &str, port: u16) -> Result<(String, u16), String> {
     let is_name = name.contains(|c: char| c.is_ascii_alphabetic()) && !name.starts_with('[');
     match (host(name), port) {
         (Ok(name), Some(port @ 1..)) if is_name => Ok((name, port)),
-        _ => Err("is neither the address nor the name of a node; write it as 192.0.2.1:8946 or \
-             db1.example:8946"
-            .to_owned()),
+        _ => {
+            let example = "write it as 192.0.2.1:8946 or db1.example:8946";
+            Err(format!("is neither the address nor the name of a node; {example}"))
+        }
     }
 }
 

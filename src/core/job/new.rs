@@ -28,15 +28,17 @@ impl Spec {
                 return Err(DefinitionError::new(key, why));
             }
         }
-        let has_assignment =
-            |spec: &Self| spec.notify.iter().any(|rule| has_assignment(&rule.mail));
-        if has_assignment(self) {
+        if self.mails_to_assignment() {
             let stored = stored.and_then(|stored| Self::from_bytes(stored).ok());
-            if !stored.is_some_and(|stored| has_assignment(&stored)) {
+            if stored.is_none_or(|stored| !stored.mails_to_assignment()) {
                 return Err(DefinitionError::new("notify.mail", ASSIGNMENT));
             }
         }
         Ok(())
+    }
+
+    fn mails_to_assignment(&self) -> bool {
+        self.notify.iter().any(|rule| has_assignment(&rule.mail))
     }
 
     /// The URLs that get requests, with their keys.
