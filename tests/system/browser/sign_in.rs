@@ -3,7 +3,7 @@
 use super::access::inspect;
 use super::driver::{Browser, Tab};
 use super::proxy::{Proxy, Session};
-use super::{Cluster, add_job, open};
+use super::{Cluster, TROUBLE, add_job, open};
 use crate::common::{Agent, Net};
 use bellwether::api::{Role, token_line};
 use serde_json::json;
@@ -94,24 +94,27 @@ fn an_ended_sign_on_is_named_and_a_draft_stays_with_its_author() {
     let input = "dispatchEvent(new Event('input', {bubbles: true}))";
     tab.eval(&format!("{field}.value = 'echo hunter2'; {field}.{input}"));
     tab.wait(DRAFTS);
+    // The check of the form may get the same message earlier.
+    let has_ended = format!("{TROUBLE}.includes('Your sign-on has probably ended.')");
     for status in ["401 No", "403 No", "302 Found\r\nLocation: /oauth2/start"] {
         proxy.set_session(Session::Ended(status));
         tab.eval(REFRESH);
-        tab.sees("Your sign-on has probably ended.");
+        tab.wait(&has_ended);
         assert!(tab.text().contains("Sign on again") && !tab.text().contains("ann · admin"));
         proxy.set_session(Session::Of("ann"));
         tab.eval(REFRESH);
         tab.sees("ann · admin");
+        // The name is back before the view is.
+        tab.wait(&format!("!{TROUBLE}"));
     }
     tab.reload("Your unsaved changes were restored.");
 
     // The next person signs on in another tab, while the form is open.
     proxy.set_session(Session::Ended("401 No"));
     tab.eval(REFRESH);
-    tab.sees("Your sign-on has probably ended.");
-    proxy.set_session(Session::Of("ben"));
+    tab.wait(&has_ended);
     tab.events("Page.loadEventFired");
-    tab.eval(REFRESH);
+    proxy.set_session(Session::Of("ben"));
     tab.wait_for_load();
     tab.sees("ben · read");
     assert_eq!(tab.eval(DRAFTS), false);
