@@ -2,10 +2,16 @@
 
 use super::{Agent, Builder, DEADLINE, Seed, program, wait_until};
 use std::fs::OpenOptions;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
+use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
 use std::process::Command;
+use std::sync::Mutex;
+
+/// A socket for each subnet that this process has taken. Agents outlive their `Net`, so these stay.
+static TAKEN: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
 
 /// The addresses of the nodes of one cluster.
 pub(crate) struct Net {
@@ -13,12 +19,22 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// Draws the addresses.
+    /// Draws a subnet that no other test has taken, in this process or in another.
     pub(crate) fn draw() -> Self {
         let mut seed = Seed::new("net");
-        let [a, b, ..] = seed.rng.next_u64().to_le_bytes();
         seed.passed();
-        Self { drawn: [a, b] }
+        loop {
+            let [a, b, ..] = seed.rng.next_u64().to_le_bytes();
+            let name = format!("bellwether-test-net-{a}.{b}");
+            let address = SocketAddr::from_abstract_name(name).expect("the name is short");
+            match UnixDatagram::bind_addr(&address) {
+                Ok(socket) => {
+                    TAKEN.lock().expect("no holder panics").push(socket);
+                    return Self { drawn: [a, b] };
+                }
+                Err(error) => assert_eq!(error.kind(), ErrorKind::AddrInUse, "{error}"),
+            }
+        }
     }
 
     /// Starts servers that found a cluster, and waits until they are ready. Their key is the new
