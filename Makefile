@@ -187,14 +187,15 @@ deb rpm tar dist:
 package-test:
 	sh packaging/test.sh
 
-# The Debian package as a service of a real systemd: an upgrade under running jobs, mistakes, and a
-# reboot. Needs root, Debian's packages mmdebstrap and user-mode-linux, and a mirror of Debian.
+# The packages as services of a real systemd, in guests with Debian 12 and 13. Needs root, Debian's
+# packages mmdebstrap, user-mode-linux and rpm, and a mirror of Debian. For one guest on one system:
+# make vm-test GUESTS=units SUITES=trixie
 vm-test:
-	sh packaging/vm-test.sh
+	sh packaging/vm-test.sh $(GUESTS)
 
 # Starts per second in the same machine: with cgroups, without them, and with systemd-run.
 vm-bench:
-	sh packaging/vm-test.sh vm-bench.sh
+	SUITES=bookworm sh packaging/vm-test.sh bench
 
 # A program that needs no library of the system. Its encryption needs a C compiler for musl.
 static_target ?= $(shell uname -m)-unknown-linux-musl

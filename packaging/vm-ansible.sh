@@ -1,6 +1,7 @@
 #!/bin/bash
 # Debian's Ansible deploys jobs to the package with the playbook of the manual. Runs in the machine
 # of vm-machine.sh. The directory has new.deb, files.md and data.md.
+# needs: MACHINE_PACKAGES=ansible-core,cron
 set -euo pipefail
 
 # shellcheck source=packaging/vm-common.sh

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Compares how many runs per second start with cgroups, without them, and with systemd-run(1). Runs
 # in the machine of vm-machine.sh, in a directory with new.deb.
+# needs: PACKAGE=deb
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh

@@ -2,6 +2,7 @@
 # A job is due during a reboot, and what it needs comes late. Runs in the machine of vm-machine.sh,
 # whose argument is the number of reboots so far. One thing is slow at each boot, so that the wait
 # for it hides no other. The directory has new.deb.
+# needs: PACKAGE=deb
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh

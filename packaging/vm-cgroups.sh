@@ -1,6 +1,7 @@
 #!/bin/bash
 # The package under a real systemd gives each run a cgroup. Runs in the machine of vm-machine.sh.
 # The directory has new.deb, and witness.sh from the tests.
+# needs: PACKAGE=deb
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh

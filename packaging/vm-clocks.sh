@@ -2,6 +2,7 @@
 # The clock is wrong for a while, and is then set right. Runs in the machine of vm-machine.sh, and
 # sets its clock. Each case begins with new data, and jobs that have just run at 03:00. The directory
 # has new.deb.
+# needs: MACHINE_PACKAGES=jq
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh

@@ -2,6 +2,7 @@
 # Takes the same work through the same events under cron, a timer and bellwether, and compares the
 # results with the table in the manual. Runs in the machine of vm-machine.sh, whose argument is the
 # number of reboots so far, and sets its clock. The directory has cron.md, old.deb and new.deb.
+# needs: MACHINE_PACKAGES=cron,jq
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh

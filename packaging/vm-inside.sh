@@ -2,6 +2,7 @@
 # The package as a service of a real systemd: it survives an upgrade, mistakes and a reboot. Runs in
 # the machine of machine.sh, whose argument is the number of reboots so far. The directory has
 # new.deb, and old.deb with a lower version.
+# needs: PACKAGE=deb
 set -euo pipefail
 conf=/etc/bellwether/bellwether.conf
 policy=/etc/bellwether/launcher.conf

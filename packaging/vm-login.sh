@@ -2,6 +2,7 @@
 # The packaged agent, in its sandbox, names the user who has logged in and then used sudo, also in
 # journald, and starts with the keys of the manual. Runs in the machine of vm-machine.sh, whose user
 # admin has a key for ssh(1). The directory has audit.md, monitoring.md and security.md.
+# needs: PACKAGE=deb
 set -euo pipefail
 
 # shellcheck source=packaging/vm-common.sh

@@ -1,6 +1,7 @@
 #!/bin/bash
 # The package mails through Debian's postfix with its default settings, which offer TLS with a
 # self-signed certificate. Runs in the machine of vm-machine.sh. The directory has new.deb.
+# needs: MACHINE_PACKAGES=postfix,jq
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh

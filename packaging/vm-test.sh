@@ -1,32 +1,69 @@
 #!/bin/sh
-# Tests the Debian package in a machine with a real systemd, as root: see vm-machine.sh. PROGRAM may
-# name a program that is built already. The arguments are the scripts to run, each in a new machine.
+# Tests the packages in guests with a real systemd, as root: see vm-machine.sh.
+#
+#   vm-test.sh [GUEST...]
+#
+# The guest `units` runs vm-units.sh. Without arguments, all run but `bench`. A failure does not stop
+# the others, and a table at the end has the time and the result of each.
+#
+# SUITES    the versions of Debian; default: bookworm trixie
+# PROGRAM   a program that is built already, with its launcher beside it
+#
+# A line `# needs: NAME=VALUE...` in a script sets variables of vm-machine.sh, and these:
+#
+# PACKAGE   deb or rpm; default: deb. The guest gets new.PACKAGE, and old.deb with a lower version.
+# RELEASED  a commit. Its package is built once, and the guest gets it as released.PACKAGE.
+# MACHINES  the number of machines, which then have a network
 set -eu
 cd "$(dirname "$0")/.."
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-mkdir "$work/test"
-sh packaging/build.sh deb >/dev/null
-built=$(find "${CARGO_TARGET_DIR:-target}/packages" -maxdepth 1 -name '*.deb')
-cp "$built" "$work/test/new.deb"
-# The same program in a package with a lower version: an upgrade replaces its file.
-dpkg-deb -R "$built" "$work/old"
-sed -i 's/^Version: .*/Version: 0.0.1-1/' "$work/old/DEBIAN/control"
-dpkg-deb --root-owner-group --build "$work/old" "$work/test/old.deb" >/dev/null
-cp packaging/vm-*.sh tests/testdata/witness.sh docs/audit.md docs/clusters.md docs/cron.md \
-    docs/data.md docs/files.md docs/monitoring.md docs/security.md docs/timers.md docs/tutorial.md \
-    "$work/test"
+cache=${MACHINE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/bellwether}
+packages=${CARGO_TARGET_DIR:-target}/packages
 
-# build_released COMMIT: its package. RELEASED_PROGRAM may name its program, for a single script.
+# build_new deb|rpm
+build_new() {
+    rm -f "$packages"/*."$1"
+    sh packaging/build.sh "$1" >/dev/null
+    cp "$packages"/*."$1" "$work/test/new.$1"
+}
+
+# The same program in a package with a lower version: an upgrade replaces its file.
+build_old() {
+    dpkg-deb -R "$work/test/new.deb" "$work/old"
+    sed -i 's/^Version: .*/Version: 0.0.1-1/' "$work/old/DEBIAN/control"
+    dpkg-deb --root-owner-group --build "$work/old" "$work/test/old.deb" >/dev/null
+}
+
+# build_released COMMIT deb|rpm
 build_released() {
     rm -rf "$work/released"
-    mkdir "$work/released"
+    mkdir -p "$work/released" "$cache"
     git archive "$1" | tar -x -C "$work/released"
-    (cd "$work/released" && SOURCE_DATE_EPOCH=$(date +%s) CARGO_TARGET_DIR=target \
-        PROGRAM=${RELEASED_PROGRAM:-} sh packaging/build.sh deb >/dev/null)
-    cp "$work"/released/target/packages/*.deb "$work/test/released.deb"
+    (cd "$work/released" && SOURCE_DATE_EPOCH=$(date +%s) CARGO_TARGET_DIR=target PROGRAM='' \
+        sh packaging/build.sh "$2" >/dev/null)
+    mv "$work"/released/target/packages/*."$2" "$cache/released-$1.$2"
 }
+
+# Exports the variables that the script of the guest $1 needs.
+load_needs() {
+    PACKAGE=deb RELEASED='' MACHINES=''
+    needs=$(sed -n 's/^# needs: //p' "packaging/vm-$1.sh")
+    for need in $needs; do
+        export "${need?}"
+    done
+}
+
+# prepare GUEST: builds its packages.
+prepare() (
+    load_needs "$1"
+    [ -e "$work/test/new.$PACKAGE" ] || build_new "$PACKAGE"
+    if [ "$PACKAGE" = deb ] && [ ! -e "$work/test/old.deb" ]; then
+        build_old
+    fi
+    if [ -n "$RELEASED" ] && [ ! -e "$cache/released-$RELEASED.$PACKAGE" ]; then
+        build_released "$RELEASED" "$PACKAGE"
+    fi
+)
 
 # run_cluster SCRIPT COUNT: the machines talk by multicast, in a network namespace of their own. They
 # end with the first one.
@@ -34,7 +71,7 @@ run_cluster() {
     # A missing image cannot be made in that namespace, so boot one machine outside of it first.
     printf '#!/bin/sh\n' >"$work/test/nothing"
     chmod +x "$work/test/nothing"
-    bash packaging/vm-machine.sh "$work/test" nothing
+    bash packaging/vm-machine.sh "$work/test" nothing || return
     # shellcheck disable=SC2016 # the other shell expands it
     unshare --net --pid --fork --kill-child --mount-proc sh -ec '
         ip link set lo up multicast on
@@ -45,39 +82,53 @@ run_cluster() {
         MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$@"
 }
 
-[ $# -gt 0 ] ||
-    set -- vm-inside.sh vm-boot.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh \
-        vm-login.sh vm-ansible.sh vm-units.sh vm-tutorial.sh vm-small.sh vm-clocks.sh vm-compare.sh \
-        vm-full.sh
-for script; do
-    if [ "$script" = vm-cluster.sh ]; then
-        build_released 035225a
-        run_cluster "$script" 4
-    elif [ "$script" = vm-tutorial.sh ]; then
-        run_cluster "$script" 3
-    elif [ "$script" = vm-upgrade.sh ]; then
-        build_released 24e6d28
-        bash packaging/vm-machine.sh "$work/test" "$script"
-    elif [ "$script" = vm-cron.sh ]; then
-        MACHINE_PACKAGES=cron bash packaging/vm-machine.sh "$work/test" "$script"
-    elif [ "$script" = vm-compare.sh ]; then
-        MACHINE_PACKAGES=cron,jq bash packaging/vm-machine.sh "$work/test" "$script"
-    elif [ "$script" = vm-ansible.sh ]; then
-        MACHINE_PACKAGES=ansible-core,cron bash packaging/vm-machine.sh "$work/test" "$script"
-    elif [ "$script" = vm-units.sh ]; then
-        MACHINE_PACKAGES=logrotate,jq bash packaging/vm-machine.sh "$work/test" "$script"
-    elif [ "$script" = vm-small.sh ]; then
-        build_released 343e8b73
-        MACHINE_MEMORY=128M MACHINE_PACKAGES=cron,strace,jq \
-            bash packaging/vm-machine.sh "$work/test" "$script"
-    elif [ "$script" = vm-full.sh ]; then
-        MACHINE_DISK=2G MACHINE_PACKAGES=xfsprogs,btrfs-progs,jq \
-            bash packaging/vm-machine.sh "$work/test" "$script"
-    elif [ "$script" = vm-clocks.sh ]; then
-        MACHINE_PACKAGES=jq bash packaging/vm-machine.sh "$work/test" "$script"
-    elif [ "$script" = vm-mail.sh ]; then
-        MACHINE_PACKAGES=postfix,jq bash packaging/vm-machine.sh "$work/test" "$script"
+# run GUEST SUITE
+run() (
+    load_needs "$1"
+    export MACHINE_SUITE="$2"
+    if [ -n "$RELEASED" ]; then
+        cp "$cache/released-$RELEASED.$PACKAGE" "$work/test/released.$PACKAGE" || exit
+    fi
+    if [ -n "$MACHINES" ]; then
+        run_cluster "vm-$1.sh" "$MACHINES"
     else
-        bash packaging/vm-machine.sh "$work/test" "$script"
+        bash packaging/vm-machine.sh "$work/test" "vm-$1.sh"
+    fi
+)
+
+all=$(grep -l '^# needs:' packaging/vm-*.sh | sed 's|^packaging/vm-||; s|\.sh$||')
+# shellcheck disable=SC2046 # a list of words
+[ $# -gt 0 ] || set -- $(echo "$all" | grep -vx bench)
+for guest; do
+    if ! echo "$all" | grep -qFx -- "$guest"; then
+        echo "vm-test: there is no guest $guest, only: $(echo "$all" | xargs)" >&2
+        exit 2
     fi
 done
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+trap 'exit 1' INT TERM HUP
+mkdir "$work/test"
+cp packaging/vm-*.sh tests/testdata/witness.sh docs/*.md "$work/test"
+for guest; do
+    prepare "$guest"
+done
+
+status=0
+for suite in ${SUITES:-bookworm trixie}; do
+    for guest; do
+        echo "vm-test: $guest on $suite"
+        began=$(date +%s)
+        result=passed
+        if ! run "$guest" "$suite"; then
+            result=FAILED
+            status=1
+        fi
+        printf '%5d s  %s  %s on %s\n' "$(($(date +%s) - began))" "$result" "$guest" "$suite" |
+            tee -a "$work/results"
+    done
+done
+echo
+cat "$work/results"
+exit "$status"

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Executes all commands of the tutorial, on three machines of vm-machine.sh. The directory has
 # tutorial.md and new.deb. The machine n1 runs the test, and reaches the others with ssh(1).
+# needs: MACHINES=3
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh

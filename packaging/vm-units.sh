@@ -1,6 +1,7 @@
 #!/bin/bash
 # Jobs start units of a real systemd. Runs in the machine of vm-machine.sh, whose argument is the
 # number of reboots so far. The directory has old.deb and new.deb.
+# needs: MACHINE_PACKAGES=logrotate,jq
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh

@@ -1,6 +1,7 @@
 #!/bin/bash
 # An upgrade from the last release while jobs run, in the machine of vm-machine.sh. The directory has
 # released.deb and new.deb.
+# needs: RELEASED=24e6d28
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh
