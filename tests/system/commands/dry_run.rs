@@ -40,6 +40,12 @@ enum Needs {
     NewSetting,
 }
 
+impl Needs {
+    fn is_cluster(self) -> bool {
+        matches!(self, Self::Server | Self::Voter | Self::DeadServer | Self::Survivor)
+    }
+}
+
 /// Command lines that change something. `DIR` is the data directory.
 const EXAMPLES: &[(&str, Needs)] = &[
     ("run a", Needs::Nothing),
@@ -95,9 +101,7 @@ impl Stage {
     fn new(needs: Needs) -> Self {
         let files = tempfile::tempdir().expect("a directory can be made");
         let agents = match needs {
-            Needs::Server | Needs::Voter | Needs::DeadServer | Needs::Survivor => {
-                two_servers(files.path())
-            }
+            _ if needs.is_cluster() => two_servers(files.path()),
             Needs::Agreement => return Self { agents: vec![newcomer(files.path())], files },
             Needs::NewSetting => {
                 let config = files.path().join("config");
@@ -149,7 +153,9 @@ impl Stage {
             Needs::Server | Needs::DeadServer => {
                 self.succeed("voters transfer n1");
                 wait("n1 is told", &|| client.delete("/v1/voters/n2", "").status == 200);
-                wait("n1 votes alone", &|| client.get("/v1/voters").json()["under_way"] == false);
+                // The leader first removes the voter, and then adds the learner with another record.
+                let learner = || client.get("/v1/voters").json()["learners"][0]["Name"].clone();
+                wait("n2 is a learner", &|| learner() == "n2");
             }
             Needs::Survivor => self.agents.iter_mut().for_each(Agent::kill9),
             Needs::Damage => {
@@ -234,23 +240,41 @@ fn each_command_that_changes_something_has_an_example() {
     }
 }
 
+/// A dry run or a foreign option changes nothing, but the line itself does.
+fn check_example(line: &str, needs: Needs) {
+    let mut stage = Stage::new(needs);
+    let before = stage.contents();
+    let dry = stage.command(line).arg("--dry-run").output().expect("it starts");
+    let said = String::from_utf8([dry.stdout, dry.stderr].concat()).expect("UTF-8");
+    assert!(dry.status.success() && said.contains("would "), "{line}: {said}");
+    for wrong in ["--no-header", "--dryrun"] {
+        check_command(stage.command(line).arg(wrong), 2, &[], &["is not an option of"]);
+    }
+    let after = stage.contents();
+    let changed =
+        before.keys().chain(after.keys()).find(|path| before.get(*path) != after.get(*path));
+    assert_eq!(changed, None, "{line} --dry-run");
+    stage.succeed(line);
+    wait_until(DEADLINE, line, || (stage.contents() != before).then_some(()));
+}
+
 #[test]
 fn a_dry_run_or_a_foreign_option_changes_nothing_but_the_line_itself_does() {
-    for (line, needs) in EXAMPLES {
-        let mut stage = Stage::new(*needs);
-        let before = stage.contents();
-        let dry = stage.command(line).arg("--dry-run").output().expect("it starts");
-        let said = String::from_utf8([dry.stdout, dry.stderr].concat()).expect("UTF-8");
-        assert!(dry.status.success() && said.contains("would "), "{line}: {said}");
-        for wrong in ["--no-header", "--dryrun"] {
-            check_command(stage.command(line).arg(wrong), 2, &[], &["is not an option of"]);
+    for (line, needs) in EXAMPLES.iter().filter(|(_, needs)| !needs.is_cluster()) {
+        check_example(line, *needs);
+    }
+}
+
+/// An election also writes to the journal. With this name, `tests/run.sh` runs the test while the
+/// leader has enough processor time.
+mod cluster {
+    use super::{EXAMPLES, check_example};
+
+    #[test]
+    fn a_dry_run_or_a_foreign_option_changes_nothing_but_the_line_itself_does() {
+        for (line, needs) in EXAMPLES.iter().filter(|(_, needs)| needs.is_cluster()) {
+            check_example(line, *needs);
         }
-        let after = stage.contents();
-        let changed =
-            before.keys().chain(after.keys()).find(|path| before.get(*path) != after.get(*path));
-        assert_eq!(changed, None, "{line} --dry-run");
-        stage.succeed(line);
-        wait_until(DEADLINE, line, || (stage.contents() != before).then_some(()));
     }
 }
 
