@@ -13,9 +13,10 @@ use crate::{Call, Handled};
 const DAYS_DEFAULT: i64 = 30;
 
 pub(crate) fn show(call: &Call<'_>) -> Handled {
-    let days = match call.number(&DAYS)? {
-        None | Some(0) => DAYS_DEFAULT,
-        Some(days) => i64::try_from(days).unwrap_or(KEPT_DAYS).min(KEPT_DAYS),
+    let days = match call.number(&DAYS) {
+        // Dkron also takes the default for a negative number, or for a text.
+        Ok(None | Some(0)) | Err(_) => DAYS_DEFAULT,
+        Ok(Some(days)) => i64::try_from(days).unwrap_or(KEPT_DAYS).min(KEPT_DAYS),
     };
     let responder = Responder::of(call);
     let mut in_scope = EndedRuns::default();

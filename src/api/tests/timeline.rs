@@ -114,7 +114,14 @@ fn the_stats_of_dkron_count_the_runs_of_each_day() {
         world.body("POST /v1/jobs/hand", 200);
         world.end(world.state.applied().0, 1, end, b"");
     }
-    for (query, days) in [("", 30), ("?days=0", 30), ("?days=10", 10), ("?days=999", 365)] {
+    for (query, days) in [
+        ("", 30),
+        ("?days=0", 30),
+        ("?days=-1", 30),
+        ("?days=x", 30),
+        ("?days=10", 10),
+        ("?days=999", 365),
+    ] {
         let body = world.body(&format!("GET /v1/stats{query}"), 200);
         assert_eq!(body["stats"].as_array().unwrap().len(), days, "{query}");
         for (day, successes, failures) in [(1, 0, 2), (2, 0, 0), (10, 1, 0)] {
