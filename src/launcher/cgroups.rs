@@ -229,7 +229,7 @@ fn take_over() -> Result<(Cgroup, String), String> {
         return Err(absent());
     }
     if !spawn::can_start_in_cgroup() {
-        return Err("the launcher may not call clone3(2)".into());
+        return Err("the launcher may not call clone3(2), or Linux is older than 5.7".into());
     }
     let leaf = root.child(LEAF);
     let failed = |error: io::Error| format!("cannot use the cgroup {path}: {error}");

@@ -98,7 +98,16 @@ pub fn spawn_contained(
     let mut plan = ChildPlan::new(image, [input, output, writer.as_fd()]);
     plan.label = label;
     let plan = NonNull::from(Box::leak(Box::new(plan)));
-    match cgroup.map_or_else(|| start(plan, shares_memory), |cgroup| start_in(plan, cgroup)) {
+    let mut started = match cgroup {
+        Some(cgroup) => start_in(plan, cgroup),
+        None => start(plan, shares_memory),
+    };
+    // An emulator such as qemu-user shares memory only between threads.
+    let is_invalid = started.as_ref().is_err_and(|it| it.raw_os_error() == Some(libc::EINVAL));
+    if is_invalid && shares_memory && cgroup.is_none() {
+        started = start(plan, false);
+    }
+    match started {
         Ok(pid) => Ok(Spawned {
             pid,
             report: SpawnReport { pipe, said: None, image: None, plan: Some(plan) },
@@ -159,10 +168,14 @@ fn start_in(plan: NonNull<ChildPlan>, cgroup: BorrowedFd<'_>) -> io::Result<Pid>
     }
 }
 
-/// Whether this process may call clone3(2), which some seccomp filters forbid.
+/// Whether clone3(2) can create a child in a cgroup. That needs Linux 5.7, and some seccomp filters
+/// forbid the call.
 pub fn can_start_in_cgroup() -> bool {
-    // SAFETY: the kernel refuses the size 0 before it reads anything.
-    unsafe { direct::call(libc::SYS_clone3, [0; 5]) == Err(libc::EINVAL) }
+    let args = CloneArgs { flags: CLONE_INTO_CGROUP, cgroup: u64::MAX, ..CloneArgs::default() };
+    let args = [(&raw const args).expose_provenance(), size_of::<CloneArgs>(), 0, 0, 0];
+    // SAFETY: the kernel reads one CloneArgs, and creates no process: an older one refuses the
+    // unknown field with E2BIG, and a newer one refuses this number as a descriptor.
+    unsafe { direct::call(libc::SYS_clone3, args) == Err(libc::EINVAL) }
 }
 
 fn child_pid(number: impl TryInto<u32>) -> io::Result<Pid> {
