@@ -319,7 +319,15 @@ impl Reader<'_> {
         self.free_bytes = self.free_bytes.saturating_sub(sizes.sum());
         let is_named = self.above.name.is_some();
         let name = self.above.name.take().unwrap_or_else(|| name_of(&command.script, Naming::Safe));
-        let job = ImportedJob { line, name, is_named, user: user.to_owned(), keys, is_disabled };
+        let job = ImportedJob {
+            line,
+            name,
+            is_named,
+            user: user.to_owned(),
+            keys,
+            is_disabled,
+            umask: None,
+        };
         if schedule == REBOOT {
             self.found.boot_units.push((line, boot_unit(&job)));
             return Err("a command at boot belongs to systemd, or can stay with cron".into());

@@ -1,12 +1,15 @@
-//! What PAM does before cron runs a line: it checks the account, and sets variables and limits.
+//! What PAM does before cron runs a line: it checks the account, and sets variables, limits and
+//! the umask.
 //!
-//! Jobs have no PAM session. The formats are those of pam.d(5), pam_env(8), limits.conf(5) and
-//! shadow(5).
+//! Jobs have no PAM session. The formats are those of pam.d(5), pam_env(8), pam_umask(8),
+//! limits.conf(5) and shadow(5).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
+
+use bellwether_launcher::JOB_UMASK;
 
 use super::types::Dialect;
 use super::variables::is_locale;
@@ -54,6 +57,10 @@ pub(crate) struct Session {
     pub(crate) personal: BTreeSet<String>,
     /// The entries of limits.conf: for whom, and which limit.
     pub(crate) limits: Vec<(String, String)>,
+    /// The umask, if PAM sets one.
+    umask: Option<u32>,
+    /// Whether a user's own group gets the rights of the owner.
+    has_user_groups: bool,
     /// The lines of `/etc/shadow`, by user.
     shadow: BTreeMap<String, String>,
 }
@@ -76,6 +83,7 @@ impl Session {
                     }
                 }
                 Some("pam_limits.so") => session.limits = limits(root, option("conf=")),
+                Some("pam_umask.so") => session.read_umask(root, &module, dialect),
                 Some("pam_unix.so") if session.shadow.is_empty() => {
                     let shadow = read(root, "/etc/shadow");
                     let lines = shadow.lines().filter_map(|line| {
@@ -88,6 +96,31 @@ impl Session {
             }
         }
         session
+    }
+
+    fn read_umask(&mut self, root: &Path, module: &str, dialect: Dialect) {
+        let definitions = logical_lines(&read(root, "/etc/login.defs"));
+        let defined = |name: &str| {
+            let mut words = definitions.iter().map(|line| line.split_whitespace());
+            words.find_map(|mut words| if words.next()? == name { words.next() } else { None })
+        };
+        let options: Vec<&str> = module.split(' ').collect();
+        let given = options.iter().find_map(|option| option.strip_prefix("umask="));
+        let mask = given.or(defined("UMASK")).and_then(|text| u32::from_str_radix(text, 8).ok());
+        self.umask = Some(mask.unwrap_or(JOB_UMASK) & 0o777);
+        let is_default = dialect == Dialect::Debian && defined("USERGROUPS_ENAB") == Some("yes");
+        self.has_user_groups =
+            options.contains(&"usergroups") || is_default && !options.contains(&"nousergroups");
+    }
+
+    /// The umask under cron, if jobs have another. `has_own_group` says that the user is not root,
+    /// and that the primary group has the same name.
+    pub(crate) fn other_umask(&self, has_own_group: bool) -> Option<u32> {
+        let mut mask = self.umask?;
+        if self.has_user_groups && has_own_group {
+            mask = mask & !0o070 | (mask & 0o700) >> 3;
+        }
+        (mask != JOB_UMASK).then_some(mask)
     }
 
     /// Why PAM refuses to run the lines of `user` on the day `today`, counted from 1970.
@@ -213,6 +246,8 @@ fn limits(root: &Path, only_file: Option<&str>) -> Vec<(String, String)> {
     }
     let lines = files.iter().flat_map(|file| logical_lines(&read(root, file)));
     let limit = |line: String| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        // Debian 13 sets it for everybody, and it changes nothing that a command does.
+        [_, _, "core", _] => None,
         [domain, _, item, _] => Some((domain.to_owned(), item.to_owned())),
         _ => None,
     };

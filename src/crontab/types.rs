@@ -88,6 +88,8 @@ pub struct ImportedJob {
     pub keys: Vec<(String, String)>,
     /// Whether cron does not run the line. `keys` then has `disabled`.
     pub is_disabled: bool,
+    /// The umask that cron gives the line, if a job has another. It is no part of the job's name.
+    pub umask: Option<u32>,
 }
 
 impl ImportedJob {
@@ -95,7 +97,11 @@ impl ImportedJob {
     pub(crate) fn write(&self, name: &str, out: &mut String) {
         out.push_str(&format!("[{name}]\n"));
         for (key, value) in &self.keys {
-            entry(out, key, &value.as_str().into());
+            let value = match self.umask {
+                Some(mask) if key == "command" => format!("umask {mask:03o}; {value}"),
+                _ => value.clone(),
+            };
+            entry(out, key, &value.into());
         }
     }
 

@@ -34,7 +34,7 @@ use super::users::JobUser;
 pub(super) const LEFT_OPEN_MAX: usize = 4_096;
 
 /// The umask of jobs.
-const JOB_UMASK: u32 = 0o022;
+pub const JOB_UMASK: u32 = 0o022;
 /// The `PATH` of jobs that set none.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// The shell for all jobs, as in cron. The login shell of a system user often refuses to run

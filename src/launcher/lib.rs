@@ -41,6 +41,7 @@ mod unit;
 mod upgrade_state;
 mod users;
 
+pub use child::JOB_UMASK;
 pub use grants::Grants;
 pub use policy_file::{POLICY_KEYS, ParsedPolicy, PolicyFile, PolicyKey, parse_policy};
 pub use reload::ReloadReport;

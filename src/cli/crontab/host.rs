@@ -32,7 +32,7 @@ pub(super) fn check_on_host(
     let mut users = BTreeSet::new();
     let mut zones = BTreeMap::new();
     let knows_zone = World::real().knows_zone;
-    for job in std::mem::take(&mut crontab.jobs) {
+    for mut job in std::mem::take(&mut crontab.jobs) {
         let unknown_zone = job
             .get("timezone")
             .filter(|zone| !*zones.entry((*zone).to_owned()).or_insert_with(|| knows_zone(zone)));
@@ -45,6 +45,7 @@ pub(super) fn check_on_host(
             crontab.leave_out(job.line, &why);
             continue;
         }
+        job.umask = host.umask_of(&job);
         let mut remarks = host.about_job(&job);
         if !job.user.is_empty() && users.insert(job.user.clone()) {
             remarks.extend(host.about_user(&job.user));
@@ -87,6 +88,18 @@ impl Host<'_> {
         }
         let what = self.session.refusal(user, self.today)?;
         Some(format!("cron does not run it: the {what} of {name} has expired"))
+    }
+
+    fn umask_of(&mut self, job: &ImportedJob) -> Option<u32> {
+        let shell = job.get("shell")?;
+        // A crontab may name any interpreter.
+        let is_shell = shell == "true" || shell.ends_with("sh");
+        if !is_shell || !has_session(self.rules, &job.user) {
+            return None;
+        }
+        let account = self.account(&job.user)?;
+        let group = user::look_up_group(&CString::new(&*job.user).ok()?).ok().flatten();
+        self.session.other_umask(account.uid != 0 && group == Some(account.gid))
     }
 
     fn about_job(&mut self, job: &ImportedJob) -> Vec<String> {

@@ -420,12 +420,40 @@ fn the_variables_of_pam_are_those_that_cron_gets() {
 }
 
 #[test]
+fn a_job_keeps_the_umask_of_its_line_and_its_name() {
+    let groups = "USERGROUPS_ENAB yes\n";
+    let mut names = Vec::new();
+    // On Debian and on RHEL, `daemon` has a group of its own.
+    for (module, definitions, user, command) in [
+        ("pam_unix.so", "UMASK 077\n", "daemon", "a"),
+        ("pam_umask.so", "", "daemon", "a"),
+        ("pam_umask.so", groups, "daemon", "umask 002; a"),
+        ("pam_umask.so nousergroups", groups, "daemon", "a"),
+        ("pam_umask.so usergroups", "UMASK\t027\n", "daemon", "umask 007; a"),
+        ("pam_umask.so umask=0077", "UMASK 027\n", "daemon", "umask 077; a"),
+        ("pam_umask.so", groups, "root", "a"),
+    ] {
+        let stack = format!("session optional {module}\n");
+        let files =
+            [("f", "@daily a\n"), ("etc/pam.d/cron", &stack), ("etc/login.defs", definitions)];
+        let root = system(&files);
+        let arguments = format!("-u {user} /f");
+        check_run(root.path(), &arguments, &[&format!("{user} {command}")], &[]);
+        let text = run(root.path(), &arguments).unwrap().text;
+        names.extend(text.lines().find(|line| line.starts_with('[')).map(str::to_owned));
+    }
+    names.dedup();
+    assert_eq!(names.len(), 2, "one for each user: {names:?}");
+}
+
+#[test]
 fn accounts_and_limits_of_the_host_are_considered() {
     let limits = "etc/security/limits.d/a.conf";
     let shadow = "etc/shadow";
     for (file, text, is_kept, remarks) in [
         (limits, "root soft nofile 4321\n", true, &["limits.conf sets nofile for \"root\""][..]),
-        (limits, "# root soft nofile 1\nann - nproc 1\n* - core 0\n", true, &[]),
+        (limits, "# root soft nofile 1\nann - nproc 1\n* - nofile 9\n", true, &[]),
+        (limits, "root soft core 0\nroot hard core infinity\n", true, &[]),
         ("etc/security/pam_env.conf", "A DEFAULT=@{HOME}\n", true, &["pam_env.conf sets A"]),
         (shadow, "root:*:19000:0:99999:7:::\n", true, &[]),
         (shadow, "root:*:19000:0:99999:7::1:\n", false, &["the account of \"root\" has expired"]),

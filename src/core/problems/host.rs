@@ -241,9 +241,13 @@ pub fn cron_line_of(spec: &Spec) -> u64 {
     cron_line(&spec.run_as_user, &spec.schedule, &spec.command, env)
 }
 
-/// `command` without the end that a job may have got to ignore its exit code.
+/// `command` without what a job may have got in addition to its line: the umask of cron, and an end
+/// that ignores the exit code.
 pub fn essence(command: &str) -> &str {
-    let command = command.trim_end();
+    let mut command = command.trim_end();
+    while let Some((_, rest)) = command.strip_prefix("umask ").and_then(|it| it.split_once("; ")) {
+        command = rest;
+    }
     command.strip_suffix("|| true").unwrap_or(command).trim_end()
 }
 

@@ -138,6 +138,7 @@ mod tests {
             (LINE.into(), Some(Enabled), "1 Twice"),
             ("45 2 * * * dump\n".into(), Some(Enabled), "1 Twice"),
             ("@daily dump || true\n".into(), Some(Enabled), "1 Twice"),
+            ("@daily umask 002; dump\n".into(), Some(Enabled), "1 Twice"),
             (LINE.into(), Some(Disabled), ""),
             (LINE.into(), None, ""),
             (moved(LINE), None, "1 Nowhere"),

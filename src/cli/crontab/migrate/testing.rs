@@ -21,8 +21,15 @@ pub(super) fn imported(crontab: &[u8]) -> Vec<ImportedJob> {
     let active = marker::lines(crontab).filter(|(_, line)| !line.starts_with(b"#"));
     let name = String::new();
     let user = String::new();
-    let job =
-        ImportedJob { line: 0, name, is_named: false, user, keys: Vec::new(), is_disabled: false };
+    let job = ImportedJob {
+        line: 0,
+        name,
+        is_named: false,
+        user,
+        keys: Vec::new(),
+        is_disabled: false,
+        umask: None,
+    };
     active.map(|(line, _)| ImportedJob { line, ..job.clone() }).collect()
 }
 
