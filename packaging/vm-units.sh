@@ -39,9 +39,12 @@ outcome() {
     ends "${@:1:4}"
 }
 
-# begin NAME [KEYS]: starts a unit that ends with the code in /run/go-NAME, and counts its starts.
+# because NAME TEXT: the reason of the newest run.
+because() { check "the reason of $1" prints "$2" last "$1" .reason; }
+
+# begin NAME [KEYS [LINE...]]: starts a unit that ends with the code in /run/go-NAME, and counts its starts.
 begin() {
-    service "$1" "ExecStart=/opt/wait $1"
+    service "$1" "ExecStart=/opt/wait $1" "${@:3}"
     define "$1" "t-$1.service" "${2:-}"
     start "$1"
     until_true 30 "the output of $1 is live" prints before bellwether output "$1"
@@ -157,8 +160,17 @@ results() {
     outcome allowed succeeded 0 three SuccessExitStatus=3 'ExecStart=sh -c "echo three; exit 3"'
     outcome signal failed null 'result signal' Type=oneshot 'ExecStart=sh -c "kill -9 $$$$"'
     check "the signal" is signal .signal 9
+    outcome usr1 succeeded 0 one SuccessExitStatus=SIGUSR1 'ExecStart=sh -c "echo one; kill -USR1 $$$$"'
+    outcome term succeeded 0 one SuccessExitStatus=SIGTERM 'ExecStart=sh -c "echo one; kill $$$$"'
+    outcome forgiven succeeded 0 one Type=oneshot 'ExecStart=-sh -c "echo one; kill $$$$"'
+    outcome code failed null 'was stopped' SuccessExitStatus=15 'ExecStart=sh -c "kill $$$$"'
     outcome pre failed 125 'Control process exited' ExecStartPre=false ExecStart=true
+    because pre 'before or after the main process'
     outcome slow failed null 'result timeout' Type=oneshot TimeoutStartSec=1 'ExecStart=sleep 60'
+    because slow 'timeout:'
+    outcome hungry failed null 'result oom-kill' Type=oneshot MemoryMax=20M 'ExecStart=tail /dev/zero'
+    because hungry 'out of memory'
+    check "status has the reason" prints 'out of memory' bellwether status
     outcome needy failed 125 'Dependency failed' ExecStart=true '[Unit]' {Requires,After}=t-signal.service
     outcome broken failed 125 't-none.service not found' ExecStart=true '[Unit]' Requires=t-none.service
     outcome assert failed 125 'assertion' ExecStart=true '[Unit]' AssertPathExists=/none
@@ -175,15 +187,56 @@ results() {
     done
 }
 
+sessions() {
+    step "the output of a process that has left the unit for a session is complete"
+    local command='sh -c "cat /proc/self/cgroup; echo its error >&2; sleep 0.3; exit 3"'
+    printf '#!/bin/sh\nexec %s\n' "$command" >/opt/fail
+    chmod 755 /opt/fail
+    outcome su failed 3 'its error' Type=oneshot 'ExecStart=su - admin -c /opt/fail'
+    check "it has left the unit" prints /session- last su .output
+    outcome su-later failed 3 'its error' Type=oneshot 'ExecStartPre=sleep 2' \
+        'ExecStart=sh -c "echo first; su - admin -c \"sleep 2; /opt/fail\""'
+    check "each line once" test "$(last su-later .output | grep -e first -e 'its error' | xargs)" = \
+        'first its error'
+    outcome pam failed 3 'its error' Type=oneshot User=admin PAMName=login 'ExecStart=sh -c "/opt/fail; exit"'
+    check "it has left the unit" prints /session- last pam .output
+}
+
+broken_journal() {
+    step "a failure of journalctl is reported once, and leaves the result"
+    printf '#!/bin/sh\necho "no journal" >&2\nexit 1\n' >/usr/local/bin/journalctl
+    chmod 755 /usr/local/bin/journalctl
+    outcome blind succeeded 0 missing 'ExecStart=sleep 2'
+    rm /usr/local/bin/journalctl
+    check "once" is blind .output 'bellwether: output may be missing: journalctl: no journal'
+}
+
+deadline() {
+    step "a unit does not start after its deadline"
+    local bus
+    service stale Type=oneshot 'ExecStart=touch /run/stale'
+    systemctl daemon-reload
+    define stale t-stale.service '"start_deadline": "4s"'
+    bus=$(property dbus MainPID)
+    kill -STOP "$bus"
+    start stale
+    sleep 8
+    kill -CONT "$bus"
+    until_true 30 "it is missed" is stale .state missed
+    check "it has not started" test ! -e /run/stale
+}
+
 refusals() {
     step "a unit that is unsuitable or not in the policy is not started"
     local witness='ExecStart=touch /run/started'
     outcome missing failed 125 'does not exist'
+    because missing 'its unit does not exist'
     ln -s /dev/null $units/t-masked.service
     outcome masked failed 125 'systemctl unmask'
     outcome invalid failed 125 'bad-setting' Type=simple
     outcome remains failed 125 RemainAfterExit=no "$witness" RemainAfterExit=yes
     outcome restarts failed 125 Restart=no "$witness" Restart=on-failure
+    outcome forced failed 125 RestartForceExitStatus= "$witness" RestartForceExitStatus=3
     outcome refuses failed 125 RefuseManualStart=no "$witness" '[Unit]' RefuseManualStart=yes
     printf '%s\n' '[Service]' "$witness" >$units/other.service
     ln -s other.service $units/t-alias.service
@@ -214,6 +267,10 @@ stops() {
     begin outside
     systemctl stop t-outside
     ends outside failed null 'was stopped'
+    because outside 'its unit was stopped'
+    begin tolerant '' SuccessExitStatus=SIGTERM
+    systemctl stop t-tolerant
+    ends tolerant failed null 'was stopped'
 }
 
 faults() {
@@ -292,10 +349,12 @@ measure() {
 
 if [ "$1" = 1 ]; then
     until_true 60 "the agent is ready" bellwether status --quiet
-    for name in reboot polite; do
+    for name in reboot polite polite-once; do
         ends $name killed null before
-        check "as any other run" is $name .reason "$(last plain .reason)"
+        because $name 'its host was shut down'
     done
+    because plain 'its host was shut down'
+    ends last succeeded 0 'work is done'
     check "one start" test "$(wc -l </var/tmp/starts-reboot)" = 1
     removal
     step "passed"
@@ -304,7 +363,7 @@ fi
 
 cat >/opt/wait <<'SCRIPT'
 #!/bin/sh
-[ "$1" != polite ] || trap 'exit 0' TERM
+case $1 in polite*) trap 'exit 0' TERM ;; esac
 echo >>"/var/tmp/starts-$1"
 echo before
 until [ -s "/run/go-$1" ]; do sleep 0.5; done
@@ -319,17 +378,28 @@ check "start" systemctl start bellwether
 until_true 20 "the agent is ready" bellwether status --quiet
 missing
 results
+sessions
+broken_journal
+deadline
 refusals
 stops
 debian
 hand_over
 measure
 faults
-step "a reboot ends the run of a unit like that of a command"
+step "a reboot ends the run of a unit like that of a command, but not that of the unit that asks for it"
 begin reboot
 begin polite
+begin polite-once '' Type=oneshot
 job plain '"schedule": "@manually", "command": "sleep 600"'
 start plain
 until_true 10 "plain runs" is plain .state running
-systemctl reboot
+# Its stop keeps systemd from stopping t-last and the launcher before t-last has exited.
+service hold Type=oneshot RemainAfterExit=yes ExecStart=true 'ExecStop=sleep 10' \
+    '[Unit]' After={t-last,bellwether-launcher}.service
+service last Type=oneshot 'ExecStart=sh -c "echo work is done; systemctl --no-block reboot"'
+systemctl daemon-reload
+systemctl start t-hold
+define last
+start last
 sleep 600

@@ -164,13 +164,13 @@ impl Surroundings {
     pub(super) fn start_supervisor(
         &self,
         run: RunId,
-        args: [&str; 2],
+        args: Vec<String>,
     ) -> Result<Child, SpawnError> {
         let failed = |error: io::Error| (StartStage::Pipe, 0, error.to_string());
         let (output, writer) = file::pipe().map_err(failed)?;
         let image = Image {
             paths: vec![c"/proc/self/exe".into()],
-            words: texts([LAUNCHER_PROGRAM].into_iter().chain(args)).map_err(failed)?,
+            words: texts([LAUNCHER_PROGRAM.to_owned()].into_iter().chain(args)).map_err(failed)?,
             env: texts([format!("PATH={DEFAULT_PATH}")]).map_err(failed)?,
             directory: c"/".into(),
             or_root: OrRoot::Never,

@@ -17,6 +17,8 @@ use super::table::Table;
 
 /// The name of the file.
 pub(super) const FILE: &str = "launcher.ends";
+/// The version of the messages in the file, which a launcher also reads after a downgrade.
+const PROTOCOL_VERSION: u32 = 6;
 /// The largest file that is read: more than the longest table of a launcher takes.
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
@@ -49,7 +51,9 @@ pub(super) fn write(dir: &Dir, table: &mut Table) {
     let mut bytes = Vec::new();
     table.agent_came();
     while let Some(reply) = table.poll_reply(&|_| None) {
-        protocol::encode_answer(&reply, &mut bytes);
+        if let Some(reply) = reply.in_version(PROTOCOL_VERSION) {
+            protocol::encode_answer(&reply, &mut bytes);
+        }
     }
     let written =
         if table.has_ended() { dir.replace(FILE, &bytes) } else { dir.unlink(FILE).map(drop) };

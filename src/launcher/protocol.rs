@@ -13,9 +13,11 @@ use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fiel
 use bellwether_base::exec::Tracking;
 use bellwether_base::exec::leftover::Leftover;
 use bellwether_base::exec::order::{
-    LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder,
+    AbnormalEnd, LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder, StartFailure,
+    StartStage,
 };
 use bellwether_base::exec::policy::{PolicyStatus, UnitGrants};
+use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::{Instance, NodeId, RunId};
 use bellwether_base::time::Mono;
 
@@ -35,8 +37,9 @@ use super::spool::SpoolLimits;
 /// lack of memory. An agent neither gives an order with secrets or limits of the whole run nor says
 /// [`LauncherCommand::KillOrphan`]. In version 5, nothing is said about leftover processes, and
 /// there are neither beats nor deadlines. An order has no user ID and no unit, and a policy has
-/// neither secrets nor units.
-pub const VERSION: u32 = 6;
+/// neither secrets nor units. In version 6, a launcher names neither a shutdown nor why a unit has
+/// not succeeded.
+pub const VERSION: u32 = 7;
 /// The first version whose launchers find all processes of a run.
 pub const TRACKING_VERSION: u32 = 5;
 /// The first version with [`LauncherRequest::Spool`].
@@ -173,15 +176,6 @@ pub enum LauncherReply {
 impl LauncherReply {
     /// The same message in the words of protocol `version`; `None` if that has no words for it.
     pub fn in_version(self, version: u32) -> Option<Self> {
-        let plain = |entry| match entry {
-            ListedRun::Explained(failure, _) if version == 1 => ListedRun::Failed(failure),
-            ListedRun::EndedAbnormally(exit, how, _)
-                if version == 1 || version < TRACKING_VERSION && how.is_memory() =>
-            {
-                ListedRun::Ended(exit)
-            }
-            other => other,
-        };
         match self {
             Self::Resists(..) if version == 1 => None,
             Self::AnyWriter(_) if version < 3 => None,
@@ -193,10 +187,31 @@ impl LauncherReply {
             })),
             Self::OrphanEnded(_) | Self::Tracking(_) if version < TRACKING_VERSION => None,
             Self::Beat(_) if version < 6 => None,
-            Self::Listed(run, entry) => Some(Self::Listed(run, plain(entry))),
-            Self::Run(run, entry) => Some(Self::Run(run, plain(entry))),
+            Self::Listed(run, entry) => Some(Self::Listed(run, entry_in_version(entry, version))),
+            Self::Run(run, entry) => Some(Self::Run(run, entry_in_version(entry, version))),
             other => Some(other),
         }
+    }
+}
+
+fn entry_in_version(entry: ListedRun, version: u32) -> ListedRun {
+    match entry {
+        ListedRun::Explained(failure, _) if version == 1 => ListedRun::Failed(failure),
+        ListedRun::EndedAbnormally(exit, how, at) if version < 7 => match how {
+            // To an agent that has seen the run start, a failed start means that it is lost.
+            AbnormalEnd::Unit(UnitFailure::Unknown) => {
+                ListedRun::Failed(StartFailure { stage: StartStage::Refused, errno: 0, at })
+            }
+            AbnormalEnd::Unit(_) | AbnormalEnd::DeadlinePassed => ListedRun::Ended(exit),
+            _ if version == 1 || version < TRACKING_VERSION && how.is_memory() => {
+                ListedRun::Ended(exit)
+            }
+            AbnormalEnd::Shutdown => {
+                ListedRun::EndedAbnormally(exit, AbnormalEnd::LauncherStopped, at)
+            }
+            _ => ListedRun::EndedAbnormally(exit, how, at),
+        },
+        other => other,
     }
 }
 

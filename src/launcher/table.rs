@@ -219,18 +219,18 @@ impl Table {
         }
     }
 
-    /// Notes that nobody knows the result of the run, unless it is being ended anyway. To an agent
-    /// that has seen it running, a failed start means that the run is lost.
-    pub(super) fn loses(&mut self, run: RunId, now: Now) {
+    /// Notes that the run had succeeded before the launcher began to end it, if it has.
+    pub(super) fn has_succeeded(&mut self, run: RunId) {
         if let Some(slot) = self.slots.get_mut(&run)
-            && matches!(slot.state, SlotState::Starting | SlotState::Running)
+            && matches!(slot.state, SlotState::Terminating(_) | SlotState::Killed(_))
         {
-            let failure = StartFailure { stage: StartStage::Refused, errno: 0, at: now.wall };
-            slot.failure.get_or_insert(Failure::Start(failure));
+            slot.state = SlotState::Running;
+            slot.deadline = None;
+            slot.failure = None;
         }
     }
 
-    /// Notes that the run has lacked memory or was skipped, unless it is being ended anyway. At its
+    /// Notes what has gone wrong with the run, unless it is being ended anyway. At its
     /// own limit on memory, all its processes are killed.
     pub(super) fn ends_abnormally(&mut self, run: RunId, how: AbnormalEnd, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };

@@ -230,6 +230,7 @@ fn a_service_that_a_job_cannot_start_is_left_out() {
         ("[Service]\nRemainAfterExit=yes", "a.service has RemainAfterExit"),
         ("[Service]\nRestart=on-failure", "a.service has Restart"),
         ("[Unit]\nRefuseManualStart=1", "a.service has RefuseManualStart"),
+        ("[Service]\nRestartForceExitStatus=3", "a.service has RestartForceExitStatus"),
         ("[Unit]\nRefuseManualStop=1", "a.service has RefuseManualStop"),
         ("", "a.service: it is masked"),
         ("[Service]\nRemainAfterExit=yes\nRemainAfterExit=no\nRestart=always\nRestart=no", ""),

@@ -266,6 +266,15 @@ pub(super) fn check_service(service: &Unit) -> Result<(), String> {
         ("RemainAfterExit", "its run would never end", "no")
     } else if service.last("Service", "Restart", restarts) == Some(true) {
         ("Restart", "systemd would start it again", "no, and give the job retries")
+    } else if service
+        .last("Service", "RestartForceExitStatus", Some)
+        .is_some_and(|it| !it.is_empty())
+    {
+        (
+            "RestartForceExitStatus",
+            "systemd would start it again",
+            " (empty), and give the job retries",
+        )
     } else if service.last("Unit", "RefuseManualStart", boolean) == Some(true) {
         ("RefuseManualStart", "only the timer can start it", "no")
     } else if service.last("Unit", "RefuseManualStop", boolean) == Some(true) {

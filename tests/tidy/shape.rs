@@ -9,8 +9,10 @@ const FILE_LINES_MAX: usize = 800;
 const MAIN_LINES_MAX: usize = 40;
 
 /// The functions that may sleep, and their files: one of the tests, one of the client, which no
-/// event tells that a run has ended, and one of the disk thread, which none tells of low space.
-const SLEEPERS: [(&str, &str); 3] = [
+/// event tells that a run has ended, one of the disk thread, which none tells of low space, and one
+/// of a supervisor, which must not take an instance of inotify for each run.
+const SLEEPERS: [(&str, &str); 4] = [
+    ("src/launcher/unit/streams.rs", "repeat"),
     ("tests/system/common/mod.rs", "wait_until"),
     ("src/cli/commands/follow.rs", "pause"),
     ("src/agent/disk/mod.rs", "next"),

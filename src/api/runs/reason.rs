@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use bellwether_base::codec::Codec;
 use bellwether_base::exec::order::{AbnormalEnd, StartStage};
+use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
 use bellwether_core::cron::civil::format_utc;
@@ -306,7 +307,7 @@ fn of_hindrance(cause: Hindrance) -> &'static str {
 fn clause(ending: &Ending) -> Cow<'static, str> {
     match ending.reason {
         None => outcome(ending),
-        Some(Reason::DeadlinePassed) => "the start deadline passed".into(),
+        Some(Reason::DeadlinePassed) => of_end(AbnormalEnd::DeadlinePassed),
         Some(Reason::Overlap) => "another run of the job was open".into(),
         Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)),
         Some(Reason::Unable(cause)) => of_skip(SkipReason::Unable(cause)),
@@ -330,6 +331,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::OutOfMemory) => of_end(AbnormalEnd::OutOfMemory),
         Some(Reason::ConditionFalse) => of_end(AbnormalEnd::ConditionFalse),
         Some(Reason::AlreadyActive) => of_end(AbnormalEnd::AlreadyActive),
+        Some(Reason::Unit(failure)) => of_unit(failure).into(),
         Some(Reason::SkipCode) => {
             let code = ending.exit_code.unwrap_or_default();
             format!("it exited with status {code}, which is among its skip_codes").into()
@@ -410,10 +412,37 @@ fn of_end(how: AbnormalEnd) -> Cow<'static, str> {
         AbnormalEnd::ConditionFalse => "a condition of its unit is false".into(),
         AbnormalEnd::AlreadyActive => "its unit was active already".into(),
         AbnormalEnd::LauncherStopped => "the launcher was stopped, and ended it".into(),
+        AbnormalEnd::Shutdown => "its host was shut down".into(),
+        AbnormalEnd::DeadlinePassed => "the start deadline passed".into(),
+        AbnormalEnd::Unit(failure) => of_unit(failure).into(),
         AbnormalEnd::MemoryLimit => {
             "out of memory: it reached its limits.total_memory, and was killed".into()
         }
         AbnormalEnd::OutOfMemory => "out of memory: the kernel killed one of its processes".into(),
+    }
+}
+
+fn of_unit(failure: UnitFailure) -> &'static str {
+    match failure {
+        UnitFailure::NoSystemd => "systemd could not be reached",
+        UnitFailure::Missing => "its unit does not exist",
+        UnitFailure::Masked => "its unit is masked",
+        UnitFailure::Alias => "its unit is an alias",
+        UnitFailure::Invalid => "its unit could not be loaded",
+        UnitFailure::Unsuitable => "its unit has a setting that a job cannot use",
+        UnitFailure::Assertion => "an assertion of its unit is false",
+        UnitFailure::NotStarted => {
+            "a dependency of its unit failed, its start limit was hit, or its start was cancelled"
+        }
+        UnitFailure::Stopped => "its unit was stopped",
+        UnitFailure::Timeout => "timeout: its unit reached a time limit of systemd",
+        UnitFailure::Watchdog => "watchdog timeout: its unit stopped responding to systemd",
+        UnitFailure::Resources => "systemd could not set up its unit",
+        UnitFailure::Protocol => "its unit did not start as its Type= requires",
+        UnitFailure::ControlProcess => {
+            "a command before or after the main process of its unit failed"
+        }
+        UnitFailure::Unknown => "the result of its unit could not be read from systemd",
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::leftover::{Leftover, LeftoverQuestion};
 use super::secret::SecretRequest;
+use super::unit::UnitFailure;
 use super::{ProcessLimits, RunLimits};
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use crate::ident::{BootId, Instance, NodeId, RunId};
@@ -254,7 +255,16 @@ pub enum AbnormalEnd {
     ConditionFalse,
     /// The unit was not started, because it is active already.
     AlreadyActive,
+    /// Like `LauncherStopped`, at a shutdown of the host.
+    Shutdown,
+    /// The unit was not started, because the deadline of the order had passed.
+    DeadlinePassed,
+    /// The unit has not succeeded.
+    Unit(UnitFailure),
 }
+
+/// The number of the first [`AbnormalEnd::Unit`].
+const FIRST_UNIT_STAGE: u8 = 32;
 
 impl AbnormalEnd {
     /// All formats write this like a failed start: a number that follows those of [`StartStage`],
@@ -267,11 +277,19 @@ impl AbnormalEnd {
             Self::OutOfMemory => (12, 0),
             Self::ConditionFalse => (13, 0),
             Self::AlreadyActive => (14, 0),
+            Self::Shutdown => (15, 0),
+            Self::DeadlinePassed => (16, 0),
+            Self::Unit(failure) => (FIRST_UNIT_STAGE + failure.kind(), 0),
         }
     }
 
     /// The reverse of [`AbnormalEnd::to_numbers`]; `None` for a failed start.
     pub fn from_numbers(stage: u8, errno: i32) -> Option<Self> {
+        if let Some(kind) = stage.checked_sub(FIRST_UNIT_STAGE)
+            && errno == 0
+        {
+            return UnitFailure::from_bytes(&[kind]).ok().map(Self::Unit);
+        }
         let all = [
             Self::SignalRefused(errno),
             Self::LauncherStopped,
@@ -279,6 +297,8 @@ impl AbnormalEnd {
             Self::OutOfMemory,
             Self::ConditionFalse,
             Self::AlreadyActive,
+            Self::Shutdown,
+            Self::DeadlinePassed,
         ];
         all.into_iter().find(|end| end.to_numbers() == (stage, errno))
     }

@@ -1,5 +1,60 @@
 //! The systemd units that jobs start.
 
+use crate::codec::variants;
+
+/// Why the run of a unit has not succeeded, if its exit status does not tell.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum UnitFailure {
+    /// The system bus, or systemd on it, does not respond.
+    NoSystemd,
+    /// The unit does not exist.
+    Missing,
+    /// It is masked.
+    Masked,
+    /// Its name is an alias.
+    Alias,
+    /// systemd cannot load it.
+    Invalid,
+    /// It has a setting with which a run has no single start and end.
+    Unsuitable,
+    /// One of its `Assert…=` is false.
+    Assertion,
+    /// systemd has ended the job for its start without an invocation.
+    NotStarted,
+    /// It was stopped, or its main process has got a signal that asks for that.
+    Stopped,
+    /// The result `timeout` of systemd.
+    Timeout,
+    /// The result `watchdog`.
+    Watchdog,
+    /// The result `resources`.
+    Resources,
+    /// The result `protocol`.
+    Protocol,
+    /// A command other than the main one has failed, such as `ExecStartPre=`.
+    ControlProcess,
+    /// Nobody knows its result.
+    Unknown,
+}
+
+variants!(UnitFailure "failure of a unit" {
+    NoSystemd = 0 "no_systemd",
+    Missing = 1 "missing",
+    Masked = 2 "masked",
+    Alias = 3 "alias",
+    Invalid = 4 "invalid",
+    Unsuitable = 5 "unsuitable",
+    Assertion = 6 "assertion",
+    NotStarted = 7 "not_started",
+    Stopped = 8 "stopped",
+    Timeout = 9 "timeout",
+    Watchdog = 10 "watchdog",
+    Resources = 11 "resources",
+    Protocol = 12 "protocol",
+    ControlProcess = 13 "control_process",
+    Unknown = 14 "unknown",
+});
+
 /// Longest name of a unit, in bytes: see systemd.unit(5).
 pub const NAME_MAX_BYTES: usize = 255;
 

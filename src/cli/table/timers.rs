@@ -32,9 +32,9 @@ OnUnitInactiveSec become @every, RandomizedDelaySec becomes spread, and Persiste
 Runs never overlap. Warnings and comments name what differs from the timer.
 
 A timer is left out, with a warning, if it is masked or in a directory systemd/user,
-if it elapses only after a boot, if no
-schedule has its times, or if its service has RemainAfterExit, Restart, RefuseManualStart or
-RefuseManualStop. The exit code is 1 only if a timer is not found or a file cannot be read; the
-other timers are still printed.",
+if it elapses only after a boot, if no schedule has its times, or if its service has
+RemainAfterExit, Restart, RestartForceExitStatus, RefuseManualStart or RefuseManualStop. The exit
+code is 1 only if a timer is not found or a file cannot be read; the other timers are still
+printed.",
     )
     .offline(import_timer::run)];

@@ -89,6 +89,8 @@ pub enum Feature {
     MasksByType,
     /// No job of a crontab has a credential in its name, and a silence ends with a change of user.
     Privacy,
+    /// The reasons of a unit that has not succeeded, and of a run that a shutdown has ended.
+    SystemdReasons,
 }
 
 impl Feature {
@@ -124,7 +126,11 @@ impl Feature {
             | Self::SkipCodes
             | Self::Inputs
             | Self::After => 9,
-            Self::OwedWork | Self::Problems | Self::MasksByType | Self::Privacy => 10,
+            Self::OwedWork
+            | Self::Problems
+            | Self::MasksByType
+            | Self::Privacy
+            | Self::SystemdReasons => 10,
         }
     }
 

@@ -3,6 +3,8 @@
 //! Only the definition of the job says which exit code, or which response to an HTTP request, is a
 //! success. Whoever records or logs the end of a run uses these rules.
 
+use bellwether_base::exec::order::AbnormalEnd;
+
 use super::launch::claimed_spec;
 use crate::job::fields::exit_codes::ExitMeanings;
 use crate::job::fields::http;
@@ -16,7 +18,7 @@ pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Optio
     *ending = readable_in(*ending, state.schema());
 
     // With another reason, there is no output of a process.
-    let has_run = ending.reason.is_none_or(Reason::is_memory);
+    let has_run = ending.reason.is_none_or(Reason::explains_status);
     let fire = fire?;
     // A shutdown is no request to kill the run, but it may have left the work half done.
     let may_repeat = fire.idempotent && run.attempt <= u32::from(fire.retries);
@@ -46,6 +48,16 @@ fn has_keys_about_result(fire: &Fire) -> bool {
 /// `ending` without a reason that `schema` lacks.
 pub(super) fn readable_in(ending: Ending, schema: u16) -> Ending {
     if schema < Feature::Memory.schema() && ending.reason.is_some_and(Reason::is_memory) {
+        return Ending { reason: None, ..ending };
+    }
+    if Feature::SystemdReasons.is_in(schema) {
+        return ending;
+    }
+    if ending.is_shutdown() {
+        let stopped = Reason::in_place_of_status(AbnormalEnd::LauncherStopped);
+        return Ending { reason: Some(stopped), ..ending };
+    }
+    if matches!(ending.reason, Some(Reason::Unit(_))) {
         return Ending { reason: None, ..ending };
     }
     ending

@@ -1,12 +1,12 @@
 //! The bytes of the end of a run in the runs log, and in a report to the leader.
 //!
-//! A worker does not know which reasons its leader can read. So it writes a lack of memory as a
-//! failed start, which all versions accept, with the exit status in place of the errno(3).
+//! An older version may read them. So a reason that explains the exit status is written as a
+//! failed start, which all versions accept, with the status in place of the errno(3).
 
 use bellwether_base::codec::{Decoded, Decoder, Encoder};
 use bellwether_base::exec::order::AbnormalEnd;
 
-use crate::store::{Ending, Reason};
+use crate::store::{Ending, FinalState, Reason};
 
 pub(super) fn encode(ending: &Ending, out: &mut Encoder) {
     out.put(&packed(*ending));
@@ -20,6 +20,7 @@ fn packed(ending: Ending) -> Ending {
     let (stage, _) = match ending.reason {
         Some(Reason::MemoryLimit) => AbnormalEnd::MemoryLimit.to_numbers(),
         Some(Reason::OutOfMemory) => AbnormalEnd::OutOfMemory.to_numbers(),
+        Some(Reason::Unit(failure)) => AbnormalEnd::Unit(failure).to_numbers(),
         _ => return ending,
     };
     let status = ending.exit_code.or(ending.signal.map(i32::saturating_neg)).unwrap_or(0);
@@ -32,9 +33,12 @@ fn unpacked(ending: Ending) -> Ending {
     let reason = match AbnormalEnd::from_numbers(stage, 0) {
         Some(AbnormalEnd::MemoryLimit) => Some(Reason::MemoryLimit),
         Some(AbnormalEnd::OutOfMemory) => Some(Reason::OutOfMemory),
+        Some(AbnormalEnd::Unit(failure)) => Some(Reason::Unit(failure)),
         Some(_) | None => return ending,
     };
-    if status >= 0 {
+    if ending.end == FinalState::Lost {
+        Ending { reason, ..ending }
+    } else if status >= 0 {
         Ending { reason, exit_code: Some(status), ..ending }
     } else {
         Ending { reason, signal: Some(status.saturating_neg()), ..ending }
@@ -44,20 +48,25 @@ fn unpacked(ending: Ending) -> Ending {
 #[cfg(test)]
 mod tests {
     use bellwether_base::codec::Codec;
+    use bellwether_base::exec::unit::UnitFailure;
     use bellwether_base::ident::{Index, NodeId, RunId};
     use bellwether_base::time::Wall;
 
     use super::*;
     use crate::run::judge::readable_in;
-    use crate::store::{Feature, FinalState, Finished, Record};
+    use crate::store::{Feature, Finished, Record};
 
     #[test]
     fn the_status_is_kept_and_the_reason_is_recorded_only_if_all_servers_read_it() {
         let failed = Ending::decided(FinalState::Failed, Reason::Killed, Wall(0));
         let run = RunId { group: Index(1), node: NodeId::new(1).unwrap(), attempt: 1 };
-        let schema = Feature::Memory.schema();
         let schema_of = |ending| Record::Finished(Finished { run, ending, tail: vec![] }).schema();
-        for (stage, reason) in [(11, Reason::MemoryLimit), (12, Reason::OutOfMemory)] {
+        for (stage, reason, schema) in [
+            (11, Reason::MemoryLimit, 7),
+            (12, Reason::OutOfMemory, 7),
+            (32, Reason::Unit(UnitFailure::NoSystemd), 10),
+            (41, Reason::Unit(UnitFailure::Timeout), 10),
+        ] {
             for (exit_code, signal, status) in
                 [(Some(137), None, 137), (Some(0), None, 0), (None, Some(9), -9)]
             {
@@ -77,5 +86,16 @@ mod tests {
         }
         let other = Ending { reason: Some(Reason::StartFailed(7, 2)), ..failed };
         assert_eq!(unpacked(packed(other)), other);
+        let lost = Ending::decided(FinalState::Lost, Reason::Unit(UnitFailure::Unknown), Wall(0));
+        assert_eq!(unpacked(packed(lost)), lost);
+    }
+
+    #[test]
+    fn older_servers_take_a_shutdown_for_a_stop_of_the_launcher() {
+        let ending =
+            |stage| Ending::decided(FinalState::Killed, Reason::StartFailed(stage, 0), Wall(0));
+        assert_eq!(readable_in(ending(15), Feature::Units.schema()), ending(10));
+        assert_eq!(readable_in(ending(15), Feature::SystemdReasons.schema()), ending(15));
+        assert!(ending(15).is_interrupted() && ending(10).is_interrupted());
     }
 }

@@ -11,6 +11,7 @@ use bellwether_base::exec::order::{
     SpawnOrder, StartFailure, TAIL_MAX_BYTES,
 };
 use bellwether_base::exec::output::LoggedRun;
+use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_base::time::Wall;
 
@@ -328,10 +329,19 @@ fn abnormal_ending(exit: &Exit, how: AbnormalEnd) -> Ending {
         AbnormalEnd::AlreadyActive => skipped(Reason::AlreadyActive),
         AbnormalEnd::MemoryLimit => failed(Reason::MemoryLimit),
         AbnormalEnd::OutOfMemory => failed(Reason::OutOfMemory),
-        // The journal holds either this reason or the exit status.
-        AbnormalEnd::SignalRefused(_) | AbnormalEnd::LauncherStopped => {
-            let (stage, errno) = how.to_numbers();
-            let reason = Some(Reason::StartFailed(stage, errno));
+        AbnormalEnd::Unit(UnitFailure::Unknown) => Ending {
+            end: FinalState::Lost,
+            reason: Some(Reason::Unit(UnitFailure::Unknown)),
+            exit_code: None,
+            signal: None,
+            ..ending
+        },
+        AbnormalEnd::Unit(failure) => failed(Reason::Unit(failure)),
+        AbnormalEnd::DeadlinePassed => {
+            Ending::decided(FinalState::Missed, Reason::DeadlinePassed, ending.finished)
+        }
+        AbnormalEnd::SignalRefused(_) | AbnormalEnd::LauncherStopped | AbnormalEnd::Shutdown => {
+            let reason = Some(Reason::in_place_of_status(how));
             Ending { reason, exit_code: None, signal: None, ..ending }
         }
     }

@@ -291,3 +291,32 @@ fn only_an_agent_of_version_6_gets_beats() {
         }
     }
 }
+
+#[test]
+fn an_agent_of_version_6_gets_each_newer_end_as_it_did() {
+    let at = Wall(5);
+    let exit = Exit {
+        status: ExitStatus::Code(125),
+        cause: EndCause::Own,
+        started: at,
+        finished: at,
+        duration_ms: 0,
+        cpu_ms: 0,
+        max_rss_bytes: 0,
+        output_bytes: 0,
+        tail: Vec::new(),
+    };
+    let ended = |how| ListedRun::EndedAbnormally(exit.clone(), how, at);
+    let lost = ListedRun::Failed(StartFailure { stage: StartStage::Refused, errno: 0, at });
+    for (how, older) in [
+        (AbnormalEnd::Shutdown, ended(AbnormalEnd::LauncherStopped)),
+        (AbnormalEnd::OutOfMemory, ended(AbnormalEnd::OutOfMemory)),
+        (AbnormalEnd::DeadlinePassed, ListedRun::Ended(exit.clone())),
+        (AbnormalEnd::Unit(UnitFailure::Missing), ListedRun::Ended(exit.clone())),
+        (AbnormalEnd::Unit(UnitFailure::Unknown), lost),
+    ] {
+        assert_eq!(ListedRun::from_bytes(&ended(how).to_bytes()), Ok(ended(how)));
+        assert_eq!(entry_in_version(ended(how), VERSION), ended(how));
+        assert_eq!(entry_in_version(ended(how), 6), older);
+    }
+}

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_base::time::Mono;
 use bellwether_sys::clock;
 
 use super::super::table::STOP_GRACE_MAX;
+use super::super::unit::is_shutting_down;
 use super::super::{IDLE_EXIT, ends};
 use super::Service;
 
@@ -57,14 +59,17 @@ impl Service {
     /// what still runs.
     pub(super) fn stop(&mut self, ends: bool) {
         self.stays = !ends;
-        let now = clock::now();
         let (runs, alive) = self.table.counts();
         if self.stop_by.is_some() {
             log::warn!(alive; "the launcher received a second stop request, and kills its runs");
-            return self.table.kill_at_once(now.mono);
+            return self.table.kill_at_once(clock::mono());
         }
         log::warn!(runs, alive; "the launcher received a stop request, and terminates its runs");
-        self.table.stop(now);
+        let rights = self.surroundings.policy.rights();
+        let is_shutdown = alive > 0 && rights.are_of_root() && rights.as_root(is_shutting_down);
+        let why = if is_shutdown { AbnormalEnd::Shutdown } else { AbnormalEnd::LauncherStopped };
+        let now = clock::now();
+        self.table.stop(why, now);
         self.stop_by = Some(now.mono + STOP_GRACE_MAX + KILL_WAIT);
     }
 }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_base::exec::order::{ExitStatus, LauncherCommand, SpawnOrder, StartStage};
+use bellwether_base::exec::order::{
+    AbnormalEnd, ExitStatus, LauncherCommand, SpawnOrder, StartStage,
+};
+use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::RunId;
 use bellwether_sys::clock;
 
@@ -10,7 +13,7 @@ use super::super::child::{Child, SpawnError};
 use super::super::slot::LeaderExit;
 use super::super::tracker::TrackedRun;
 use super::super::unit::record::{Origin, UnitEnd};
-use super::super::unit::supervisor::{RESUME, START};
+use super::super::unit::supervisor::Mode;
 use super::Service;
 
 impl Service {
@@ -26,9 +29,9 @@ impl Service {
             let added = self.units.add(&Origin { started: clock::now(), order: order.clone() });
             added.map_err(|why| refused(format!("unit: cannot write to /run: {why}")))?;
         }
-        let mode = if is_new { START } else { RESUME };
         let dir = self.units.dir_of(run);
-        let child = self.surroundings.start_supervisor(run, [mode, &dir.to_string_lossy()])?;
+        let mode = if is_new { Mode::Start(self.start_by) } else { Mode::Resume };
+        let child = self.surroundings.start_supervisor(run, mode.arguments(&dir))?;
         self.tracker.insert(run, TrackedRun::new(run, child.pid, false, None), clock::mono());
         Ok(Some(child))
     }
@@ -53,16 +56,23 @@ impl Service {
     pub(super) fn unit_ended(&mut self, run: RunId, end: LeaderExit) -> LeaderExit {
         let now = clock::now();
         let outcome = self.units.outcome(run);
-        let mut status = ExitStatus::Code(0);
-        match outcome.as_ref().map_or(UnitEnd::Unknown, |outcome| outcome.end) {
-            UnitEnd::Exited(own) => status = own,
-            UnitEnd::Skipped(why) => self.table.ends_abnormally(run, why, now),
-            UnitEnd::Shutdown => self.table.stop_run(run, now),
+        let unit_end = outcome.as_ref().map_or(UnitEnd::Unknown, |outcome| outcome.end);
+        match unit_end {
+            UnitEnd::Succeeded => self.table.has_succeeded(run),
+            UnitEnd::Exited(_) => {}
+            UnitEnd::Failed(_, why) | UnitEnd::Skipped(why) => {
+                self.table.ends_abnormally(run, why, now);
+            }
+            UnitEnd::Shutdown => self.table.stop_run(run, AbnormalEnd::Shutdown, now),
             UnitEnd::Unknown => {
-                status = end.status;
-                self.table.loses(run, now);
+                self.table.ends_abnormally(run, AbnormalEnd::Unit(UnitFailure::Unknown), now);
             }
         }
+        let status = match unit_end {
+            UnitEnd::Exited(status) | UnitEnd::Failed(status, _) => status,
+            UnitEnd::Succeeded | UnitEnd::Skipped(_) | UnitEnd::Shutdown => ExitStatus::Code(0),
+            UnitEnd::Unknown => end.status,
+        };
         LeaderExit { status, cpu_ms: outcome.map_or(0, |it| it.cpu_ms), max_rss_bytes: 0 }
     }
 }

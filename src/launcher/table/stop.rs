@@ -69,15 +69,16 @@ impl Table {
         self.slots.len() > self.alive
     }
 
-    /// Ends all runs, because the launcher is to stop. Pass no orders while it is stopping.
-    pub(crate) fn stop(&mut self, now: Now) {
+    /// Ends all runs with the reason `why`, because the launcher is to stop. Pass no orders while
+    /// it is stopping.
+    pub(crate) fn stop(&mut self, why: AbnormalEnd, now: Now) {
         self.is_stopping = true;
         let latest = now.mono + STOP_GRACE_MAX;
         for run in self.slots.keys().copied().collect::<Vec<_>>() {
             let Some(slot) = self.slots.get_mut(&run) else { continue };
             slot.kill_grace = slot.kill_grace.min(STOP_GRACE_MAX);
             match slot.state {
-                SlotState::Starting | SlotState::Running => self.stop_run(run, now),
+                SlotState::Starting | SlotState::Running => self.stop_run(run, why, now),
                 SlotState::Terminating(_) | SlotState::Lingering(..)
                     if slot.deadline.is_some_and(|at| at > latest) =>
                 {
@@ -94,11 +95,11 @@ impl Table {
     }
 
     /// Ends one run as [`Table::stop`] does, unless it is being ended anyway.
-    pub(crate) fn stop_run(&mut self, run: RunId, now: Now) {
+    pub(crate) fn stop_run(&mut self, run: RunId, why: AbnormalEnd, now: Now) {
         if let Some(slot) = self.slots.get_mut(&run)
             && matches!(slot.state, SlotState::Starting | SlotState::Running)
         {
-            slot.failure.get_or_insert(Failure::End(AbnormalEnd::LauncherStopped, now.wall));
+            slot.failure.get_or_insert(Failure::End(why, now.wall));
             self.terminate(run, EndCause::Killed, now.mono);
         }
     }

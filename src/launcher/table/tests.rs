@@ -264,7 +264,7 @@ fn a_stop_shortens_the_grace_of_processes_that_have_outlived_their_leader() {
         bench.running(1, 0, 3_600_000);
         bench.kill(1);
         bench.reap(1, true);
-        bench.table.stop(at(0));
+        bench.table.stop(AbnormalEnd::LauncherStopped, at(0));
         if is_repeated {
             bench.table.kill_at_once(at(0).mono);
         }
@@ -377,7 +377,7 @@ fn a_launcher_that_is_to_stop_ends_all_runs() {
     bench.running(3, 0, 3_600_000);
     bench.kill(3);
     bench.effects();
-    bench.table.stop(at(0));
+    bench.table.stop(AbnormalEnd::LauncherStopped, at(0));
     assert_eq!(bench.effects(), ["Terminate 1", "Terminate 2"]);
     bench.advance(500);
     assert_eq!(bench.effects(), ["Kill 2"]);
@@ -396,7 +396,7 @@ fn a_launcher_that_is_asked_twice_to_stop_waits_for_no_grace_period() {
     let mut bench = Bench::new();
     bench.running(1, 0, 3_600_000);
     bench.running(2, 0, 3_600_000);
-    bench.table.stop(at(0));
+    bench.table.stop(AbnormalEnd::LauncherStopped, at(0));
     assert_eq!(bench.effects(), ["Terminate 1", "Terminate 2"]);
     bench.reap(2, false);
     bench.table.kill_at_once(at(5).mono);

@@ -2,7 +2,7 @@
 //!
 //! systemctl(1) cannot do this work: systemd forgets the result of a unit as soon as no client
 //! holds a reference to it, and `systemctl start` reports a false condition as a success. All
-//! arguments are strings, and all values of a reply become strings. Signals only wake the caller.
+//! arguments are strings, and all values of a reply or a signal become strings.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -14,14 +14,24 @@ use bellwether_base::time::Mono;
 use bellwether_sys::clock;
 
 const SOCKET: &str = "/run/dbus/system_bus_socket";
-/// How long a call may take: the default of D-Bus.
-const CALL_WAIT: Duration = Duration::from_secs(25);
+/// How long a call may usually take: the default of D-Bus.
+pub(super) const CALL_WAIT: Duration = Duration::from_secs(25);
 /// The longest message: the limit of the system bus.
 const MESSAGE_MAX_BYTES: usize = 32 << 20;
 /// How deeply values may be nested.
 const DEPTH_MAX: usize = 16;
 /// The length of a header before its fields.
 const FIXED_BYTES: usize = 16;
+
+/// The kinds of messages.
+const RESULT: u8 = 2;
+const ERROR: u8 = 3;
+const SIGNAL: u8 = 4;
+/// The codes of the fields of a header.
+const FIELD_MEMBER: &str = "3";
+const FIELD_REPLY_SERIAL: &str = "5";
+const FIELD_DESTINATION: &str = "6";
+const FIELD_SIGNATURE: &str = "8";
 
 const DAEMON: &str = "org.freedesktop.DBus";
 const SYSTEMD: &str = "org.freedesktop.systemd1";
@@ -36,17 +46,21 @@ pub(super) type Reply = Result<Vec<String>, String>;
 pub(super) struct Bus {
     stream: UnixStream,
     serial: u32,
+    call_wait: Duration,
     deadline: Mono,
+    /// What has changed in the unit that is held, oldest first.
+    changes: Vec<Properties>,
 }
 
 impl Bus {
-    /// Connects as root.
-    pub(super) fn connect() -> io::Result<Self> {
+    /// Connects as root. Each call may take `call_wait`.
+    pub(super) fn connect(call_wait: Duration) -> io::Result<Self> {
         // Unlike that of `std`, this does not wait if the daemon accepts no connections.
         let stream = UnixStream::from(OwnedFd::from(mio::net::UnixStream::connect(SOCKET)?));
         stream.set_nonblocking(false)?;
-        stream.set_write_timeout(Some(CALL_WAIT))?;
-        let mut bus = Self { stream, serial: 0, deadline: clock::mono() + CALL_WAIT };
+        stream.set_write_timeout(Some(call_wait))?;
+        let deadline = clock::mono() + call_wait;
+        let mut bus = Self { stream, serial: 0, call_wait, deadline, changes: Vec::new() };
         bus.stream.write_all(b"\0AUTH EXTERNAL 30\r\nBEGIN\r\n")?;
         // The line has an ID of 32 digits.
         if !bus.read(37)?.starts_with(b"OK ") {
@@ -59,9 +73,15 @@ impl Bus {
     /// Keeps `unit` loaded while this connection lasts, and makes it readable after each change.
     pub(super) fn hold(&mut self, unit: &str) -> io::Result<()> {
         let path = path_of(unit);
-        self.daemon("AddMatch", "s", &[&format!("type='signal',path='{path}'")])?;
+        let rule = format!("type='signal',sender='{SYSTEMD}',path='{path}'");
+        self.daemon("AddMatch", "s", &[&rule])?;
         let held = self.call([&path, &format!("{SYSTEMD}.Unit"), "Ref", SYSTEMD, ""], &[])?;
         held.map(drop).map_err(io::Error::other)
+    }
+
+    /// The changes of the unit that have arrived before the last reply.
+    pub(super) fn take_changes(&mut self) -> Vec<Properties> {
+        std::mem::take(&mut self.changes)
     }
 
     /// Calls a method of the manager, see org.freedesktop.systemd1(5).
@@ -88,7 +108,7 @@ impl Bus {
 
     fn call(&mut self, fields: [&str; 5], args: &[&str]) -> io::Result<Reply> {
         self.serial = self.serial.checked_add(1).unwrap_or(1);
-        self.deadline = clock::mono() + CALL_WAIT;
+        self.deadline = clock::mono() + self.call_wait;
         self.stream.write_all(&encode_call(self.serial, fields, args))?;
         loop {
             let mut message = self.read(FIXED_BYTES)?;
@@ -97,6 +117,7 @@ impl Bus {
             if let Some(reply) = decode_reply(&message, self.serial) {
                 return Ok(reply);
             }
+            self.changes.extend(decode_change(&message));
         }
     }
 
@@ -176,15 +197,35 @@ fn length_of(message: &[u8]) -> Option<usize> {
 /// The reply in a message of the system bus; `None` unless it is one to the call `serial`.
 pub fn decode_reply(message: &[u8], serial: u32) -> Option<Result<Vec<String>, String>> {
     // Every user may send signals, but only the receiver of a call may send its result or error.
-    let kind = message.get(1).filter(|kind| [2, 3].contains(*kind))?;
-    let mut input = Values { message, at: 12 };
-    let fields = pairs(input.all(b"a(yv)", 0)?);
-    if *fields.get("5")? != serial.to_string() {
+    let kind = message.get(1).filter(|kind| [RESULT, ERROR].contains(*kind))?;
+    let (fields, values) = decode(message)?;
+    if *fields.get(FIELD_REPLY_SERIAL)? != serial.to_string() {
         return None;
     }
+    Some(if *kind == RESULT { Ok(values) } else { Err(values.join(" ")) })
+}
+
+/// The new values in a signal `PropertiesChanged` of the unit that is held.
+fn decode_change(message: &[u8]) -> Option<Properties> {
+    if message.get(1) != Some(&SIGNAL) {
+        return None;
+    }
+    let (fields, mut values) = decode(message)?;
+    // Every user may address a signal to us. One without a destination has passed our match rule.
+    if fields.contains_key(FIELD_DESTINATION) || fields.get(FIELD_MEMBER)? != "PropertiesChanged" {
+        return None;
+    }
+    // The first value is the interface. The last ones name properties without their values.
+    Some(pairs(values.split_off(values.len().min(1))))
+}
+
+/// The fields of the header of a message, and the values of its body.
+fn decode(message: &[u8]) -> Option<(Properties, Vec<String>)> {
+    let mut input = Values { message, at: 12 };
+    let fields = pairs(input.all(b"a(yv)", 0)?);
     input.at = input.at.next_multiple_of(8);
-    let values = input.all(fields.get("8").map_or("", String::as_str).as_bytes(), 0)?;
-    Some(if *kind == 2 { Ok(values) } else { Err(values.join(" ")) })
+    let values = input.all(fields.get(FIELD_SIGNATURE).map_or("", String::as_str).as_bytes(), 0)?;
+    Some((fields, values))
 }
 
 fn pairs(values: Vec<String>) -> Properties {
@@ -217,7 +258,8 @@ struct Values<'a> {
 }
 
 impl Values<'_> {
-    /// A string for each number, text and variant in the next values, which have these `types`.
+    /// A string for each number, text and variant in the next values, which have these `types`. A
+    /// list of signed numbers is one string with commas, because its length matters.
     fn all(&mut self, mut types: &[u8], depth: usize) -> Option<Vec<String>> {
         let depth = (depth < DEPTH_MAX).then_some(depth + 1)?;
         let mut found = Vec::new();
@@ -231,8 +273,14 @@ impl Values<'_> {
                     let length = self.number(width)? as usize;
                     self.at = self.at.next_multiple_of(width_of(*element.first()?));
                     let end = self.at + length;
+                    let mut elements = Vec::new();
                     while self.at < end {
-                        found.extend(self.all(element, depth)?);
+                        elements.extend(self.all(element, depth)?);
+                    }
+                    if element == b"i" {
+                        found.push(elements.join(","));
+                    } else {
+                        found.extend(elements);
                     }
                 }
                 [b'(' | b'{', parts @ .., _] if !parts.is_empty() => {
@@ -272,7 +320,11 @@ mod tests {
 
     /// A message of this kind that responds to the call 7.
     fn message(kind: u8, types: &str, body: &[u8]) -> Vec<u8> {
-        let mut header = b"\x05\x01u\0\x07\0\0\0\x08\x01g\0".to_vec();
+        message_with(b"\x05\x01u\0\x07\0\0\0", kind, types, body)
+    }
+
+    fn message_with(fields: &[u8], kind: u8, types: &str, body: &[u8]) -> Vec<u8> {
+        let mut header = [fields, b"\x08\x01g\0"].concat();
         put_text(&mut header, 1, types);
         let mut message = vec![b'l', kind, 0, 1];
         for number in [body.len() as u32, 1, header.len() as u32] {
@@ -291,6 +343,7 @@ mod tests {
             ("yt", b"\x01\0\0\0\0\0\0\0\x02\x01\0\0\0\0\0\0", Some(&["1", "258"])),
             ("a{sv}", &[b"\x1a", &job[1..]].concat(), Some(&["Job", "5 /"])),
             ("a(s)y", b"\0\0\0\0\0\0\0\0\x03", Some(&["3"])),
+            ("(aiai)", b"\0\0\0\0\x08\0\0\0\x0a\0\0\0\x0f\0\0\0", Some(&["", "10,15"])),
             ("v", &nested(DEPTH_MAX - 2), Some(&["9"])),
             ("v", &nested(DEPTH_MAX - 1), None),
             ("a{sv}", job, None),
@@ -319,6 +372,23 @@ mod tests {
         let big_endian = b"B\x02\0\x01\0\0\0\0\0\0\0\x01\0\0\0\x08\x05\x01u\0\0\0\0\x07";
         assert_eq!(decode_reply(big_endian, 7), Some(Ok(Vec::new())));
         assert_eq!(length_of(b"l\x04\0\x01\0\0\0\x02\x01\0\0\0\0\0\0\0"), None);
+    }
+
+    #[test]
+    fn only_a_signal_that_has_passed_the_match_rule_is_a_change() {
+        let member = b"\x03\x01s\0\x11\0\0\0PropertiesChanged\0\0\0\0\0\0\0".as_slice();
+        let other = b"\x03\x01s\0\x04\0\0\0Gone\0\0\0\0".as_slice();
+        let addressed = [member, b"\x06\x01s\0\x04\0\0\0:1.7\0\0\0\0"].concat();
+        let body = b"\x01\0\0\0i\0\0\0\x0a\0\0\0\0\0\0\0\x01\0\0\0A\0\x01y\0\x09\0\0\0\0\0\0";
+        for (fields, kind, is_change) in [
+            (member, SIGNAL, true),
+            (member, 1, false),
+            (other, SIGNAL, false),
+            (&addressed, SIGNAL, false),
+        ] {
+            let wanted = is_change.then(|| Properties::from([("A".into(), "9".into())]));
+            assert_eq!(decode_change(&message_with(fields, kind, "sa{sv}as", body)), wanted);
+        }
     }
 
     #[test]

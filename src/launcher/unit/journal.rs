@@ -1,70 +1,164 @@
 //! Has journalctl(1) print the output of a unit to the standard output of this process.
 //!
 //! It selects by unit and time. The ID of the invocation would miss the lines that journald reads
-//! after the unit has ended. `--follow` would not tell when the last line has been printed.
+//! after the unit has ended. `--follow` would not tell when the last line has been printed, and
+//! `--cursor-file` cannot be combined with `--since` in systemd 256 and later.
 
-use std::io;
+use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
-use std::path::Path;
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
 use bellwether_sys::file;
-use bellwether_sys::process::{Pid, PidFd};
 
-use super::record::Attempt;
+/// How long journalctl may be silent.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The beginning of the line that `--show-cursor` adds after the last message.
+const CURSOR_PREFIX: &[u8] = b"-- cursor: ";
+/// Most bytes of that line. It has less than 200.
+const CURSOR_LINE_MAX_BYTES: usize = 1_024;
+/// How much of an error message of journalctl is shown, in bytes.
+const ERROR_MAX_BYTES: u64 = 512;
 
-/// How long one call may take.
-const CALL_WAIT: Duration = Duration::from_secs(60);
-
-/// Waits until the journal has all that was written so far.
-pub(super) fn sync(attempt: &Attempt) -> io::Result<()> {
-    run(journalctl(attempt).arg("--sync"))
+/// Prints the messages of a journal from a certain time on, each once.
+#[derive(Debug)]
+pub(super) struct Reader {
+    /// Usually empty.
+    namespace: String,
+    since: Wall,
+    /// The last message that was printed.
+    cursor: Option<String>,
 }
 
-/// Prints the messages with these `fields` since `attempt`, or those after the last call with the
-/// same file `cursor`.
-pub(super) fn print(
-    attempt: &Attempt,
-    fields: &[String],
-    cursor: Option<&Path>,
-    until: Option<Wall>,
-) -> io::Result<()> {
-    // The launcher has crashed, and the next supervisor prints everything.
-    if file::is_closed(io::stdout().as_fd()) {
-        return Ok(());
+impl Reader {
+    pub(super) fn new(namespace: &str, since: Wall) -> Self {
+        Self { namespace: namespace.into(), since, cursor: None }
     }
-    let mut command = journalctl(attempt);
-    command.args(["--quiet", "--no-pager", "--all", "--output=cat", "--boot=0"]).args(fields);
-    let time = |Wall(ms)| format!("@{}.{:03}", ms / 1_000, ms % 1_000);
-    if let Some(cursor) = cursor {
-        command.arg("--cursor-file").arg(cursor);
+
+    /// Prints the new messages that `matches` select. No call may follow one with `until`.
+    pub(super) fn print(&mut self, matches: &[String], until: Option<Wall>) -> io::Result<()> {
+        // The launcher has crashed, and the next supervisor prints everything.
+        if file::is_closed(io::stdout().as_fd()) {
+            return Ok(());
+        }
+        let mut command = journalctl(&self.namespace);
+        command.args([
+            "--quiet",
+            "--no-pager",
+            "--all",
+            "--output=cat",
+            "--boot=0",
+            "--show-cursor",
+        ]);
+        match &self.cursor {
+            Some(cursor) => command.arg(format!("--after-cursor={cursor}")),
+            None => command.arg(format!("--since={}", timestamp(self.since))),
+        };
+        if let Some(Wall(ms)) = until {
+            command.arg(format!("--until={}", timestamp(Wall(ms + 1))));
+        }
+        command.args(matches);
+        let mut end = Vec::new();
+        let result = run(&mut command, &mut end);
+        let (messages, cursor) = split_cursor(&end);
+        write_output(messages);
+        if let Some(cursor) = cursor {
+            self.cursor = Some(String::from_utf8_lossy(cursor).into_owned());
+        }
+        result
     }
-    if !cursor.is_some_and(Path::exists) {
-        command.arg("--since").arg(time(attempt.since));
-    }
-    if let Some(Wall(ms)) = until {
-        command.arg("--until").arg(time(Wall(ms + 1)));
-    }
-    run(&mut command)
 }
 
-fn journalctl(attempt: &Attempt) -> Command {
+/// Waits until the journal of `namespace` has all that was written so far.
+pub(super) fn sync(namespace: &str) -> io::Result<()> {
+    run(journalctl(namespace).arg("--sync"), &mut Vec::new())
+}
+
+/// Writes to the output of the run.
+pub(super) fn write_output(bytes: &[u8]) {
+    let mut output = io::stdout();
+    // The launcher may be gone.
+    let _ = output.write_all(bytes).and_then(|()| output.flush());
+}
+
+fn journalctl(namespace: &str) -> Command {
     let mut command = Command::new("journalctl");
-    if !attempt.namespace.is_empty() {
-        command.arg(format!("--namespace={}", attempt.namespace));
+    if !namespace.is_empty() {
+        command.arg(format!("--namespace={namespace}"));
     }
     command
 }
 
-/// The program inherits the blocked SIGTERM, and reports its own errors in the output.
-fn run(command: &mut Command) -> io::Result<()> {
-    let mut child = command.spawn()?;
-    let held = Pid::new(child.id()).map(PidFd::open).transpose()?.flatten();
-    if held.is_some_and(|held| !file::wait_readable(held.as_fd(), CALL_WAIT).unwrap_or(false)) {
+fn timestamp(Wall(ms): Wall) -> String {
+    format!("@{}.{:03}", ms / 1_000, ms % 1_000)
+}
+
+/// Passes on what `command` prints, except for the last bytes, which stay in `end`. The program
+/// inherits the blocked SIGTERM.
+fn run(command: &mut Command, end: &mut Vec<u8>) -> io::Result<()> {
+    let (errors, error_writer) = file::pipe()?;
+    let mut child = command.stdout(Stdio::piped()).stderr(error_writer).spawn()?;
+    if let Err(why) = forward(&mut child, end) {
         child.kill()?;
-        return Err(io::ErrorKind::TimedOut.into());
+        child.wait()?;
+        return Err(why);
     }
-    child.wait().map(drop)
+    let status = child.wait()?;
+    if status.success() {
+        return Ok(());
+    }
+    let mut message = Vec::new();
+    // This ends with `WouldBlock`, because `command` still has the other end.
+    let _ = errors.take(ERROR_MAX_BYTES).read_to_end(&mut message);
+    let message = String::from_utf8_lossy(&message).trim().replace('\n', " ");
+    Err(io::Error::other(if message.is_empty() { status.to_string() } else { message }))
+}
+
+fn forward(child: &mut Child, end: &mut Vec<u8>) -> io::Result<()> {
+    let mut pipe = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+    let mut buffer = [0; 16 * 1_024];
+    loop {
+        if !file::wait_readable(pipe.as_fd(), SILENCE_MAX)? {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        let count = pipe.read(&mut buffer)?;
+        if count == 0 {
+            return Ok(());
+        }
+        end.extend(&buffer[..count]);
+        let surplus = end.len().saturating_sub(CURSOR_LINE_MAX_BYTES);
+        write_output(&end[..surplus]);
+        end.drain(..surplus);
+    }
+}
+
+/// The messages in the `end` of the output, and the cursor if the last line has one.
+fn split_cursor(end: &[u8]) -> (&[u8], Option<&[u8]>) {
+    let text = end.strip_suffix(b"\n").unwrap_or(end);
+    let last_line = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+    match text[last_line..].strip_prefix(CURSOR_PREFIX) {
+        Some(cursor) => (&end[..last_line], Some(cursor)),
+        None => (end, None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_line_is_the_cursor() {
+        for (end, messages, cursor) in [
+            ("", "", None),
+            ("a\n", "a\n", None),
+            ("-- cursor: s=1\n", "", Some("s=1")),
+            ("a\n\n-- cursor: s=1\n", "a\n\n", Some("s=1")),
+            ("-- cursor: s=0\n-- cursor: s=1\n", "-- cursor: s=0\n", Some("s=1")),
+            ("a -- cursor: s=1\n", "a -- cursor: s=1\n", None),
+        ] {
+            let wanted = (messages.as_bytes(), cursor.map(str::as_bytes));
+            assert_eq!(split_cursor(end.as_bytes()), wanted, "{end:?}");
+        }
+    }
 }

@@ -68,8 +68,12 @@ pub(crate) struct Outcome {
 /// How the run of a unit has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum UnitEnd {
+    /// The unit has succeeded, and certainly nobody has stopped it.
+    Succeeded,
     /// Like a process with this status.
     Exited(ExitStatus),
+    /// With this status, and a reason that the status does not tell.
+    Failed(ExitStatus, AbnormalEnd),
     /// The unit has not run, for this reason.
     Skipped(AbnormalEnd),
     /// The system is shutting down.
@@ -81,7 +85,14 @@ pub(crate) enum UnitEnd {
 fields!(Origin { started, order });
 fields!(Attempt { since, namespace, old_invocation, old_check, invocation, warnings });
 fields!(Outcome { end, message, cpu_ms, at });
-variants!(UnitEnd "end" { Exited = 0 (status), Skipped = 1 (why), Shutdown = 2, Unknown = 3 });
+variants!(UnitEnd "end" {
+    Exited = 0 (status),
+    Skipped = 1 (why),
+    Shutdown = 2,
+    Unknown = 3,
+    Succeeded = 4,
+    Failed = 5 (status, why),
+});
 
 impl Record for Origin {
     const FILE: &str = "origin";

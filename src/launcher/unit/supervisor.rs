@@ -4,29 +4,30 @@
 //! outlived its launcher thus still writes the outcome, while that of the next launcher prints the
 //! output from the beginning, stops the unit if it must, and judges if the first one dies.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bellwether_base::exec::order::ExitStatus;
-use bellwether_base::exec::unit::timer_warning;
+use bellwether_base::exec::order::{AbnormalEnd, ExitStatus};
+use bellwether_base::exec::unit::{UnitFailure, timer_warning};
 use bellwether_base::time::{Mono, Wall};
 use bellwether_sys::signal::{Signal, SignalPipe};
 use bellwether_sys::{clock, file};
 
-use super::bus::{Bus, Properties};
-use super::journal;
+use super::bus::{Bus, CALL_WAIT, Properties};
 use super::record::{Attempt, Origin, Outcome, Record, UnitEnd};
-use super::verdict::{self, FAILED, Verdict, get};
+use super::verdict::{self, FAILED, Observation, Verdict, get};
+use super::{journal, shutdown, streams};
 
-/// The first argument of a supervisor that starts its unit. The second is the directory of the run.
-pub(crate) const START: &str = "job-unit";
+/// The first argument of a supervisor that starts its unit. The directory of the run follows, and
+/// then the deadline in nanoseconds, if there is one.
+const START: &str = "job-unit";
 /// The first argument of one that continues a run.
-pub(crate) const RESUME: &str = "job-unit-resume";
+const RESUME: &str = "job-unit-resume";
 
 /// The shortest and the longest pause between two reads of the journal.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
@@ -36,13 +37,42 @@ const PAUSE_FACTOR: u32 = 20;
 /// How long systemd may be out of reach before the result counts as unknown.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
 
+/// The task of a supervisor.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Mode {
+    /// To start the unit, but not after this deadline.
+    Start(Option<Mono>),
+    /// To continue a run that another supervisor has begun.
+    Resume,
+}
+
+impl Mode {
+    /// The arguments of the supervisor for the directory `run`.
+    pub(crate) fn arguments(self, run: &Path) -> Vec<String> {
+        let run = run.to_string_lossy().into_owned();
+        match self {
+            Self::Start(Some(Mono(deadline))) => vec![START.into(), run, deadline.to_string()],
+            Self::Start(None) => vec![START.into(), run],
+            Self::Resume => vec![RESUME.into(), run],
+        }
+    }
+
+    fn parse(args: &[OsString]) -> Option<Self> {
+        match args {
+            [mode, _, deadline] if mode == START => {
+                Some(Self::Start(Some(Mono(deadline.to_str()?.parse().ok()?))))
+            }
+            [mode, _] if mode == START => Some(Self::Start(None)),
+            [mode, _] if mode == RESUME => Some(Self::Resume),
+            _ => None,
+        }
+    }
+}
+
 /// Is a supervisor until its run has ended, if `args` are those of one.
 pub fn supervise(args: &[OsString]) -> Option<ExitCode> {
-    let [mode, dir] = args else { return None };
-    if ![START, RESUME].map(OsStr::new).contains(&mode.as_os_str()) {
-        return None;
-    }
-    let ended = Supervisor::open(dir.as_ref()).and_then(|mut it| it.run(mode == START));
+    let mode = Mode::parse(args)?;
+    let ended = Supervisor::open(args[1].as_ref()).and_then(|mut it| it.run(mode));
     let Err(why) = ended else { return Some(ExitCode::SUCCESS) };
     print(&format!("bellwether: cannot follow the unit: {why}\n"));
     Some(ExitCode::FAILURE)
@@ -54,10 +84,12 @@ struct Supervisor {
     lock: File,
     signals: SignalPipe,
     bus: Option<Bus>,
-    /// Whether there may have been a time when no supervisor held the unit.
-    has_gap: bool,
+    seen: Observation,
+    /// `None` until the first output is printed.
+    output: Option<journal::Reader>,
+    /// Why the journal may lack the last output.
+    sync_error: Option<io::Error>,
     must_stop: bool,
-    has_warned: bool,
 }
 
 impl Supervisor {
@@ -69,41 +101,49 @@ impl Supervisor {
             dir: dir.into(),
             name,
             bus: None,
-            has_gap: false,
+            seen: Observation::default(),
+            output: None,
+            sync_error: None,
             must_stop: false,
-            has_warned: false,
         })
     }
 
-    fn run(&mut self, starts: bool) -> io::Result<()> {
-        self.has_gap = !starts;
-        if starts && let Some(verdict) = self.start()? {
-            self.conclude(verdict, 0)?;
+    fn run(&mut self, mode: Mode) -> io::Result<()> {
+        match mode {
+            Mode::Start(deadline) => {
+                if let Some(verdict) = self.start(deadline)? {
+                    self.conclude(verdict, 0)?;
+                }
+            }
+            Mode::Resume => {
+                self.seen.has_gap = true;
+                if let Some(attempt) = Attempt::read(&self.dir) {
+                    self.watch_streams(&attempt);
+                }
+            }
         }
         let outcome = self.follow()?;
         if let Some(attempt) = Attempt::read(&self.dir) {
-            self.print_output(&attempt, Some(outcome.at.wall));
-            if outcome.end != UnitEnd::Exited(ExitStatus::Code(0)) {
-                let attempt = Attempt { namespace: String::new(), ..attempt };
-                let fields = ["_PID=1".into(), format!("UNIT={}", self.name)];
-                let _ = journal::print(&attempt, &fields, None, Some(outcome.at.wall));
-            }
+            self.print_rest(&attempt, &outcome);
         }
         print(&outcome.message);
         Ok(())
     }
 
     /// Starts the unit, or says why not.
-    fn start(&mut self) -> io::Result<Option<Verdict>> {
+    fn start(&mut self, deadline: Option<Mono>) -> io::Result<Option<Verdict>> {
         let name = self.name.clone();
         let is_taken = !file::lock_exclusive(&self.lock)?;
         let unit = match self.ask(|bus| bus.properties(&name)) {
             Ok(unit) => unit,
             Err(why) => {
                 let remedy = "the node needs systemd and the system bus of D-Bus";
-                return Ok(Some((FAILED, format!("cannot be started: {why}; {remedy}"))));
+                let why = format!("cannot be started: {why}; {remedy}");
+                return Ok(Some((verdict::failed(UnitFailure::NoSystemd), why)));
             }
         };
+        // The changes so far belong to an earlier invocation.
+        self.seen = Observation::default();
         let warnings = self.warnings(&unit);
         if let Some(refusal) = verdict::refusal(&name, &unit, is_taken) {
             print(&warnings);
@@ -111,7 +151,7 @@ impl Supervisor {
         }
         // The supervisor of the next launcher may have been faster.
         if self.must_stop()? || Outcome::read(&self.dir).is_some() {
-            return Ok(Some((FAILED, "was not started".into())));
+            return Ok(Some((UnitEnd::Exited(FAILED), "was not started".into())));
         }
         let attempt = Attempt {
             since: clock::now().wall,
@@ -122,11 +162,31 @@ impl Supervisor {
             warnings,
         };
         attempt.write(&self.dir)?;
+        self.watch_streams(&attempt);
+        // A new connection may take long, so the deadline is checked after it is made.
+        let mut is_late = false;
+        let reply = self.ask(|bus| {
+            is_late = deadline.is_some_and(|at| at <= clock::mono());
+            if is_late {
+                return Ok(Ok(Vec::new()));
+            }
+            bus.manager("StartUnit", "ss", &[&name, "replace"])
+        });
+        if is_late {
+            let why = "was not started, because its start deadline has passed";
+            return Ok(Some((UnitEnd::Failed(FAILED, AbnormalEnd::DeadlinePassed), why.into())));
+        }
         // The call may have worked despite an error, so only the state of the unit decides.
-        if let Err(why) = self.ask(|bus| bus.manager("StartUnit", "ss", &[&name, "replace"])) {
+        if let Err(why) = reply {
             print(&format!("bellwether: {name} may not have started: {why}\n"));
         }
         Ok(None)
+    }
+
+    fn watch_streams(&self, attempt: &Attempt) {
+        if let Err(why) = streams::watch(&self.name, &attempt.namespace, &self.dir) {
+            print(&format!("bellwether: output may be missing: {why}\n"));
+        }
     }
 
     /// A line for each active timer that starts the unit, too.
@@ -161,6 +221,7 @@ impl Supervisor {
             match self.ask(|bus| bus.properties(&name)) {
                 Ok(unit) => {
                     heard = clock::mono();
+                    self.seen.add(unit.clone());
                     if judges && self.judge(&unit, attempt)? {
                         continue;
                     }
@@ -189,10 +250,10 @@ impl Supervisor {
     fn judge(&mut self, unit: &Properties, known: Option<Attempt>) -> io::Result<bool> {
         let Some(known) = known else {
             let why = "was not started, because the launcher has crashed";
-            return self.conclude((FAILED, why.into()), 0).map(|()| true);
+            return self.conclude((UnitEnd::Exited(FAILED), why.into()), 0).map(|()| true);
         };
         let mut attempt = known.clone();
-        let Some(mut verdict) = verdict::judge(unit, &mut attempt, self.has_gap) else {
+        let Some(mut verdict) = verdict::judge(unit, &mut attempt, &self.seen) else {
             if attempt != known {
                 // Only a later supervisor needs it, and this one notes it again.
                 let _ = attempt.write(&self.dir);
@@ -200,11 +261,10 @@ impl Supervisor {
             return Ok(false);
         };
         // At a shutdown, systemd stops the unit and the launcher in any order.
-        let target = self.ask(|bus| bus.properties("shutdown.target"));
-        if target.is_ok_and(|target| verdict::is_busy(&target)) {
+        if verdict.0 != UnitEnd::Succeeded && self.ask(shutdown::ask) == Ok(true) {
             verdict = (UnitEnd::Shutdown, "was stopped, because the system shuts down".into());
         }
-        let _ = journal::sync(&attempt);
+        self.sync_error = journal::sync(&attempt.namespace).err();
         // The largest number stands for an unknown time.
         let cpu_ns = get(unit, "CPUUsageNSec").parse::<i64>().unwrap_or(0);
         let cpu_ns = if attempt.invocation.is_empty() { 0 } else { cpu_ns.unsigned_abs() };
@@ -221,24 +281,35 @@ impl Supervisor {
     fn print_some(&mut self, attempt: Option<&Attempt>) -> Mono {
         let begun = clock::mono();
         if let Some(attempt) = attempt {
-            self.print_output(attempt, None);
+            // A call that fails leaves its part to the last one.
+            let _ = self.print_output(attempt, None);
         }
         let now = clock::mono();
         now + (now.since(begun) * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)
     }
 
-    fn print_output(&mut self, attempt: &Attempt, until: Option<Wall>) {
-        if !std::mem::replace(&mut self.has_warned, true) {
-            print(&attempt.warnings);
-        }
-        let cursor = self.dir.join(format!("cursor.{}", std::process::id()));
-        let fields = [format!("_SYSTEMD_UNIT={}", self.name)];
-        // An earlier call that fails leaves its part to the last one.
-        if let Err(why) = journal::print(attempt, &fields, Some(&cursor), until)
-            && until.is_some()
-        {
+    /// Prints the last output, and the messages of systemd unless the unit has succeeded.
+    fn print_rest(&mut self, attempt: &Attempt, outcome: &Outcome) {
+        let until = Some(outcome.at.wall);
+        if let Some(why) = self.print_output(attempt, until).err().or(self.sync_error.take()) {
             print(&format!("bellwether: output may be missing: journalctl: {why}\n"));
         }
+        if !matches!(outcome.end, UnitEnd::Succeeded | UnitEnd::Exited(ExitStatus::Code(0))) {
+            let matches = ["_PID=1".into(), format!("UNIT={}", self.name)];
+            let _ = journal::Reader::new("", attempt.since).print(&matches, until);
+        }
+    }
+
+    fn print_output(&mut self, attempt: &Attempt, until: Option<Wall>) -> io::Result<()> {
+        if self.output.is_none() {
+            print(&attempt.warnings);
+        }
+        let mut matches = vec![format!("_SYSTEMD_UNIT={}", self.name)];
+        for id in streams::noted(&self.dir) {
+            matches.extend(["+".into(), format!("_STREAM_ID={id}")]);
+        }
+        let first = || journal::Reader::new(&attempt.namespace, attempt.since);
+        self.output.get_or_insert_with(first).print(&matches, until)
     }
 
     fn must_stop(&mut self) -> io::Result<bool> {
@@ -253,22 +324,35 @@ impl Supervisor {
         &mut self,
         call: impl FnOnce(&mut Bus) -> io::Result<Result<T, String>>,
     ) -> Result<T, String> {
-        let connect = || Bus::connect().and_then(|mut bus| bus.hold(&self.name).map(|()| bus));
-        let bus = self.bus.take().map_or_else(connect, Ok);
-        match bus.and_then(|mut bus| Ok((call(&mut bus)?, bus))) {
-            Ok((reply, bus)) => {
-                self.bus = Some(bus);
-                reply
-            }
+        match self.call(call) {
+            Ok(reply) => reply,
             Err(error) => {
-                self.has_gap = true;
+                self.seen.has_gap = true;
                 Err(format!("cannot reach systemd: {error}"))
             }
         }
     }
+
+    fn call<T>(&mut self, call: impl FnOnce(&mut Bus) -> io::Result<T>) -> io::Result<T> {
+        let mut bus = match self.bus.take() {
+            Some(bus) => bus,
+            None => self.connect()?,
+        };
+        let reply = call(&mut bus)?;
+        for changes in bus.take_changes() {
+            self.seen.add(changes);
+        }
+        self.bus = Some(bus);
+        Ok(reply)
+    }
+
+    fn connect(&self) -> io::Result<Bus> {
+        let mut bus = Bus::connect(CALL_WAIT)?;
+        bus.hold(&self.name)?;
+        Ok(bus)
+    }
 }
 
 fn print(text: &str) {
-    // The launcher may be gone.
-    let _ = io::stdout().write_all(text.as_bytes());
+    journal::write_output(text.as_bytes());
 }

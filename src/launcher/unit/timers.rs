@@ -10,7 +10,7 @@ use bellwether_base::time::Mono;
 use bellwether_sys::process::Pid;
 use bellwether_sys::task::Task;
 
-use super::bus::Bus;
+use super::bus::{Bus, CALL_WAIT};
 use super::verdict::get;
 
 /// How often systemd is asked while the launcher is awake, and how long it may take to respond.
@@ -57,7 +57,7 @@ impl Timers {
 }
 
 fn search(patterns: &[String], output: &mut File) -> io::Result<()> {
-    let mut bus = Bus::connect()?;
+    let mut bus = Bus::connect(CALL_WAIT)?;
     let listed = bus.manager("ListUnitsByPatterns", "asas", &["active", "*.timer"])?;
     let mut active = Vec::new();
     for timer in listed.unwrap_or_default().into_iter().step_by(COLUMNS) {

@@ -153,7 +153,7 @@ impl Stage {
             Needs::Server | Needs::DeadServer => {
                 self.succeed("voters transfer n1");
                 wait("n1 is told", &|| client.delete("/v1/voters/n2", "").status == 200);
-                // The leader first removes the voter, and then adds the learner with another record.
+                // The leader removes the voter, and then adds the learner with another record.
                 let learner = || client.get("/v1/voters").json()["learners"][0]["Name"].clone();
                 wait("n2 is a learner", &|| learner() == "n2");
             }

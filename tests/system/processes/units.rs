@@ -15,6 +15,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const IDLE: &str = "Id=a.service,LoadState=loaded,ActiveState=inactive,Job=0 /,Restart=no,\
@@ -23,16 +24,34 @@ const IDLE: &str = "Id=a.service,LoadState=loaded,ActiveState=inactive,Job=0 /,R
 const RUNNING: &str = "InvocationID=1,ActiveState=active";
 const STOPPED: &str = "ActiveState=inactive,ExecMainCode=2,ExecMainStatus=15";
 const EXIT_3: &str = "ActiveState=failed,Result=exit-code,ExecMainCode=1,ExecMainStatus=3";
+const STREAMS: &str = "run/systemd/journal/streams";
 /// The next launcher starts when the test writes to `again`.
 const SETUP: &str = r#"mount --bind run /run && mount --bind bin /usr/local/sbin &&
     { (read -r line <again; exec "$1" launcher --data-dir "$6" --policy policy) & }"#;
-/// The cursor is the number of lines that were printed.
+/// The cursor is the number of lines that were printed. Like systemd 256 and later, it accepts only
+/// one option that says where to begin. `--sync` waits while the file `hold` exists.
 const JOURNALCTL: &str = r#"#!/bin/sh
 env >/run/env
-case $* in *--sync*) cat /run/late >>/run/journal; exit ;; *_PID=1*) exit ;; esac
-until [ "$1" = --cursor-file ]; do shift; done
+[ ! -e /run/broken ] || { echo 'No journal files' >&2; exit 1; }
+case $* in
+*--sync*)
+    touch /run/syncs
+    while [ -e /run/hold ]; do sleep 0.05; done
+    cat /run/late >>/run/journal
+    exit ;;
+*_PID=1*) exit ;;
+*cursor[=-]*--since* | *--since*cursor[=-]*) echo 'Please specify only one of' >&2; exit 1 ;;
+esac
+printed=0
+for arg; do
+    case $arg in
+    --after-cursor=*) printed=${arg#*=} ;;
+    _STREAM_ID=*) echo "${arg#*=}" >>/run/streams ;;
+    esac
+done
 all=$(wc -l </run/journal)
-head -n "$all" /run/journal | tail -n "+$(($(cat "$2" 2>/dev/null) + 1))" && echo "$all" >"$2"
+head -n "$all" /run/journal | tail -n "+$((printed + 1))"
+echo "-- cursor: $all"
 "#;
 
 /// The state of `a.service`.
@@ -43,6 +62,7 @@ struct Systemd {
     at_start: String,
     at_stop: String,
     is_timer_active: bool,
+    is_shutting_down: bool,
     starts: usize,
     stops: usize,
     /// The connections that hold the unit.
@@ -71,7 +91,8 @@ impl Systemd {
         } else if call.contains("ListUnitsByPatterns") && self.is_timer_active {
             return ("s", b"\x07\0\0\0a.timer\0".to_vec());
         } else if call.contains("GetAll") {
-            let is_active = self.is_timer_active && call.contains("timer");
+            let is_active = self.is_timer_active && call.contains("timer")
+                || self.is_shutting_down && call.contains("shutdown");
             let state = if is_active { "active" } else { "inactive" };
             let other = [("ActiveState", state), ("Job", "0 /"), ("Unit", "a.service")];
             let other = other.map(|(name, value)| (name.into(), value.into())).into();
@@ -184,7 +205,8 @@ impl Node {
         assert_eq!((executions(&self.agent, "a").len(), self.systemd().starts), (1, 1));
         wait_until(DEADLINE, "nothing is left", || {
             let all = fs::read_dir(self.home.path().join("run")).expect("it exists").flatten();
-            let mut files = all.flat_map(|it| fs::read_dir(it.path())).flatten().flatten();
+            let own = all.filter(|it| it.file_name() != "systemd");
+            let mut files = own.flat_map(|it| fs::read_dir(it.path())).flatten().flatten();
             (!files.any(|it| it.path().is_dir()) && self.supervisors().is_empty()).then_some(())
         });
         run
@@ -192,7 +214,7 @@ impl Node {
 }
 
 fn prepare(home: &Path, systemd: Arc<Mutex<Systemd>>) {
-    for dir in ["run/dbus", "bin"] {
+    for dir in ["run/dbus", STREAMS, "bin"] {
         fs::create_dir_all(home.join(dir)).expect("a directory");
     }
     let policy = POLICY.replace("alice, root", "alice") + "units = a.service, shop-*\n";
@@ -244,6 +266,96 @@ fn a_run_has_the_result_and_the_output_of_its_unit() {
     fs::remove_file(node.home.path().join("run/dbus/system_bus_socket")).expect("it exists");
     let run = run_with(&node.agent, &json!({"unit": "a.service"}));
     assert!(text(&run, "output").contains("needs systemd and the system bus"), "{run}");
+}
+
+#[test]
+fn the_reason_of_a_failure_is_the_result_of_systemd_and_the_status_is_kept() {
+    let Some(node) = Node::start() else { return };
+    let killed = |result| format!("InvocationID=1,Result={result},ExecMainCode=2,ExecMainStatus=9");
+    for (before, at_start, reason, key, status) in [
+        ("", killed("oom-kill"), "out of memory", "signal", 9),
+        ("", killed("timeout"), "timeout: its unit reached a time limit", "signal", 9),
+        ("", killed("signal"), "it was ended by signal 9", "signal", 9),
+        ("", format!("InvocationID=1,{STOPPED}"), "its unit was stopped", "signal", 15),
+        ("", killed("success"), "", "exit_code", 0),
+        ("LoadState=not-found", String::new(), "its unit does not exist", "exit_code", 125),
+    ] {
+        node.reset(before, &at_start);
+        let run = run_with(&node.agent, &json!({"unit": "a.service"}));
+        let found = run["reason"].as_str().unwrap_or_default();
+        assert!(found.starts_with(reason) && found.is_empty() == reason.is_empty(), "{run}");
+        assert_eq!(run[key], status, "{run}");
+    }
+}
+
+#[test]
+fn a_failure_of_journalctl_is_reported_once_and_leaves_the_result() {
+    let Some(node) = Node::start() else { return };
+    node.start_run("1h");
+    node.write("run/broken", "");
+    node.systemd().change("ActiveState=inactive");
+    let wanted = "early\nbellwether: output may be missing: journalctl: No journal files\n";
+    assert_eq!(text(&node.check_end("succeeded"), "output"), wanted);
+}
+
+#[test]
+fn the_output_includes_the_streams_of_the_unit_and_no_others() {
+    let Some(node) = Node::start() else { return };
+    node.start_run("1h");
+    let [own, other] = ["a", "b"].map(|digit| digit.repeat(32));
+    for (id, unit) in [(&other, "b.service"), (&own, "a.service")] {
+        node.write("run/new", &format!("STREAM_ID={id}\nUNIT={unit}\n"));
+        let home = node.home.path();
+        fs::rename(home.join("run/new"), home.join(STREAMS).join(id)).expect("it is moved");
+    }
+    let selected = wait_until(DEADLINE, "a stream is selected", || {
+        fs::read_to_string(node.home.path().join("run/streams")).ok().filter(|it| !it.is_empty())
+    });
+    assert!(selected.lines().all(|id| id == own), "{selected}");
+}
+
+#[test]
+fn a_unit_is_not_started_after_its_deadline() {
+    let Some(node) = Node::start() else { return };
+    let job =
+        json!({"name": "a", "schedule": "@manually", "unit": "a.service", "start_deadline": "3s"});
+    node.agent.post("/v1/jobs", job).expect(201);
+    // systemd does not respond while the test has this lock.
+    let stalled = node.systemd();
+    node.agent.post("/v1/jobs/a/run", "").expect(200);
+    let deadline = Instant::now() + Duration::from_secs(5);
+    wait_until(DEADLINE, "the deadline passes", || (Instant::now() > deadline).then_some(()));
+    drop(stalled);
+    let run = wait_for_state(&node.agent, "a", "missed");
+    assert!(text(&run, "reason").contains("deadline"), "{run}");
+    assert_eq!(node.systemd().starts, 0);
+}
+
+#[test]
+fn a_shutdown_is_named_and_does_not_replace_an_earlier_success() {
+    for (has_ended, state, reason) in
+        [(true, "succeeded", ""), (false, "killed", "its host was shut down")]
+    {
+        let Some(node) = Node::start() else { return };
+        node.start_run("1h");
+        let job = json!({"name": "plain", "schedule": "@manually", "command": "sleep 600"});
+        node.agent.post("/v1/jobs", job).expect(201);
+        node.agent.post("/v1/jobs/plain/run", "").expect(200);
+        wait_for_state(&node.agent, "plain", "running");
+        node.write("run/hold", "");
+        node.systemd().is_shutting_down = true;
+        if has_ended {
+            node.systemd().change("ActiveState=inactive,ExecMainCode=1");
+            let syncs = node.home.path().join("run/syncs");
+            wait_until(DEADLINE, "the supervisor has the result", || syncs.exists().then_some(()));
+        }
+        send(node.agent.launcher_pid(), libc::SIGTERM).expect("it runs");
+        let plain = wait_for_state(&node.agent, "plain", "killed");
+        assert_eq!(plain["reason"], "its host was shut down");
+        fs::remove_file(node.home.path().join("run/hold")).expect("it exists");
+        let run = wait_for_state(&node.agent, "a", state);
+        assert_eq!(run["reason"].as_str().unwrap_or_default(), reason);
+    }
 }
 
 #[test]
@@ -353,8 +465,9 @@ fn a_run_is_found_again_after_a_crash_of_the_launcher() {
             node.systemd().change(later);
         }
         let run = node.check_end(state);
-        if state != "lost" {
-            assert!(text(&run, "output").starts_with("early\nlate\n"), "{run}");
+        assert!(text(&run, "output").starts_with("early\nlate\n"), "{run}");
+        if state == "lost" {
+            assert!(text(&run, "reason").starts_with("the result of its unit"), "{run}");
         }
     }
 }

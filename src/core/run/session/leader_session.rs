@@ -14,8 +14,9 @@ use super::{
     BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, Briefing, RunReport, SessionBody,
     SessionMessage,
 };
+use crate::run::judge::readable_in;
 use crate::run::rules;
-use crate::store::{Impairment, Member};
+use crate::store::{Feature, Impairment, Member};
 
 /// How long a node waits for the response to its greeting.
 const GREETING_WAIT: Duration = Duration::from_secs(1);
@@ -158,7 +159,18 @@ impl LeaderSession {
     }
 
     /// The message that reports a run to the leader; `None` without a session.
-    pub fn report(&mut self, run: RunId, report: RunReport) -> Option<(NodeId, SessionMessage)> {
+    pub fn report(
+        &mut self,
+        run: RunId,
+        mut report: RunReport,
+    ) -> Option<(NodeId, SessionMessage)> {
+        // A leader that reads these reasons sends a briefing before its first question.
+        const _: () = assert!(Feature::SystemdReasons.is_in(Feature::OwedWork.schema()));
+        if let RunReport::Ended(ending, _) = &mut report
+            && self.briefing().is_none()
+        {
+            *ending = readable_in(*ending, Feature::SystemdReasons.schema() - 1);
+        }
         if self.is_open() { self.message(SessionBody::Report(run, report)) } else { None }
     }
 

@@ -116,26 +116,14 @@ impl Record {
             Self::Claim(claim) if claim.inputs.repeats().is_some() => Feature::OwedWork.schema(),
             Self::Problem(_) | Self::ProblemForgotten(_) => Feature::Problems.schema(),
             Self::ClockReturned(_)
-            | Self::Skip(Skip { node: Some(_), .. } | Skip { reason: SkipReason::Drained, .. })
-            | Self::Finished(Finished {
-                ending: Ending { reason: Some(Reason::Hindered(_)), .. },
-                ..
-            }) => Feature::OwedWork.schema(),
+            | Self::Skip(Skip { node: Some(_), .. } | Skip { reason: SkipReason::Drained, .. }) => {
+                Feature::OwedWork.schema()
+            }
+            Self::Finished(finished) => finished.ending.schema(),
             Self::Claim(claim) if !claim.inputs.is_empty() => Feature::Inputs.schema(),
             Self::Release(_) => Feature::Spread.schema(),
-            Self::Finished(finished) if finished.ending.reason == Some(Reason::SkipCode) => {
-                Feature::SkipCodes.schema()
-            }
-            Self::Finished(Finished {
-                ending: Ending { reason: Some(Reason::ConditionFalse | Reason::AlreadyActive), .. },
-                ..
-            }) => Feature::Units.schema(),
             Self::Rollback(_)
             | Self::Claim(Claim { trigger: FireTrigger::Rerun, .. })
-            | Self::Finished(Finished {
-                ending: Ending { reason: Some(Reason::Lock(_)), .. },
-                ..
-            })
             | Self::Operation(
                 Operation::PauseUntil(..)
                 | Operation::Silence(..)
@@ -144,12 +132,7 @@ impl Record {
             ) => Feature::Controls.schema(),
             Self::Operation(Operation::KillLeftovers(..)) => Feature::Leftovers.schema(),
             Self::Operation(Operation::PlanSilence(..)) => Feature::Outcomes.schema(),
-            Self::Move { .. }
-            | Self::Condition { .. }
-            | Self::Finished(Finished {
-                ending: Ending { reason: Some(Reason::Unable(_)), .. },
-                ..
-            }) => Feature::Conditions.schema(),
+            Self::Move { .. } | Self::Condition { .. } => Feature::Conditions.schema(),
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,
             Self::Interruption(_) => Feature::Past.schema(),
@@ -158,23 +141,36 @@ impl Record {
             Self::Skip(skip) if skip.reason == SkipReason::DeadlinePassed => {
                 Feature::LateSkips.schema()
             }
-            // Older servers would end the run even if its turn has come.
-            Self::Finished(finished) if finished.ending.reason == Some(Reason::Overlap) => 3,
-            Self::Finished(finished) if finished.ending.reason.is_some_and(Reason::is_memory) => {
-                Feature::Memory.schema()
-            }
             Self::EpochStart { .. }
             | Self::Config(_)
             | Self::Node(_)
             | Self::JobDelete { .. }
             | Self::Claim(_)
-            | Self::Finished(_)
             | Self::Skip(_)
             | Self::ClockCorrected { .. }
             | Self::Checkpoint { .. }
             | Self::RestoreCommit(_)
             | Self::Retry(_)
             | Self::Operation(_) => 1,
+        }
+    }
+}
+
+impl Ending {
+    /// The oldest schema in which it can be written.
+    fn schema(&self) -> u16 {
+        match self.reason {
+            Some(Reason::Unit(_)) => Feature::SystemdReasons.schema(),
+            _ if self.is_shutdown() => Feature::SystemdReasons.schema(),
+            Some(Reason::Hindered(_)) => Feature::OwedWork.schema(),
+            Some(Reason::SkipCode) => Feature::SkipCodes.schema(),
+            Some(Reason::ConditionFalse | Reason::AlreadyActive) => Feature::Units.schema(),
+            Some(Reason::Unable(_)) => Feature::Conditions.schema(),
+            Some(Reason::Lock(_)) => Feature::Controls.schema(),
+            Some(Reason::MemoryLimit | Reason::OutOfMemory) => Feature::Memory.schema(),
+            // Older servers would end the run even if its turn has come.
+            Some(Reason::Overlap) => 3,
+            _ => 1,
         }
     }
 }
@@ -369,6 +365,7 @@ variants!(Reason "reason" {
     AlreadyActive = 20 "already_active",
     Suspended = 21 "suspended",
     Hindered = 22 "hindered" (cause as "hindered"),
+    Unit = 23 "unit" (failure as "unit"),
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });

@@ -14,6 +14,7 @@ pub(super) mod problem;
 pub(super) mod report;
 
 use bellwether_base::exec::order::AbnormalEnd;
+use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::{
     Boot, ClusterId, Digest, Epoch, Index, JobId, NodeId, RunId, StoreId,
 };
@@ -505,6 +506,8 @@ pub enum Reason {
     /// The run could not start, and nobody has waived it. In the journal, this is like
     /// [`Reason::Overlap`].
     Hindered(Hindrance),
+    /// The unit has not succeeded, and its exit status does not tell why.
+    Unit(UnitFailure),
 }
 
 /// Why a run did not get its lock.
@@ -520,6 +523,17 @@ impl Reason {
     /// Whether a process was killed for lack of memory.
     pub fn is_memory(self) -> bool {
         matches!(self, Self::MemoryLimit | Self::OutOfMemory)
+    }
+
+    /// Whether it explains the exit status and the output of a run, and does not replace them.
+    pub fn explains_status(self) -> bool {
+        self.is_memory() || matches!(self, Self::Unit(_))
+    }
+
+    /// The reason with which the journal stores `how` in place of the exit status.
+    pub fn in_place_of_status(how: AbnormalEnd) -> Self {
+        let (stage, errno) = how.to_numbers();
+        Self::StartFailed(stage, errno)
     }
 }
 
@@ -629,8 +643,13 @@ impl Ending {
 
     /// Whether the launcher has ended the run because it was stopped, as at a shutdown.
     pub fn is_interrupted(&self) -> bool {
-        let Some(Reason::StartFailed(stage, errno)) = self.reason else { return false };
-        AbnormalEnd::from_numbers(stage, errno) == Some(AbnormalEnd::LauncherStopped)
+        let stopped = Reason::in_place_of_status(AbnormalEnd::LauncherStopped);
+        self.reason == Some(stopped) || self.is_shutdown()
+    }
+
+    /// Whether the run was ended because its host was shut down.
+    pub fn is_shutdown(&self) -> bool {
+        self.reason == Some(Reason::in_place_of_status(AbnormalEnd::Shutdown))
     }
 
     /// The exit code that decides whether the run has succeeded. `None` if there is none, or if the

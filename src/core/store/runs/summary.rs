@@ -55,14 +55,20 @@ impl Summary {
         let mut bytes = [0; SUMMARY_BYTES];
         let Execution { group, due, claimed, trigger, run } = *execution;
         let reason = ending.reason.map_or(0, |reason| reason.kind());
-        let (kind, stage, number) = match (ending.reason, ending.signal, ending.exit_code) {
-            (Some(Reason::StartFailed(stage, errno)), ..) => (0, stage, errno),
-            (Some(Reason::Lock(miss)), ..) => (0, miss.kind(), 0),
-            (Some(Reason::Unable(cause)), ..) => (0, cause.kind(), 0),
-            (Some(Reason::Hindered(cause)), ..) => (0, cause.kind(), 0),
-            (_, Some(signal), _) => (SIGNAL, 0, signal),
-            (_, None, Some(code)) => (EXIT_CODE, 0, code),
-            (_, None, None) => (0, 0, 0),
+        let stage = match ending.reason {
+            Some(Reason::StartFailed(stage, _)) => stage,
+            Some(Reason::Lock(miss)) => miss.kind(),
+            Some(Reason::Unable(cause)) => cause.kind(),
+            Some(Reason::Hindered(cause)) => cause.kind(),
+            Some(Reason::Unit(failure)) => failure.kind(),
+            _ => 0,
+        };
+        let (kind, number) = match (ending.reason, ending.signal, ending.exit_code) {
+            (Some(Reason::StartFailed(_, errno)), ..) => (0, errno),
+            (Some(Reason::Lock(_) | Reason::Unable(_) | Reason::Hindered(_)), ..) => (0, 0),
+            (_, Some(signal), _) => (SIGNAL, signal),
+            (_, None, Some(code)) => (EXIT_CODE, code),
+            (_, None, None) => (0, 0),
         };
         let behind = run.record.0.saturating_sub(group.0);
         let mut out = Cells { bytes: &mut bytes, at: 0 };
