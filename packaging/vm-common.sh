@@ -28,6 +28,13 @@ property() { systemctl show -P "$2" "$1"; }
 
 sleep_until() { while ((EPOCHSECONDS < $1)); do sleep 0.2; done; }
 
+# each_second_once FILE: it has the due times of at least five seconds in a row, each once.
+each_second_once() {
+    sort "$1" | date -f - +%s >/tmp/seconds
+    awk 'NR > 1 && $1 != last + 1 { exit 1 } { last = $1 } END { if (NR < 5) exit 1 }' /tmp/seconds ||
+        fail "each due time runs once: $(tr '\n' ' ' </tmp/seconds)"
+}
+
 fails() { ! "$@"; }
 
 # prints TEXT COMMAND...: whatever its exit code is.

@@ -43,9 +43,7 @@ until_true 30 "it is killed" has endless '"state":"killed"'
 check "with all its processes" fails grep -qsazx 1005 /proc/[0-9]*/cmdline
 check "disable" bellwether job disable tick
 sleep 3
-sort /tmp/due | date -f - +%s >/tmp/seconds
-awk 'NR > 1 && $1 != last + 1 { exit 1 } { last = $1 } END { if (NR < 5) exit 1 }' /tmp/seconds ||
-    fail "each due time runs once: $(tr '\n' ' ' </tmp/seconds)"
+each_second_once /tmp/due
 
 step "a job that searches a response"
 check "create" bellwether api /v1/jobs -d '{"name": "request", "schedule": "@manually",

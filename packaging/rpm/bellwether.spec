@@ -14,6 +14,7 @@ Recommends: curl
 %global __os_install_post %{nil}
 %global launcher bellwether-launcher.service
 %global agent bellwether.service
+%global settings /etc/bellwether/bellwether.conf /etc/bellwether/launcher.conf
 
 %description
 bellwether runs commands on schedule, on one server or on a cluster. Each start
@@ -31,11 +32,24 @@ cp -a %{stage}/. %{buildroot}
 systemd-sysusers --replace=/usr/lib/sysusers.d/bellwether.conf - <<'END'
 %(cat %{source}/packaging/systemd/sysusers.conf)
 END
+# An erase has renamed the changed settings, and the data that it has left needs them. A file that
+# was put there since then goes first.
+for file in %{settings}; do
+    if [ $1 -eq 1 ] && [ -e $file.rpmsave ] && [ ! -e $file ]; then
+        mv $file.rpmsave $file.rpmrestore
+    fi
+done
 
 %post
 if [ $1 -eq 1 ] && [ ! -e /var/lib/bellwether/hard ]; then
     cat /usr/share/bellwether/defaults.conf >/etc/bellwether/defaults.conf
 fi
+for file in %{settings}; do
+    if [ -e $file.rpmrestore ]; then
+        mv -f $file.rpmrestore $file
+        echo "bellwether: $file is restored from the last installation" >&2
+    fi
+done
 if [ $1 -eq 1 ]; then
     # The presets of the system decide whether the units are enabled.
     systemctl --no-reload preset %{launcher} %{agent} || :
@@ -113,6 +127,7 @@ if [ -d /run/systemd/system ]; then
 fi
 
 %files
+%dir /usr/share/licenses/bellwether
 %license /usr/share/licenses/bellwether/LICENSE
 %doc /usr/share/doc/bellwether
 %dir /etc/bellwether

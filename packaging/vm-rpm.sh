@@ -1,0 +1,124 @@
+#!/bin/bash
+# The rpm package and its scripts, from the last release to a new installation after an erase. The
+# machine is a Debian, so rpm ignores the dependencies, and neither dnf nor Red Hat's systemd is
+# tried. Runs in the machine of vm-machine.sh, whose argument is the number of reboots so far.
+# needs: PACKAGE=rpm RELEASED=343e8b73 MACHINE_PACKAGES=rpm
+set -euo pipefail
+# shellcheck source=packaging/vm-common.sh
+. ./vm-common.sh
+export BELLWETHER_ADDR=/run/bellwether/api.sock
+etc=/etc/bellwether
+
+is_ready() { until_true 30 "the agent is ready" bellwether status --quiet; }
+settings() { stat -c '%n %U %G %a' $etc/*.conf && cat $etc/*.conf; }
+
+# The command of the manual.
+start() {
+    check "the manual has the command" grep -F "\`systemctl enable --now bellwether-launcher bellwether\`" install.md
+    check "start" systemctl enable --now bellwether-launcher bellwether
+    is_ready
+}
+
+# install_package FILE
+install_package() {
+    check "install" rpm -i --nodeps "$1"
+    check "the preset counts" fails systemctl is-enabled bellwether
+    check "it is not started" fails systemctl is-active bellwether
+    start
+}
+
+erase() {
+    check "erase" rpm -e bellwether
+    check "no process is left" bash -c '! readlink /proc/[0-9]*/exe | grep bellwether'
+    check "no file is left in /usr" fails prints bellwether find /usr -name '*bellwether*'
+    check "no unit is enabled" fails prints bellwether find /etc/systemd -name '*bellwether*'
+}
+
+has_old_settings() {
+    check "the files are the same" diff /root/settings <(settings)
+    check "no copy is left" fails compgen -G "$etc/*.rpm[sr]*"
+    check "the user of the policy" prints admin timeout 30 bellwether run -f as-admin
+    check "the address of the settings" curl -fs 127.0.0.1:4445/health
+}
+
+first_installation() {
+    step "a first installation has the defaults, and an erase leaves only settings and data"
+    install_package new.rpm
+    check "verify" rpm -V --nodeps bellwether
+    check "the defaults" cmp $etc/defaults.conf /usr/share/bellwether/defaults.conf
+    check "the settings are secret" test "$(stat -c '%G %a' $etc/bellwether.conf)" = 'bellwether 640'
+    job first '"schedule": "@manually", "command": "id -un"'
+    check "a job" prints bellwether-job timeout 30 bellwether run -f first
+    erase
+    check "the data is kept" test -e /var/lib/bellwether/hard
+    rm -r $etc /var/lib/bellwether
+}
+
+upgrade() {
+    step "an upgrade from the last release keeps the jobs that run, and misses no due time"
+    local launcher
+    install_package released.rpm
+    echo 'http-addr = 127.0.0.1:4445' >>$etc/bellwether.conf
+    echo 'users = admin' >>$etc/launcher.conf
+    check "restart" systemctl restart bellwether
+    is_ready
+    job as-admin '"schedule": "@manually", "command": "id -un", "run_as_user": "admin"'
+    job long '"schedule": "@manually", "command": "echo start; until [ -e /tmp/go ]; do sleep 1; done; echo end"'
+    # shellcheck disable=SC2016 # the job expands it
+    job tick '"schedule": "* * * * * *", "catchup": "all", "command": "echo $BELLWETHER_SCHEDULED_FOR >>/tmp/due"'
+    check "run" bellwether api POST /v1/jobs/long/run
+    until_true 10 "it runs" has long '"state":"running"'
+    launcher=$(property bellwether-launcher MainPID)
+    settings >/root/settings
+    check "upgrade" rpm -U --nodeps new.rpm
+    is_ready
+    until_true 10 "the new launcher" test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
+    check "the new agent" test /usr/bin/bellwether -ef "/proc/$(property bellwether MainPID)/exe"
+    check "it is still enabled" systemctl is-enabled bellwether bellwether-launcher
+    touch /tmp/go
+    until_true 30 "the job ends" has long '"state":"succeeded"'
+    check "its output" has long 'start.nend'
+    check "disable" bellwether job disable tick
+    sleep 3
+    each_second_once /tmp/due
+    has_old_settings
+}
+
+reinstallation() {
+    step "an installation after an erase continues with the settings and the data"
+    echo '# changed' >>$etc/defaults.conf
+    settings >/root/settings
+    erase
+    install_package new.rpm
+    has_old_settings
+    check "the history" has long 'start.nend'
+
+    step "a file that was written after the erase goes before the saved one"
+    erase
+    { cat $etc/launcher.conf.rpmsave && echo '# newer'; } >$etc/launcher.conf
+    install_package new.rpm
+    check "it stays" grep -x '# newer' $etc/launcher.conf
+    rm $etc/launcher.conf.rpmsave
+    settings >/root/settings
+}
+
+if [ "$1" = 1 ]; then
+    is_ready
+    has_old_settings
+    check "the reason of the run" has endless 'its host was shut down'
+    step "passed"
+    exit
+fi
+
+# As on RHEL, a unit is disabled unless a preset names it.
+mkdir -p /etc/systemd/system-preset
+echo 'disable *' >/etc/systemd/system-preset/99-default.preset
+first_installation
+upgrade
+reinstallation
+step "a reboot"
+job endless '"schedule": "@manually", "command": "sleep 600"'
+check "run" bellwether api POST /v1/jobs/endless/run
+until_true 10 "it runs" has endless '"state":"running"'
+systemctl reboot
+sleep 600
