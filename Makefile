@@ -9,7 +9,7 @@ CARGO_TARGET_DIR ?= target
 
 .PHONY: all build release test compat check lint run bench fuzz fuzz-api client-test sim soak install \
         install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup \
-        sign-on-test screenshot bench-dashboard clean
+        arm64-test sign-on-test screenshot bench-dashboard clean
 
 all: build
 
@@ -192,6 +192,10 @@ package-test:
 # make vm-test GUESTS=units SUITES=trixie
 vm-test:
 	sh packaging/vm-test.sh $(GUESTS)
+
+# The packages for arm64 under an emulator. Needs root, qemu-user, and what `make dist` needs.
+arm64-test:
+	CARGO="$(CARGO)" sh packaging/arm64-test.sh
 
 # Starts per second in the same machine: with cgroups, without them, and with systemd-run.
 vm-bench:

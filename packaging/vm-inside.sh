@@ -179,6 +179,28 @@ credentials() {
     until_true 10 "the agent is ready" bellwether status --quiet
 }
 
+old_kernel() {
+    step "jobs run without the system calls that Linux has gained after 5.3"
+    local unit calls='clone3 close_range openat2 faccessat2 pidfd_getfd epoll_pwait2 process_madvise'
+    for unit in bellwether bellwether-launcher; do
+        mkdir -p /run/systemd/system/$unit.service.d
+        # shellcheck disable=SC2086 # a list of words
+        printf '[Service]\nSystemCallFilter=~%s\n' "$(printf '%s:ENOSYS ' $calls)" \
+            >/run/systemd/system/$unit.service.d/old.conf
+    done
+    systemctl daemon-reload
+    check "restart" systemctl restart bellwether-launcher bellwether
+    until_true 20 "the agent is ready" bellwether status --quiet
+    check "the launcher notices" prints 'older than 5.7' journalctl -b -u bellwether-launcher
+    check "a job" prints bellwether-job run_as ''
+    job as-late '"schedule": "@manually", "command": "sleep 600", "timeout": "1s"'
+    check "a timeout" prints timeout run_as late
+    rm -r /run/systemd/system/bellwether*.service.d
+    systemctl daemon-reload
+    check "restart" systemctl restart bellwether-launcher bellwether
+    until_true 20 "the agent is ready" bellwether status --quiet
+}
+
 first_boot() {
     # A denied system call kills the process here, so that it cannot be overlooked.
     local drop_ins=/etc/systemd/system/bellwether.service.d
@@ -244,6 +266,7 @@ first_boot() {
     token_faults
     check_config
     credentials
+    old_kernel
 
     step "reboot, while a job runs and another one is due each minute"
     trap='trap \"echo cleaned up; exit 3\" TERM'

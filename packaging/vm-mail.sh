@@ -1,7 +1,7 @@
 #!/bin/bash
 # The package mails through Debian's postfix with its default settings, which offer TLS with a
 # self-signed certificate. Runs in the machine of vm-machine.sh. The directory has new.deb.
-# needs: MACHINE_PACKAGES=postfix,jq
+# needs: MACHINE_PACKAGES=postfix,ssl-cert,jq
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh
@@ -25,6 +25,10 @@ fails_for() {
 logs() { journalctl -b --no-pager -u bellwether | grep -F -- "$1"; }
 has_mail() { grep -- "$1" /var/mail/ann; }
 
+# Before Debian 13, postfix.service only stands for an instance.
+postfix=postfix
+[ "$(property postfix Type)" != oneshot ] || postfix=postfix@-
+
 # The image was made on a host with another name.
 hostname $name
 echo "192.0.2.1 $name" >>/etc/hosts
@@ -36,7 +40,7 @@ find /etc/ssl/certs -type l -delete
 # The image has no authorities. This one has not signed the certificate of postfix.
 check "an authority" openssl req -x509 -newkey ed25519 -nodes -subj /CN=other -keyout /root/key \
     -out /etc/ssl/certs/ca-certificates.crt
-check "postfix starts" systemctl restart postfix@-
+check "postfix starts" systemctl restart "$postfix"
 useradd ann
 install -o ann -g mail -m 600 /dev/null /var/mail/ann
 check "the package installs" dpkg -i new.deb
@@ -56,13 +60,13 @@ check "the test fails" fails bellwether job notify-test relay
 
 step "an address that is deferred gets the mail later"
 check "one address per mail" postconf smtpd_recipient_limit=1
-check "postfix starts" systemctl restart postfix@-
+check "postfix starts" systemctl restart "$postfix"
 : >/var/mail/ann
 fails_for deferred "\"owner_email\": \"root@$name, ann@$name\""
 until_true 30 "Ann has the mail" has_mail '^Subject: .* deferred'
 until_true 10 "the log names the address" logs "ann@$name: 452 "
 postconf -X smtpd_recipient_limit
-check "postfix starts" systemctl restart postfix@-
+check "postfix starts" systemctl restart "$postfix"
 
 step "without a password, the certificate of another host is not verified"
 configure "mail-host = $name"
