@@ -212,18 +212,23 @@ broken_journal() {
 }
 
 deadline() {
-    step "a unit does not start after its deadline"
+    step "after a stall of systemd, a unit starts once, but not after its deadline"
     local bus
     service stale Type=oneshot 'ExecStart=touch /run/stale'
+    service patient Type=oneshot 'ExecStart=sh -c "echo >>/run/patient; echo started"'
     systemctl daemon-reload
     define stale t-stale.service '"start_deadline": "4s"'
+    define patient t-patient.service '"start_deadline": "10m"'
     bus=$(property dbus MainPID)
     kill -STOP "$bus"
     start stale
+    start patient
     sleep 8
     kill -CONT "$bus"
     until_true 30 "it is missed" is stale .state missed
     check "it has not started" test ! -e /run/stale
+    ends patient succeeded 0 started
+    check "one start" test "$(wc -l </run/patient)" = 1
 }
 
 refusals() {
@@ -268,6 +273,15 @@ stops() {
     systemctl stop t-outside
     ends outside failed null 'was stopped'
     because outside 'its unit was stopped'
+    begin once '' Type=oneshot
+    systemctl stop t-once
+    ends once failed null 'was stopped'
+    because once 'its unit was stopped'
+    begin polite-stop
+    systemctl stop t-polite-stop
+    ends polite-stop failed 0 'was stopped'
+    outcome notifies succeeded 0 bye Type=notify NotifyAccess=all \
+        'ExecStart=sh -c "systemd-notify --ready; systemd-notify STOPPING=1; sleep 1; echo bye"'
     begin tolerant '' SuccessExitStatus=SIGTERM
     systemctl stop t-tolerant
     ends tolerant failed null 'was stopped'

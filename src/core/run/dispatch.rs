@@ -410,6 +410,8 @@ impl Dispatch {
                 self.never_started(state, job, run, now);
             }
             RunReport::NeverStarted if !tracked.is_withdrawing => {
+                // The supervisor of a unit counts as a process before it starts the unit.
+                tracked.has_started = false;
                 self.never_started(state, job, run, now);
             }
             RunReport::Withdrawn | RunReport::NeverStarted => {}

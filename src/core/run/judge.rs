@@ -65,7 +65,7 @@ pub(super) fn readable_in(ending: Ending, schema: u16) -> Ending {
 
 /// The end of a run whose job gives exit codes these meanings.
 pub fn judge_exit(codes: ExitMeanings, ending: Ending) -> Ending {
-    if ending.reason == Some(Reason::MemoryLimit) {
+    if matches!(ending.reason, Some(Reason::MemoryLimit | Reason::Unit(_))) {
         return ending;
     }
     match ending.own_exit_code() {

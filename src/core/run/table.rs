@@ -199,7 +199,7 @@ fn requested(run: RunId, requested: Instance, event: RunEvent, now: Wall) -> Tra
             end(run, Ending { output_bytes, ..ending_of_failure(&failure) }, text)
         }
         RunEvent::Listed(ListedRun::EndedAbnormally(exit, how, _)) => {
-            end(run, abnormal_ending(&exit, how), exit.tail)
+            ended_abnormally(run, exit, how)
         }
         RunEvent::Refused => never_started(run),
         RunEvent::Killed => (Some(RunPhase::SentRequest(requested)), vec![kill(run)]),
@@ -230,7 +230,7 @@ fn running(
         }
         RunEvent::Listed(ListedRun::Ended(exit)) => end(run, ending_of_exit(&exit), exit.tail),
         RunEvent::Listed(ListedRun::EndedAbnormally(exit, how, _)) => {
-            end(run, abnormal_ending(&exit, how), exit.tail)
+            ended_abnormally(run, exit, how)
         }
         RunEvent::Listed(ListedRun::Failed(_) | ListedRun::Explained(..)) => {
             lost(run, Reason::Untraceable, started, now)
@@ -313,9 +313,9 @@ fn end(run: RunId, ending: Ending, tail: Vec<u8>) -> Transition {
     (Some(RunPhase::Ending(ending, tail)), vec![WorkerTask::Append(record)])
 }
 
-/// The end of a run that did not end as it should.
-fn abnormal_ending(exit: &Exit, how: AbnormalEnd) -> Ending {
-    let ending = ending_of_exit(exit);
+/// The transition of a run that did not end as it should.
+fn ended_abnormally(run: RunId, exit: Exit, how: AbnormalEnd) -> Transition {
+    let ending = ending_of_exit(&exit);
     let failed = |reason| Ending { end: FinalState::Failed, reason: Some(reason), ..ending };
     let skipped = |reason| Ending {
         end: FinalState::Skipped,
@@ -324,7 +324,14 @@ fn abnormal_ending(exit: &Exit, how: AbnormalEnd) -> Ending {
         signal: None,
         ..ending
     };
-    match how {
+    let ending = match how {
+        // Like an order that the launcher has refused, the run may be ordered again. The launcher
+        // must forget it before that.
+        AbnormalEnd::DeadlinePassed => {
+            let (phase, mut tasks) = never_started(run);
+            tasks.insert(0, ack(run));
+            return (phase, tasks);
+        }
         AbnormalEnd::ConditionFalse => skipped(Reason::ConditionFalse),
         AbnormalEnd::AlreadyActive => skipped(Reason::AlreadyActive),
         AbnormalEnd::MemoryLimit => failed(Reason::MemoryLimit),
@@ -337,14 +344,12 @@ fn abnormal_ending(exit: &Exit, how: AbnormalEnd) -> Ending {
             ..ending
         },
         AbnormalEnd::Unit(failure) => failed(Reason::Unit(failure)),
-        AbnormalEnd::DeadlinePassed => {
-            Ending::decided(FinalState::Missed, Reason::DeadlinePassed, ending.finished)
-        }
         AbnormalEnd::SignalRefused(_) | AbnormalEnd::LauncherStopped | AbnormalEnd::Shutdown => {
             let reason = Some(Reason::in_place_of_status(how));
             Ending { reason, exit_code: None, signal: None, ..ending }
         }
-    }
+    };
+    end(run, ending, exit.tail)
 }
 
 fn lost(run: RunId, reason: Reason, started: Wall, now: Wall) -> Transition {

@@ -173,7 +173,7 @@ impl Supervisor {
             bus.manager("StartUnit", "ss", &[&name, "replace"])
         });
         if is_late {
-            let why = "was not started, because its start deadline has passed";
+            let why = "was not started, because its order has expired";
             return Ok(Some((UnitEnd::Failed(FAILED, AbnormalEnd::DeadlinePassed), why.into())));
         }
         // The call may have worked despite an error, so only the state of the unit decides.

@@ -154,10 +154,15 @@ fn result(unit: &Properties, seen: &Observation) -> Verdict {
             let why = "has an ExecCondition= that is false";
             (UnitEnd::Skipped(AbnormalEnd::ConditionFalse), why.into())
         }
-        // For systemd, a service that `systemctl stop` has interrupted is a success.
-        "success" if code == "2" && (seen.was_stopped || !accepts_signal(unit, number)) => {
-            let why = AbnormalEnd::Unit(UnitFailure::Stopped);
-            (UnitEnd::Failed(ExitStatus::Signal(number), why), "was stopped".into())
+        // For systemd, a service that `systemctl stop` has interrupted may be a success.
+        "success" | "signal" if code == "2" && seen.was_stopped => {
+            stopped(ExitStatus::Signal(number))
+        }
+        "success" if code == "1" && seen.was_stopped && !stops_itself(unit) => {
+            stopped(ExitStatus::Code(number))
+        }
+        "success" if code == "2" && !accepts_signal(unit, number) => {
+            (UnitEnd::Exited(ExitStatus::Signal(number)), "was stopped by a signal".into())
         }
         "success" if seen.was_stopped || seen.has_gap => {
             (UnitEnd::Exited(ExitStatus::Code(0)), String::new())
@@ -172,6 +177,16 @@ fn result(unit: &Properties, seen: &Observation) -> Verdict {
             (failure(result, status), format!("has failed with the result {result}"))
         }
     }
+}
+
+fn stopped(status: ExitStatus) -> Verdict {
+    (UnitEnd::Failed(status, AbnormalEnd::Unit(UnitFailure::Stopped)), "was stopped".into())
+}
+
+/// Whether systemd may begin to stop the unit because its main process is about to end, as after
+/// `STOPPING=1`.
+fn stops_itself(unit: &Properties) -> bool {
+    !["simple", "exec", "idle", "oneshot"].contains(&get(unit, "Type"))
 }
 
 /// Whether the unit's own settings have made a success of `signal`, as `ExecStart=-` and
@@ -263,7 +278,7 @@ mod tests {
     #[test]
     fn an_invocation_ends_with_the_result_of_systemd_and_the_status_of_its_main_process() {
         let success = Some((UnitEnd::Succeeded, ""));
-        let stopped = Some((killed(15, UnitFailure::Stopped), "was stopped"));
+        let stopped = Some((UnitEnd::Exited(ExitStatus::Signal(15)), "by a signal"));
         let no_memory = UnitEnd::Failed(ExitStatus::Signal(9), AbnormalEnd::OutOfMemory);
         let dumped = UnitEnd::Exited(ExitStatus::Signal(11));
         for (changes, wanted) in [
@@ -309,11 +324,14 @@ mod tests {
         let doubtful = UnitEnd::Exited(ExitStatus::Code(0));
         let stop = ["ExecMainCode=0", "ActiveState=deactivating", "ExecMainCode=1"];
         let own_end = ["ExecMainCode=0", "ExecMainCode=1", "ActiveState=deactivating"];
+        let fatal = "Type=oneshot,Result=signal,ExecMainCode=2,ExecMainStatus=15";
         let accepted = "ExecMainCode=2,ExecMainStatus=15,SuccessExitStatus= 15";
         for (signals, has_gap, changes, wanted) in [
             (own_end, false, "", (UnitEnd::Succeeded, "")),
             (own_end, true, "", (doubtful, "")),
-            (stop, false, "", (doubtful, "")),
+            (stop, false, "Type=notify", (doubtful, "")),
+            (stop, false, "Type=simple", (stopped(ExitStatus::Code(0)).0, "was stopped")),
+            (stop, false, fatal, (killed(15, UnitFailure::Stopped), "was stopped")),
             (stop, false, accepted, (killed(15, UnitFailure::Stopped), "was stopped")),
         ] {
             let mut seen = Observation { has_gap, ..Observation::default() };

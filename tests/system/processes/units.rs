@@ -65,6 +65,8 @@ struct Systemd {
     is_shutting_down: bool,
     starts: usize,
     stops: usize,
+    /// How often the state was read after a start.
+    reads: usize,
     /// The connections that hold the unit.
     holders: usize,
 }
@@ -91,6 +93,7 @@ impl Systemd {
         } else if call.contains("ListUnitsByPatterns") && self.is_timer_active {
             return ("s", b"\x07\0\0\0a.timer\0".to_vec());
         } else if call.contains("GetAll") {
+            self.reads += usize::from(self.starts > 0 && call.contains("a_2eservice"));
             let is_active = self.is_timer_active && call.contains("timer")
                 || self.is_shutting_down && call.contains("shutdown");
             let state = if is_active { "active" } else { "inactive" };
@@ -276,7 +279,7 @@ fn the_reason_of_a_failure_is_the_result_of_systemd_and_the_status_is_kept() {
         ("", killed("oom-kill"), "out of memory", "signal", 9),
         ("", killed("timeout"), "timeout: its unit reached a time limit", "signal", 9),
         ("", killed("signal"), "it was ended by signal 9", "signal", 9),
-        ("", format!("InvocationID=1,{STOPPED}"), "its unit was stopped", "signal", 15),
+        ("", format!("InvocationID=1,{STOPPED}"), "it was ended by signal 15", "signal", 15),
         ("", killed("success"), "", "exit_code", 0),
         ("LoadState=not-found", String::new(), "its unit does not exist", "exit_code", 125),
     ] {
@@ -314,21 +317,37 @@ fn the_output_includes_the_streams_of_the_unit_and_no_others() {
     assert!(selected.lines().all(|id| id == own), "{selected}");
 }
 
+/// An order is valid for three seconds, and is repeated until the deadline of its run.
 #[test]
-fn a_unit_is_not_started_after_its_deadline() {
+fn a_unit_starts_once_after_a_stall_of_systemd_but_not_after_its_deadline() {
+    for (start_deadline, state, starts) in [("10m", "succeeded", 1), ("3s", "missed", 0)] {
+        let Some(node) = Node::start() else { return };
+        node.reset("", "InvocationID=1");
+        let mut job = json!({"name": "a", "schedule": "@manually", "unit": "a.service"});
+        job["start_deadline"] = start_deadline.into();
+        node.agent.post("/v1/jobs", job).expect(201);
+        // systemd does not respond while the test has this lock.
+        let stalled = node.systemd();
+        node.agent.post("/v1/jobs/a/run", "").expect(200);
+        let end = Instant::now() + Duration::from_secs(7);
+        wait_until(2 * DEADLINE, "the order expires", || (Instant::now() > end).then_some(()));
+        drop(stalled);
+        wait_for_state(&node.agent, "a", state);
+        assert_eq!((executions(&node.agent, "a").len(), node.systemd().starts), (1, starts));
+    }
+}
+
+#[test]
+fn a_unit_that_is_stopped_has_failed_although_it_exits_with_a_code_of_success() {
     let Some(node) = Node::start() else { return };
+    node.reset("Type=simple", "InvocationID=1,ActiveState=deactivating");
     let job =
-        json!({"name": "a", "schedule": "@manually", "unit": "a.service", "start_deadline": "3s"});
+        json!({"name": "a", "schedule": "@manually", "unit": "a.service", "success_codes": "0, 3"});
     node.agent.post("/v1/jobs", job).expect(201);
-    // systemd does not respond while the test has this lock.
-    let stalled = node.systemd();
     node.agent.post("/v1/jobs/a/run", "").expect(200);
-    let deadline = Instant::now() + Duration::from_secs(5);
-    wait_until(DEADLINE, "the deadline passes", || (Instant::now() > deadline).then_some(()));
-    drop(stalled);
-    let run = wait_for_state(&node.agent, "a", "missed");
-    assert!(text(&run, "reason").contains("deadline"), "{run}");
-    assert_eq!(node.systemd().starts, 0);
+    wait_until(DEADLINE, "the state was read", || (node.systemd().reads > 0).then_some(()));
+    node.systemd().change("ActiveState=inactive,ExecMainCode=1");
+    assert_eq!(node.check_end("failed")["reason"], "its unit was stopped");
 }
 
 #[test]
