@@ -1,10 +1,12 @@
 #!/bin/sh
 # Builds the packages for arm64 as `make dist` does, and tries them under qemu-user: jobs, and the
-# tests of `sys` and of the parsers. Needs root, Linux 6.7, jq, qemu-user, and what `make dist` needs.
+# tests of `sys` and of the parsers. Needs root, Linux 6.7, jq, what `make dist` needs, and the
+# qemu-user of Debian 13. That of Debian 12 cannot run the launcher: it lacks PR_SET_CHILD_SUBREAPER.
 #
 # The emulator passes system calls to the kernel of this machine. So it shows neither the weaker
 # memory ordering of arm64, nor its larger pages, nor its speed, nor the sandbox of the service. It
-# also lacks clone3(2), and children that share the memory of their parent.
+# also lacks clone3(2), and children that share the memory of their parent. And it is itself behind
+# /proc/self/exe, so that a launcher keeps upgrading itself in place while an agent is connected.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -53,11 +55,12 @@ run_in_namespace() {
 }
 
 register_emulator() {
-    printf '#!/bin/sh\nexec %s -L /usr/aarch64-linux-gnu "$@"\n' "$(command -v qemu-aarch64)" >"$work/qemu"
-    chmod 755 "$work/qemu"
+    # With its option -L, the emulator would show that directory in place of /, where the launcher
+    # begins to check a path.
+    mount -t overlay -o lowerdir=/usr/aarch64-linux-gnu/lib:/usr/lib none /usr/lib
     mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
     # The field e_machine of an ELF header is at byte 18.
-    printf '%s\n' ":arm64:M:18:\\xb7\\x00::$work/qemu:" >/proc/sys/fs/binfmt_misc/register
+    printf '%s\n' ":arm64:M:18:\\xb7\\x00::$(command -v qemu-aarch64):" >/proc/sys/fs/binfmt_misc/register
 }
 
 # prints TEXT ARGUMENT...: the command line prints the text, whatever its exit code is.
@@ -89,6 +92,11 @@ inside() {
     register_emulator
     PATH=$work/root/usr/bin:$PATH
 
+    step "the tests of sys, except for the one that measures the stack of a child in shared memory"
+    (cd src/sys && "$work/sys" --quiet --skip a_child_leaves_a_quarter_of_its_stack)
+    step "the tests of the parsers"
+    "$work/parsers" --quiet
+
     step "an agent with its own launcher runs jobs"
     bellwether agent --config /dev/null --data-dir "$work/alone" --http-addr 127.0.0.1:0 2>"$work/alone.log" &
     try_jobs "$work/alone" root
@@ -100,11 +108,6 @@ inside() {
     setpriv --reuid nobody --regid nogroup --clear-groups bellwether agent --config /dev/null \
         --data-dir "$work/service" --own-launcher=false --http-addr 127.0.0.1:0 2>"$work/agent.log" &
     try_jobs "$work/service" daemon
-
-    step "the tests of sys, except for the one that measures the stack of a child in shared memory"
-    (cd src/sys && "$work/sys" --quiet --skip a_child_leaves_a_quarter_of_its_stack)
-    step "the tests of the parsers"
-    "$work/parsers" --quiet
     step "passed"
 }
 

@@ -59,6 +59,7 @@ upgrade() {
 
 sign_on() {
     step "nginx reaches the socket only with the module of the manual"
+    local socket
     printf '%s\n' 'socket-role = user:www-data proxy' 'proxy-role = user:ann read' \
         >>/etc/bellwether/bellwether.conf
     check "restart" systemctl restart bellwether
@@ -68,9 +69,16 @@ sign_on() {
     check "nginx" systemctl restart nginx
     check "nginx is confined" test "$(type_of nginx)" = httpd_t
     check "it is refused" prints 502 through_nginx
-    # A service without a policy of its own has another type on Debian than on RHEL.
-    block security.md 'Sign-on under SELinux' | sed "s/unconfined_service_t/$(type_of bellwether)/" >/tmp/recipe
+    setenforce 0
+    check "only SELinux refuses it" through_nginx
+    setenforce 1
+    # A service without a policy of its own has other types on Debian than on RHEL.
+    socket=$(stat -c %C $BELLWETHER_ADDR | cut -d : -f 3)
+    step "the socket has the type $socket"
+    block security.md 'Sign-on under SELinux' |
+        sed "s/unconfined_service_t/$(type_of bellwether)/; s/var_run_t/$socket/" >/tmp/recipe
     check "the recipe" sh -e /tmp/recipe
+    through_nginx >/dev/null || dmesg | grep 'avc.*httpd_t' | tail -n 5
     check "it is allowed" prints '"name":"plain"' through_nginx
 }
 
