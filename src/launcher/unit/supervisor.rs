@@ -37,6 +37,9 @@ const PAUSE_FACTOR: u32 = 20;
 /// How long systemd may be out of reach before the result counts as unknown.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
 
+/// The end of a supervisor whose order has expired before it could start the unit.
+const EXPIRED: UnitEnd = UnitEnd::Failed(FAILED, AbnormalEnd::DeadlinePassed);
+
 /// The task of a supervisor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Mode {
@@ -123,6 +126,10 @@ impl Supervisor {
             }
         }
         let outcome = self.follow()?;
+        // The run may be ordered again, and its output begins then.
+        if outcome.end == EXPIRED {
+            return Ok(());
+        }
         if let Some(attempt) = Attempt::read(&self.dir) {
             self.print_rest(&attempt, &outcome);
         }
@@ -173,8 +180,7 @@ impl Supervisor {
             bus.manager("StartUnit", "ss", &[&name, "replace"])
         });
         if is_late {
-            let why = "was not started, because its order has expired";
-            return Ok(Some((UnitEnd::Failed(FAILED, AbnormalEnd::DeadlinePassed), why.into())));
+            return Ok(Some((EXPIRED, String::new())));
         }
         // The call may have worked despite an error, so only the state of the unit decides.
         if let Err(why) = reply {

@@ -186,7 +186,7 @@ fn stopped(status: ExitStatus) -> Verdict {
 /// Whether systemd may begin to stop the unit because its main process is about to end, as after
 /// `STOPPING=1`.
 fn stops_itself(unit: &Properties) -> bool {
-    !["simple", "exec", "idle", "oneshot"].contains(&get(unit, "Type"))
+    get(unit, "NotifyAccess") != "none" || ["dbus", "forking"].contains(&get(unit, "Type"))
 }
 
 /// Whether the unit's own settings have made a success of `signal`, as `ExecStart=-` and
@@ -329,8 +329,9 @@ mod tests {
         for (signals, has_gap, changes, wanted) in [
             (own_end, false, "", (UnitEnd::Succeeded, "")),
             (own_end, true, "", (doubtful, "")),
-            (stop, false, "Type=notify", (doubtful, "")),
-            (stop, false, "Type=simple", (stopped(ExitStatus::Code(0)).0, "was stopped")),
+            (stop, false, "NotifyAccess=main", (doubtful, "")),
+            (stop, false, "NotifyAccess=none,Type=forking", (doubtful, "")),
+            (stop, false, "NotifyAccess=none", (stopped(ExitStatus::Code(0)).0, "was stopped")),
             (stop, false, fatal, (killed(15, UnitFailure::Stopped), "was stopped")),
             (stop, false, accepted, (killed(15, UnitFailure::Stopped), "was stopped")),
         ] {

@@ -332,7 +332,8 @@ fn a_unit_starts_once_after_a_stall_of_systemd_but_not_after_its_deadline() {
         let end = Instant::now() + Duration::from_secs(7);
         wait_until(2 * DEADLINE, "the order expires", || (Instant::now() > end).then_some(()));
         drop(stalled);
-        wait_for_state(&node.agent, "a", state);
+        let run = wait_for_state(&node.agent, "a", state);
+        assert!(state == "missed" || text(&run, "output") == "early\nlate\n", "{run}");
         assert_eq!((executions(&node.agent, "a").len(), node.systemd().starts), (1, starts));
     }
 }
@@ -340,7 +341,7 @@ fn a_unit_starts_once_after_a_stall_of_systemd_but_not_after_its_deadline() {
 #[test]
 fn a_unit_that_is_stopped_has_failed_although_it_exits_with_a_code_of_success() {
     let Some(node) = Node::start() else { return };
-    node.reset("Type=simple", "InvocationID=1,ActiveState=deactivating");
+    node.reset("NotifyAccess=none", "InvocationID=1,ActiveState=deactivating");
     let job =
         json!({"name": "a", "schedule": "@manually", "unit": "a.service", "success_codes": "0, 3"});
     node.agent.post("/v1/jobs", job).expect(201);
