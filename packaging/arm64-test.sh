@@ -79,9 +79,9 @@ try_jobs() {
         sleep 0.5
     done
     prints who add who @manually -- id -un
-    prints "$2" run -f who
+    [ "$(bellwether run -f who)" = "$2" ] || fail "the job does not run as $2"
     prints slow api /v1/jobs -d '{"name": "slow", "schedule": "@manually", "command": "sleep 600", "timeout": "1s"}'
-    prints timeout run -f slow
+    prints 'longer than its timeout' run -f slow
     prints tick add tick '* * * * * *' -- true
     sleep 4
     prints succeeded runs tick

@@ -40,6 +40,9 @@ fails() { ! "$@"; }
 # prints TEXT COMMAND...: whatever its exit code is.
 prints() { { "${@:2}" 2>&1 || :; } | tee /dev/stderr | grep -F -- "$1"; }
 
+# succeeds_with LINE JOB: a new run succeeds, and prints that line.
+succeeds_with() { timeout 60 bellwether run -f "$2" >/run/job-output && grep -Fx -- "$1" /run/job-output; }
+
 # block FILE HEADING [NUMBER]: that block of code after that heading of the manual, or the first.
 block() {
     sed -n "/^#* $2\$/,\$p" "$1" |

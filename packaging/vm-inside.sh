@@ -184,17 +184,18 @@ old_kernel() {
     local unit calls='clone3 close_range openat2 faccessat2 pidfd_getfd epoll_pwait2 process_madvise'
     for unit in bellwether bellwether-launcher; do
         mkdir -p /run/systemd/system/$unit.service.d
+        # Each possible descriptor is now closed with a call, which takes very long in this machine.
         # shellcheck disable=SC2086 # a list of words
-        printf '[Service]\nSystemCallFilter=~%s\n' "$(printf '%s:ENOSYS ' $calls)" \
+        printf '[Service]\nLimitNOFILE=1024\nSystemCallFilter=~%s\n' "$(printf '%s:ENOSYS ' $calls)" \
             >/run/systemd/system/$unit.service.d/old.conf
     done
     systemctl daemon-reload
     check "restart" systemctl restart bellwether-launcher bellwether
     until_true 20 "the agent is ready" bellwether status --quiet
     check "the launcher notices" prints 'older than 5.7' journalctl -b -u bellwether-launcher
-    check "a job" prints bellwether-job run_as ''
+    check "a job" run_as ''
     job as-late '"schedule": "@manually", "command": "sleep 600", "timeout": "1s"'
-    check "a timeout" prints timeout run_as late
+    check "a timeout" prints 'longer than its timeout' run_as late
     rm -r /run/systemd/system/bellwether*.service.d
     systemctl daemon-reload
     check "restart" systemctl restart bellwether-launcher bellwether

@@ -37,7 +37,7 @@ erase() {
 has_old_settings() {
     check "the files are the same" diff /root/settings <(settings)
     check "no copy is left" fails compgen -G "$etc/*.rpm[sr]*"
-    check "the user of the policy" prints admin timeout 30 bellwether run -f as-admin
+    check "the user of the policy" succeeds_with admin as-admin
     check "the address of the settings" curl -fs 127.0.0.1:4445/health
 }
 
@@ -48,7 +48,7 @@ first_installation() {
     check "the defaults" cmp $etc/defaults.conf /usr/share/bellwether/defaults.conf
     check "the settings are secret" test "$(stat -c '%G %a' $etc/bellwether.conf)" = 'bellwether 640'
     job first '"schedule": "@manually", "command": "id -un"'
-    check "a job" prints bellwether-job timeout 30 bellwether run -f first
+    check "a job" succeeds_with bellwether-job first
     erase
     check "the data is kept" test -e /var/lib/bellwether/hard
     rm -r $etc /var/lib/bellwether

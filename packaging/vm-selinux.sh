@@ -24,9 +24,9 @@ jobs_run() {
     systemctl daemon-reload
     check "check-config" bellwether check-config
     job plain '"schedule": "@manually", "command": "id -un"'
-    check "the default user" prints bellwether-job run plain
+    check "the default user" succeeds_with bellwether-job plain
     job user '"schedule": "@manually", "command": "touch ~/made && id -un", "run_as_user": "admin"'
-    check "another user" prints admin run user
+    check "another user" succeeds_with admin user
     job hungry '"schedule": "@manually", "command": "tail /dev/zero", "limits": {"total_memory": "20M"}'
     check "a limit" prints 'out of memory' run hungry
     # shellcheck disable=SC2016 # the job expands it
