@@ -112,6 +112,10 @@ fn run(command: &mut Command, end: &mut Vec<u8>) -> io::Result<()> {
     // This ends with `WouldBlock`, because `command` still has the other end.
     let _ = errors.take(ERROR_MAX_BYTES).read_to_end(&mut message);
     let message = String::from_utf8_lossy(&message).trim().replace('\n', " ");
+    // If no message matches, `--show-cursor` of systemd 252 fails in this way.
+    if message.is_empty() && status.code() == Some(1) {
+        return Ok(());
+    }
     Err(io::Error::other(if message.is_empty() { status.to_string() } else { message }))
 }
 

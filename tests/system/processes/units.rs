@@ -29,7 +29,8 @@ const STREAMS: &str = "run/systemd/journal/streams";
 const SETUP: &str = r#"mount --bind run /run && mount --bind bin /usr/local/sbin &&
     { (read -r line <again; exec "$1" launcher --data-dir "$6" --policy policy) & }"#;
 /// The cursor is the number of lines that were printed. Like systemd 256 and later, it accepts only
-/// one option that says where to begin. `--sync` waits while the file `hold` exists.
+/// one option that says where to begin. Like 252, it fails silently if there is no line. `--sync`
+/// waits while the file `hold` exists.
 const JOURNALCTL: &str = r#"#!/bin/sh
 env >/run/env
 [ ! -e /run/broken ] || { echo 'No journal files' >&2; exit 1; }
@@ -50,6 +51,7 @@ for arg; do
     esac
 done
 all=$(wc -l </run/journal)
+[ "$all" != 0 ] || exit 1
 head -n "$all" /run/journal | tail -n "+$((printed + 1))"
 echo "-- cursor: $all"
 "#;
@@ -299,6 +301,13 @@ fn a_failure_of_journalctl_is_reported_once_and_leaves_the_result() {
     node.systemd().change("ActiveState=inactive");
     let wanted = "early\nbellwether: output may be missing: journalctl: No journal files\n";
     assert_eq!(text(&node.check_end("succeeded"), "output"), wanted);
+
+    fs::remove_file(node.home.path().join("run/broken")).expect("it exists");
+    node.reset("", "InvocationID=1");
+    node.write("run/journal", "");
+    node.write("run/late", "");
+    let silent = run_with(&node.agent, &json!({"unit": "a.service"}));
+    assert_eq!((text(&silent, "state"), &silent["output_bytes"]), ("succeeded", &json!(0)));
 }
 
 #[test]
