@@ -38,7 +38,9 @@ fn an_invalid_value_names_its_parameter() {
         let needed = if request.contains("/schedule/") { "&schedule=@daily" } else { "" };
         let response = world.ask(&format!("{request}nonsense{needed}"));
         let is_free = matches!(param.kind, ParamKind::Flag | ParamKind::Text | ParamKind::Texts);
-        if response.status == 400 || !is_free {
+        // Like Dkron, `/v1/stats` takes its default for an invalid number of days.
+        let has_default = param.key == "days";
+        if response.status == 400 || !is_free && !has_default {
             let body = body_text(&response);
             assert!(body.contains(&format!(r#""parameter":"{}""#, param.key)), "{request}: {body}");
         }
