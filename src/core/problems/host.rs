@@ -245,10 +245,17 @@ pub fn cron_line_of(spec: &Spec) -> u64 {
 /// that ignores the exit code.
 pub fn essence(command: &str) -> &str {
     let mut command = command.trim_end();
-    while let Some((_, rest)) = command.strip_prefix("umask ").and_then(|it| it.split_once("; ")) {
+    while let Some(rest) = after_umask(command) {
         command = rest;
     }
     command.strip_suffix("|| true").unwrap_or(command).trim_end()
+}
+
+/// The rest of a `command` that begins like `umask 002; `.
+fn after_umask(command: &str) -> Option<&str> {
+    let (mask, rest) = command.strip_prefix("umask ")?.split_once("; ")?;
+    let is_mask = mask.len() == 3 && mask.bytes().all(|byte| matches!(byte, b'0'..=b'7'));
+    is_mask.then_some(rest)
 }
 
 /// Why each run of the job `spec` would succeed without writing its file, if that is so.

@@ -131,3 +131,15 @@ fn a_report_is_cut_to_what_the_leader_accepts() {
     let raw = Finding { job: "a\nb".into(), ..finding(0) };
     assert!(!report(vec![raw], host()).is_valid());
 }
+
+#[test]
+fn only_a_mask_is_taken_for_the_umask_of_cron() {
+    for (command, wanted) in [
+        ("umask 002; dump || true", "dump"),
+        ("umask 002; umask 077; dump", "dump"),
+        ("umask 077 && a; b", "umask 077 && a; b"),
+        ("umask 099; b", "umask 099; b"),
+    ] {
+        assert_eq!(essence(command), wanted);
+    }
+}
