@@ -9,7 +9,7 @@ use super::launch::claimed_spec;
 use crate::job::fields::exit_codes::ExitMeanings;
 use crate::job::fields::http;
 use crate::job::{Executor, Spec, SpecReader};
-use crate::store::{Ending, Feature, FinalState, Finished, Fire, Reason, State};
+use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
 
 /// Changes `report` into the record of the run's end. Returns the definition that ran, if it has
 /// keys that concern the result or the output of a process.
@@ -47,17 +47,14 @@ fn has_keys_about_result(fire: &Fire) -> bool {
 
 /// `ending` without a reason that `schema` lacks.
 pub(super) fn readable_in(ending: Ending, schema: u16) -> Ending {
-    if schema < Feature::Memory.schema() && ending.reason.is_some_and(Reason::is_memory) {
-        return Ending { reason: None, ..ending };
-    }
-    if Feature::SystemdReasons.is_in(schema) {
+    if ending.schema() <= schema {
         return ending;
     }
     if ending.is_shutdown() {
         let stopped = Reason::in_place_of_status(AbnormalEnd::LauncherStopped);
         return Ending { reason: Some(stopped), ..ending };
     }
-    if matches!(ending.reason, Some(Reason::Unit(_))) {
+    if ending.reason.is_some_and(Reason::explains_status) {
         return Ending { reason: None, ..ending };
     }
     ending

@@ -158,7 +158,7 @@ impl Record {
 
 impl Ending {
     /// The oldest schema in which it can be written.
-    fn schema(&self) -> u16 {
+    pub(crate) fn schema(&self) -> u16 {
         match self.reason {
             Some(Reason::Unit(_)) => Feature::SystemdReasons.schema(),
             _ if self.is_shutdown() => Feature::SystemdReasons.schema(),
