@@ -13,11 +13,11 @@ use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fiel
 use bellwether_base::exec::Tracking;
 use bellwether_base::exec::leftover::Leftover;
 use bellwether_base::exec::order::{
-    AbnormalEnd, LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder, StartFailure,
-    StartStage,
+    AbnormalEnd, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder,
+    StartFailure, StartStage,
 };
 use bellwether_base::exec::policy::{PolicyStatus, UnitGrants};
-use bellwether_base::exec::unit::UnitFailure;
+use bellwether_base::exec::unit::{UNIT_FAILED, UnitFailure};
 use bellwether_base::ident::{Instance, NodeId, RunId};
 use bellwether_base::time::Mono;
 
@@ -201,6 +201,10 @@ fn entry_in_version(entry: ListedRun, version: u32) -> ListedRun {
             // To an agent that has seen the run start, a failed start means that it is lost.
             AbnormalEnd::Unit(UnitFailure::Unknown) => {
                 ListedRun::Failed(StartFailure { stage: StartStage::Refused, errno: 0, at })
+            }
+            // Without its reason, a unit that was stopped and has exited with 0 would be a success.
+            AbnormalEnd::Unit(_) if exit.status == ExitStatus::Code(0) => {
+                ListedRun::Ended(Exit { status: ExitStatus::Code(UNIT_FAILED), ..exit })
             }
             AbnormalEnd::Unit(_) | AbnormalEnd::DeadlinePassed => ListedRun::Ended(exit),
             _ if version == 1 || version < TRACKING_VERSION && how.is_memory() => {

@@ -25,7 +25,7 @@ const CRATES: [&str; 13] = [
 ];
 
 /// Most lines of code in all of [`DIRECTORIES`].
-const LINES_MAX: usize = 11_850;
+const LINES_MAX: usize = 11_900;
 
 #[test]
 fn the_launcher_is_built_from_the_listed_crates() {

@@ -2,6 +2,9 @@
 
 use crate::codec::variants;
 
+/// The exit code of a run that has failed although no main process has. env(1) has the same code.
+pub const UNIT_FAILED: i32 = 125;
+
 /// Why the run of a unit has not succeeded, if its exit status does not tell.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum UnitFailure {
@@ -21,7 +24,7 @@ pub enum UnitFailure {
     Assertion,
     /// systemd has ended the job for its start without an invocation.
     NotStarted,
-    /// It was stopped, or its main process has got a signal that asks for that.
+    /// It was stopped before its main process had ended.
     Stopped,
     /// The result `timeout` of systemd.
     Timeout,

@@ -319,4 +319,7 @@ fn an_agent_of_version_6_gets_each_newer_end_as_it_did() {
         assert_eq!(entry_in_version(ended(how), VERSION), ended(how));
         assert_eq!(entry_in_version(ended(how), 6), older);
     }
+    let clean = Exit { status: ExitStatus::Code(0), ..exit.clone() };
+    let stopped = ListedRun::EndedAbnormally(clean, AbnormalEnd::Unit(UnitFailure::Stopped), at);
+    assert_eq!(entry_in_version(stopped, 6), ListedRun::Ended(exit));
 }

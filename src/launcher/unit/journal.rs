@@ -4,9 +4,10 @@
 //! after the unit has ended. `--follow` would not tell when the last line has been printed, and
 //! `--cursor-file` cannot be combined with `--since` in systemd 256 and later.
 
+use std::fmt;
 use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
@@ -37,7 +38,7 @@ impl Reader {
     }
 
     /// Prints the new messages that `matches` select. No call may follow one with `until`.
-    pub(super) fn print(&mut self, matches: &[String], until: Option<Wall>) -> io::Result<()> {
+    pub(super) fn print(&mut self, matches: &[String], until: Option<Wall>) -> Result<(), Failure> {
         // The launcher has crashed, and the next supervisor prints everything.
         if file::is_closed(io::stdout().as_fd()) {
             return Ok(());
@@ -60,7 +61,13 @@ impl Reader {
         }
         command.args(matches);
         let mut end = Vec::new();
-        let result = run(&mut command, &mut end);
+        let mut result = run(&mut command, &mut end);
+        // If no message matches, `--show-cursor` of systemd 252 exits with 1 and prints nothing.
+        if end.is_empty()
+            && matches!(result, Err(Failure::Silent(status)) if status.code() == Some(1))
+        {
+            result = Ok(());
+        }
         let (messages, cursor) = split_cursor(&end);
         write_output(messages);
         if let Some(cursor) = cursor {
@@ -70,8 +77,34 @@ impl Reader {
     }
 }
 
+/// Why a call of journalctl has failed.
+#[derive(Debug)]
+pub(super) enum Failure {
+    Io(io::Error),
+    /// It has failed with this message.
+    Message(String),
+    /// It has failed without a message.
+    Silent(ExitStatus),
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Io(error) => error.fmt(f),
+            Self::Message(message) => message.fmt(f),
+            Self::Silent(status) => status.fmt(f),
+        }
+    }
+}
+
 /// Waits until the journal of `namespace` has all that was written so far.
-pub(super) fn sync(namespace: &str) -> io::Result<()> {
+pub(super) fn sync(namespace: &str) -> Result<(), Failure> {
     run(journalctl(namespace).arg("--sync"), &mut Vec::new())
 }
 
@@ -96,13 +129,13 @@ fn timestamp(Wall(ms): Wall) -> String {
 
 /// Passes on what `command` prints, except for the last bytes, which stay in `end`. The program
 /// inherits the blocked SIGTERM.
-fn run(command: &mut Command, end: &mut Vec<u8>) -> io::Result<()> {
+fn run(command: &mut Command, end: &mut Vec<u8>) -> Result<(), Failure> {
     let (errors, error_writer) = file::pipe()?;
     let mut child = command.stdout(Stdio::piped()).stderr(error_writer).spawn()?;
     if let Err(why) = forward(&mut child, end) {
         child.kill()?;
         child.wait()?;
-        return Err(why);
+        return Err(why.into());
     }
     let status = child.wait()?;
     if status.success() {
@@ -112,11 +145,7 @@ fn run(command: &mut Command, end: &mut Vec<u8>) -> io::Result<()> {
     // This ends with `WouldBlock`, because `command` still has the other end.
     let _ = errors.take(ERROR_MAX_BYTES).read_to_end(&mut message);
     let message = String::from_utf8_lossy(&message).trim().replace('\n', " ");
-    // If no message matches, `--show-cursor` of systemd 252 fails in this way.
-    if message.is_empty() && status.code() == Some(1) {
-        return Ok(());
-    }
-    Err(io::Error::other(if message.is_empty() { status.to_string() } else { message }))
+    Err(if message.is_empty() { Failure::Silent(status) } else { Failure::Message(message) })
 }
 
 fn forward(child: &mut Child, end: &mut Vec<u8>) -> io::Result<()> {

@@ -15,8 +15,9 @@ use std::time::Duration;
 
 /// The beginning of the name of an empty file in the directory of a run. The rest is an ID.
 const PREFIX: &str = "stream.";
-/// Most streams of a run. systemd opens one for each command of the unit.
-const STREAMS_MAX: usize = 1_024;
+/// Most streams of a run. systemd opens one for each command of the unit. One more is noted, which
+/// shows that there were too many.
+pub(super) const MAX: usize = 1_024;
 /// How often the directory is checked; opening a session takes longer. With inotify(7), a hundred
 /// runs would use up the instances that all services of root share.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -81,7 +82,7 @@ impl Search {
             }
             let state = fs::read_to_string(entry.path()).unwrap_or_default();
             if let Some(id) = id_of(&state, &self.unit)
-                && noted(&self.run).len() < STREAMS_MAX
+                && noted(&self.run).len() <= MAX
             {
                 // The directory is gone if the run has ended under another supervisor.
                 let _ = File::create(self.run.join(format!("{PREFIX}{id}")));
@@ -104,6 +105,24 @@ fn id_of<'a>(state: &'a str, unit: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_stream_beyond_the_limit_is_noted() {
+        let streams = tempfile::tempdir().unwrap();
+        let run = tempfile::tempdir().unwrap();
+        for number in 0..MAX + 3 {
+            let state = format!("STREAM_ID={number:032x}\nUNIT=a.service\n");
+            fs::write(streams.path().join(number.to_string()), state).unwrap();
+        }
+        let mut search = Search {
+            streams: streams.path().into(),
+            unit: "a.service".into(),
+            run: run.path().into(),
+            known: BTreeSet::new(),
+        };
+        search.note_new_streams();
+        assert_eq!(noted(run.path()).len(), MAX + 1);
+    }
 
     #[test]
     fn only_a_stream_of_the_unit_with_a_valid_id_is_found() {

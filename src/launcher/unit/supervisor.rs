@@ -91,7 +91,7 @@ struct Supervisor {
     /// `None` until the first output is printed.
     output: Option<journal::Reader>,
     /// Why the journal may lack the last output.
-    sync_error: Option<io::Error>,
+    sync_error: Option<journal::Failure>,
     must_stop: bool,
 }
 
@@ -300,13 +300,20 @@ impl Supervisor {
         if let Some(why) = self.print_output(attempt, until).err().or(self.sync_error.take()) {
             print(&format!("bellwether: output may be missing: journalctl: {why}\n"));
         }
+        if streams::noted(&self.dir).len() > streams::MAX {
+            print("bellwether: output may be missing: the unit has too many commands\n");
+        }
         if !matches!(outcome.end, UnitEnd::Succeeded | UnitEnd::Exited(ExitStatus::Code(0))) {
             let matches = ["_PID=1".into(), format!("UNIT={}", self.name)];
             let _ = journal::Reader::new("", attempt.since).print(&matches, until);
         }
     }
 
-    fn print_output(&mut self, attempt: &Attempt, until: Option<Wall>) -> io::Result<()> {
+    fn print_output(
+        &mut self,
+        attempt: &Attempt,
+        until: Option<Wall>,
+    ) -> Result<(), journal::Failure> {
         if self.output.is_none() {
             print(&attempt.warnings);
         }

@@ -3,13 +3,12 @@
 //! The names and values are those of org.freedesktop.systemd1(5).
 
 use bellwether_base::exec::order::{AbnormalEnd, ExitStatus};
-use bellwether_base::exec::unit::UnitFailure;
+use bellwether_base::exec::unit::{UNIT_FAILED, UnitFailure};
 
 use super::bus::Properties;
 use super::record::{Attempt, UnitEnd};
 
-/// The status of a run that has failed although no main process has. env(1) has the same code.
-pub(super) const FAILED: ExitStatus = ExitStatus::Code(125);
+pub(super) const FAILED: ExitStatus = ExitStatus::Code(UNIT_FAILED);
 
 /// SIGHUP, SIGINT, SIGPIPE and SIGTERM. For systemd, a service that they end is a success, unless
 /// it has `Type=oneshot`.
