@@ -99,7 +99,12 @@ impl Service {
                     let rights = self.surroundings.policy.rights();
                     rights.as_job(image.user.as_ref(), || explain(image, error)).ok()
                 });
-                self.table.output(child.run, why.unwrap_or_default().as_bytes());
+                let mut why = why.unwrap_or_default();
+                // The process that copies the output may have a message of its own.
+                if child.copier.is_some() && !why.is_empty() {
+                    why.push('\n');
+                }
+                self.table.output(child.run, why.as_bytes());
             }
         }
         child.report = None;
