@@ -8,6 +8,7 @@
 pub mod blocked;
 pub mod dispatch;
 pub mod judge;
+pub mod last_line;
 pub mod launch;
 mod reported_end;
 mod rules;

@@ -107,7 +107,7 @@ pub fn why_no_node(state: &State, spec: &Spec, is_reachable: NodeReach<'_>) -> S
     let why = |member: &Member| match member.state {
         MemberState::Left => Some("has left the cluster"),
         MemberState::Registered if state.is_drained(member.id) => Some("is drained"),
-        MemberState::Registered if !is_reachable(member.id) => Some("cannot be reached"),
+        MemberState::Registered if !is_reachable(member.id) => Some("does not respond"),
         MemberState::Registered => None,
     };
     let matching = state.members().filter(|member| is_meant(state, member, spec));

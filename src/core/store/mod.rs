@@ -44,7 +44,7 @@ pub use jobs::origins::Origin;
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::returns::NewFileJob;
 pub use jobs::revisions::{DELETED_KEEP, DELETED_MAX};
-pub use jobs::sets::set_of;
+pub use jobs::sets::{GroupName, set_of};
 pub use jobs::silences::{PLANNED_SILENCES_MAX, Silence, Silences};
 pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
 pub use jobs::{Job, REVISIONS_MAX, Revision, SKIPS_MAX};

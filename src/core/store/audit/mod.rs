@@ -128,6 +128,21 @@ impl State {
         self.audit.runs.iter().rev().find(is_meant).map(|entry| entry.wall)
     }
 
+    /// Who has given up the run that the record at `end` has ended. `None` if nobody has, or the
+    /// audit trail has forgotten that.
+    pub fn given_up_by(&self, end: Index) -> Option<&str> {
+        let entry = self.audit.change_at(end)?;
+        (entry.action == AuditAction::Forget).then_some(&entry.actor)
+    }
+
+    /// Whether a recovery has made the record with this `index` and time, as far as the audit trail
+    /// knows.
+    pub fn is_of_recovery(&self, index: Index, wall: Wall) -> bool {
+        let changes = &self.audit.changes;
+        let next = changes.get(changes.partition_point(|entry| entry.index < index));
+        next.is_some_and(|entry| entry.action == AuditAction::Recover && entry.wall == wall)
+    }
+
     /// Adds the record that was just applied to the audit trail, if a client requested it and it
     /// has had an effect.
     pub(super) fn keep_audit(&mut self, change: &StateChange, index: Index, wall: Wall) {

@@ -1,7 +1,8 @@
-//! The jobs of each set, and those of the files of each node. A snapshot does not contain these
-//! tables, which follow from the jobs.
+//! The jobs of each set, of each group, and of the files of each node. A snapshot does not contain
+//! these tables, which follow from the jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::stable_hash;
@@ -20,6 +21,22 @@ pub fn set_of(spec: &[u8]) -> Option<String> {
     metadata.get().remove(SET_KEY)
 }
 
+/// What the jobs of a group have in common. Each of them is on another node.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct GroupName {
+    /// The name of the section.
+    pub section: String,
+    /// The name of the file, without its directory.
+    pub file: String,
+}
+
+impl GroupName {
+    /// The node of `job`, which belongs to this group.
+    pub fn node_of<'a>(&self, job: &'a Job) -> &'a str {
+        job.name.get(self.section.len() + 1..).unwrap_or_default()
+    }
+}
+
 /// The jobs that are deployed together.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub(in crate::store) struct Sets {
@@ -27,6 +44,9 @@ pub(in crate::store) struct Sets {
     named: BTreeSet<(u64, JobId)>,
     /// The jobs of files, by the name of their node. No entry is empty.
     of_nodes: BTreeMap<String, BTreeSet<JobId>>,
+    /// The same jobs by their group. No entry is empty.
+    groups: BTreeMap<Rc<GroupName>, BTreeSet<JobId>>,
+    group_names: BTreeMap<JobId, Rc<GroupName>>,
 }
 
 impl Sets {
@@ -46,8 +66,30 @@ impl Sets {
                 self.of_nodes.remove(&node);
             }
         }
-        if let Some(Source { node, .. }) = new.and_then(Source::of) {
-            self.of_nodes.entry(node).or_default().insert(id);
+        self.leave_group(id);
+        if let Some(spec) = new
+            && let Some(source) = Source::of(spec)
+        {
+            let section = source.section_of(&SpecReader::new(spec).name().get()).into();
+            self.join_group(id, GroupName { section, file: source.file_name().into() });
+            self.of_nodes.entry(source.node).or_default().insert(id);
+        }
+    }
+
+    fn join_group(&mut self, id: JobId, name: GroupName) {
+        let group = self.groups.entry(Rc::new(name));
+        self.group_names.insert(id, Rc::clone(group.key()));
+        group.or_default().insert(id);
+    }
+
+    fn leave_group(&mut self, id: JobId) {
+        if let Some(name) = self.group_names.remove(&id)
+            && let Some(jobs) = self.groups.get_mut(&name)
+        {
+            jobs.remove(&id);
+            if jobs.is_empty() {
+                self.groups.remove(&name);
+            }
         }
     }
 }
@@ -76,6 +118,24 @@ impl State {
     /// The jobs that the files of the node with this name define.
     pub fn jobs_of_files(&self, node: &str) -> impl Iterator<Item = &Job> {
         self.sets.of_nodes.get(node).into_iter().flatten().filter_map(|id| self.job(*id))
+    }
+
+    /// The group of the job `id`, if a file defines it.
+    pub fn group_of(&self, id: JobId) -> Option<&Rc<GroupName>> {
+        self.sets.group_names.get(&id)
+    }
+
+    /// The jobs of a group.
+    pub fn jobs_of_group(&self, name: &GroupName) -> impl Iterator<Item = JobId> + use<'_> {
+        self.sets.groups.get(name).into_iter().flatten().copied()
+    }
+
+    /// The jobs of the groups with this section. Files with different names may have it.
+    pub fn jobs_of_section<'a>(&'a self, section: &'a str) -> impl Iterator<Item = JobId> {
+        let first = GroupName { section: section.into(), file: String::new() };
+        let groups = self.sets.groups.range(first..);
+        let named = groups.take_while(move |(name, _)| name.section == section);
+        named.flat_map(|(_, jobs)| jobs).copied()
     }
 
     /// # Panics

@@ -1,0 +1,73 @@
+//! The last line of an output, which usually says why a run has failed.
+
+use bellwether_base::text::escape_control;
+
+/// Most characters of the line.
+const LINE_MAX_CHARS: usize = 100;
+/// So much of the end of an output is searched for the line.
+pub const SEARCHED_BYTES: usize = 1_024;
+
+/// The last line of `output` that has text, without the sequences for colours and the cursor, and
+/// with other control characters escaped.
+pub fn last_line(output: &[u8]) -> String {
+    let end = &output[output.len().saturating_sub(SEARCHED_BYTES)..];
+    let end = String::from_utf8_lossy(end).replace("\x1b(B", "");
+    let mut pieces = end.split("\x1b[");
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        text.extend(piece.chars().skip_while(|c| matches!(c, ' '..='?')).skip(1));
+    }
+    let mut lines = text.split(['\n', '\r']).map(str::trim);
+    let line = lines.rfind(|line| !line.is_empty()).unwrap_or_default();
+    match line.char_indices().nth(LINE_MAX_CHARS) {
+        Some((cut, _)) => escape_control(&line[..cut]) + "…",
+        None => escape_control(line),
+    }
+}
+
+/// The clause `reason`, followed by the [`last_line`] of `output` unless it has that already.
+pub fn with_last_line(reason: &str, output: &[u8]) -> String {
+    let line = last_line(output);
+    if reason.contains(line.trim_end_matches('…')) {
+        reason.to_owned()
+    } else {
+        format!("{reason}: \"{line}\"")
+    }
+}
+
+/// What remains of a `message` about `node` that is equal if another node has the same trouble. It
+/// may have the name of the node, and times or sizes.
+pub fn gist(message: &str, node: &str) -> String {
+    message.replace(node, "").replace(|c: char| c.is_ascii_digit(), "")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_line_has_text_and_no_escapes() {
+        let long = "é".repeat(LINE_MAX_CHARS + 1);
+        let cut = "é".repeat(LINE_MAX_CHARS) + "…";
+        for (output, wanted) in [
+            ("a\n\x1b[1;31m1 of 6 failed\n\x1b[0m\n", "1 of 6 failed"),
+            ("1%\r\x1b[2K2%\r\n\x1b(B\x1b[m\x1b[?25h", "2%"),
+            ("a\x1b]0;b\x07\x1b[", r"a\x1b]0;b\x07"),
+            (&long, &cut),
+            ("", ""),
+        ] {
+            assert_eq!(last_line(output.as_bytes()), wanted);
+        }
+    }
+
+    #[test]
+    fn a_reason_quotes_the_line_only_once() {
+        for (reason, output, wanted) in [
+            ("it failed", "a\nno space\n", "it failed: \"no space\""),
+            ("it failed", "\n", "it failed"),
+            ("no such user ann", "no such user ann\n", "no such user ann"),
+        ] {
+            assert_eq!(with_last_line(reason, output.as_bytes()), wanted);
+        }
+    }
+}
