@@ -71,6 +71,7 @@ pub use runs::reason::{
     Cause, is_failed_start, of_skip as why_skipped, of_start as why_not_started,
 };
 pub use runs::render::execution_object;
+pub use status::groups::group_status;
 pub use status::standing::{problem_object, problems_by_kind};
 
 use core::net::SocketAddr;
@@ -493,7 +494,11 @@ fn dispatch(
 ) -> Handled {
     authorize::admit(view, request, peer, found.route)?;
     if !view.is_server && !found.route.on_worker {
-        let message = "this node is a worker, which keeps no jobs; send the request to a server";
+        let mut message =
+            "this node is a worker, which keeps no jobs; send the request to a server".to_owned();
+        if let Some((_, server)) = view.live_servers.first() {
+            message += &format!(", such as {server}");
+        }
         return Err(ApiError::new(ErrorCode::NotAServer, message));
     }
     // Even "not found" could contradict a response that this node sent before its restart. Only the

@@ -16,6 +16,7 @@ mod dashboard;
 mod definition;
 mod dry_run;
 mod effects;
+mod groups;
 mod guard;
 mod health;
 mod jobs;
@@ -143,6 +144,7 @@ impl World {
         let wall = self.now.wall;
         let actor = "test".to_owned();
         let entry = Entry { index, epoch: Epoch(1), wall, actor, record };
+        self.overview.note_record(&self.state, &entry.record);
         let change = self.state.apply(entry);
         self.dispatch.update(&self.state, &self.scheduler, &change, self.now);
         match change {

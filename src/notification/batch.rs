@@ -44,7 +44,8 @@ pub(super) fn capacity<'n>(
     let mut bytes = 0;
     let fitting = notifications.take_while(|&(id, notification)| {
         let facts = &[NotificationFacts::new(context, notification, |_| None)];
-        let json = payload(&NotificationMessage { context, id, facts, dropped: 0 }, SHORT);
+        let message = NotificationMessage { context, id, facts, dropped: 0, has_output: false };
+        let json = payload(&message, SHORT);
         // The input of curl has another backslash before these.
         bytes += json.len() + json.matches(['"', '\\']).count();
         bytes <= BATCH_MAX_BYTES

@@ -20,6 +20,11 @@ pub struct MessageContext<'a> {
     pub scheduler: &'a Scheduler,
     /// The time zones of the jobs.
     pub zones: &'a dyn Zones,
+    /// The time zone of the agent, for what is not about a job.
+    pub default_zone: &'a str,
+    /// The state of the groups that the message is about, such as `backup: 11 of 12 hosts fine, 1
+    /// failing`. See [`grouped_jobs`](super::grouped_jobs).
+    pub groups: &'a [String],
     /// The settings of the agent.
     pub settings: &'a NotificationSettings,
     /// The registered nodes that do not respond.

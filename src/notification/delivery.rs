@@ -67,7 +67,7 @@ pub fn compose(
     let facts = |(_, notification)| NotificationFacts::new(context, notification, output);
     let id = notifications.first().map_or(NotificationId(0), |(id, _)| *id);
     let facts: Vec<_> = relevant(notifications.to_vec()).into_iter().map(facts).collect();
-    let message = NotificationMessage { context, id, facts: &facts, dropped };
+    let message = NotificationMessage { context, id, facts: &facts, dropped, has_output: true };
     let is_report = message.single().is_some_and(|facts| facts.notification.report.is_some());
     let [usual, .., shortest] = LIMITS;
     // A report has all of the output that is kept, if that fits.
@@ -142,7 +142,7 @@ fn filled_mail(
 ) -> String {
     let fill = |facts| {
         let single = NotificationMessage { facts, dropped: 0, ..*message };
-        template.fill(BodyType::Plain, values(&single, limits))
+        template.fill(BodyType::Plain, values(&single, template, limits))
     };
     let mut parts: Vec<String> =
         message.facts.chunks(1).take(limits.notifications).map(fill).collect();
@@ -205,7 +205,7 @@ fn post(
     let mut headers = format.map_or(Vec::new(), |format| format.headers.clone());
     let template = format.and_then(|format| format.template.as_ref());
     let body_type = template.map_or(BodyType::Json, |template| template.body_type(&headers));
-    let body = template.map(|template| template.fill(body_type, values(message, limits)));
+    let body = template.map(|template| template.fill(body_type, values(message, template, limits)));
     if content_type(&headers).is_none() {
         headers.push(format!("Content-Type: {}", body_type.name()));
     }
@@ -222,11 +222,13 @@ fn post(
 /// The function that gives a template its values.
 fn values(
     message: &NotificationMessage<'_, '_>,
+    template: &Template,
     limits: MessageLimits,
 ) -> impl Fn(&str) -> TemplateValue {
     let text_max = limits.output.max(limits.note);
+    let message = NotificationMessage { has_output: template.has_output(), ..*message };
     move |name| {
-        let TemplateValue { text, json } = value(message, name, limits);
+        let TemplateValue { text, json } = value(&message, name, limits);
         TemplateValue { text: shortened(&text, text_max).to_owned(), json }
     }
 }

@@ -14,12 +14,13 @@ use bellwether_core::cron::{self, Zone};
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::SpecReader;
 use bellwether_core::run::blocked::{Blockage, advice};
+use bellwether_core::run::last_line::with_last_line;
 use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
-    DueTime, Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, JobTiming,
-    Notification, Reason, RunState, Skip, SkipEntry, SkipReason, State, Status, subject_node,
-    subject_problem,
+    DueTime, Ending, Execution, FinalState, FireTrigger, GroupName, InterruptionCause, Job,
+    JobTiming, Notification, Reason, RunState, Skip, SkipEntry, SkipReason, State, Status,
+    subject_node, subject_problem,
 };
 
 use super::cluster::ClusterFacts;
@@ -39,6 +40,9 @@ pub(super) struct NotificationFacts<'a> {
     /// The name of the job, or a description if nothing is left of the job.
     pub(super) name: String,
     pub(super) execution: Option<Execution>,
+    cause: Option<Cause>,
+    /// The name of the group of the job.
+    pub(super) group: Option<&'a GroupName>,
     /// The end of the output of the run; `None` if there is none, or if it is no longer kept.
     pub(super) output: Option<&'a [u8]>,
     /// The node of the run; empty without a run.
@@ -77,7 +81,7 @@ impl<'a> NotificationFacts<'a> {
             (NotificationKind::Reminder, Some((_, notified))) => notified.kind,
             (kind, _) => kind,
         };
-        let clock = LocalClock::new(job.map_or_else(Zone::utc, |job| zone(context, job)), now);
+        let clock = LocalClock::new(zone(context, job), now);
         let mono = Mono(0);
         let next = |job: &Job| scheduler.next_run(state, job, Now { mono, wall: now });
         let about_cluster = match subject_problem(notification.job) {
@@ -109,6 +113,8 @@ impl<'a> NotificationFacts<'a> {
             name: name.unwrap_or_else(|| format!("deleted job {}", notification.job)),
             output: execution.as_ref().and_then(output),
             execution,
+            cause: job.zip(execution).and_then(|(job, run)| Cause::of(state, job, &run)),
+            group: state.group_of(notification.job).map(|group| &**group),
             node: node.unwrap_or_default(),
             about_cluster,
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
@@ -162,11 +168,11 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// The notification in sentences with full stops.
-    pub(super) fn text(&self) -> String {
+    pub(super) fn text(&self, with_output: bool) -> String {
         match (&self.about_cluster, &self.failed_node) {
             (Some(about), _) => about.text.clone(),
-            (None, Some((_, advice))) => format!("{} {advice}", self.job_text()),
-            (None, None) => self.job_text(),
+            (None, Some((_, advice))) => format!("{} {advice}", self.job_text(with_output)),
+            (None, None) => self.job_text(with_output),
         }
     }
 
@@ -205,27 +211,27 @@ impl<'a> NotificationFacts<'a> {
             NotificationKind::Unstable => format!("{name}: flapping"),
             NotificationKind::Output if self.has_succeeded() => place,
             NotificationKind::Output => format!("{place}: {}", self.outcome()),
-            NotificationKind::Resolved => format!("{name}: {}", self.why_resolved()),
+            NotificationKind::Resolved => format!("{name}: {}", self.resolution().clause()),
             NotificationKind::Test | NotificationKind::Silent => name.clone(),
         }
     }
 
-    fn job_text(&self) -> String {
+    fn job_text(&self, with_output: bool) -> String {
         let name = &self.name;
         let notification = self.notification;
         let ended = self.ending().map(|ending| ending.finished);
-        let at = self.clock.show_with_zone(ended.unwrap_or(notification.at));
+        let at = self.clock.show(ended.unwrap_or(notification.at));
         let rerun = self.rerun();
         let rest =
             if self.has_misses { " The alert about its missed runs stays open." } else { "" };
         let on = if self.node.is_empty() { String::new() } else { format!(" on {}", self.node) };
         match self.alert {
             _ if notification.kind == NotificationKind::Reminder => {
-                let since = self.clock.show_with_zone(notification.since);
+                let since = self.clock.show(notification.since);
                 let cause = match self.alert {
                     NotificationKind::Failure | NotificationKind::Reminder => {
                         let last = rerun.replacen(", ", ", last ", 1);
-                        format!("{}{last}{}", self.times(), self.reason())
+                        format!("{}{last}{}", self.times(), self.reason(with_output))
                     }
                     NotificationKind::Late => self.why_late().into(),
                     _ => String::new(),
@@ -236,7 +242,7 @@ impl<'a> NotificationFacts<'a> {
                 format!("{name} succeeded{on} at {at}{rerun}{}, with output.", self.took())
             }
             NotificationKind::Resolved => {
-                format!("The alert about {name} has ended: {}.{rest}", self.why_resolved())
+                format!("The alert about {name} has ended: {}.{rest}", self.resolution().clause())
             }
             NotificationKind::Failure
             | NotificationKind::Reminder
@@ -250,13 +256,16 @@ impl<'a> NotificationFacts<'a> {
                     _ => String::new(),
                 };
                 let took = self.took();
-                format!("{name} failed{on} at {at}{rerun}{tries}{took}{}.", self.reason())
+                format!(
+                    "{name} failed{on} at {at}{rerun}{tries}{took}{}.",
+                    self.reason(with_output)
+                )
             }
             NotificationKind::Recovery => {
                 format!("{name} recovered at {at}{rerun}, {}.{rest}", self.ended_alert())
             }
             NotificationKind::Missed if self.is_lost() => {
-                format!("A run of {name}{on} was lost at {at}{rerun}{}.", self.reason())
+                format!("A run of {name}{on} was lost at {at}{rerun}{}.", self.reason(with_output))
             }
             NotificationKind::Missed => self.missed_text(at, &on),
             NotificationKind::Late => format!("{name} is late: {}.", self.no_success()),
@@ -280,7 +289,7 @@ impl<'a> NotificationFacts<'a> {
         let because = &self.missed_because;
         let colon = if because.is_empty() { "" } else { ": " };
         let count = self.notification.count;
-        let at = self.missed_due().map_or(at, |due| self.clock.show_with_zone(due.wall()));
+        let at = self.missed_due().map_or(at, |due| self.clock.show(due.wall()));
         let on = if self.is_bound || count == 1 { on } else { "" };
         format!("{} missed {} at {at}{on}{}{colon}{because}.", self.name, runs(count), self.rerun())
     }
@@ -346,7 +355,7 @@ impl<'a> NotificationFacts<'a> {
             return if is_lost { LOST } else { "failed" }.into();
         };
         let output = self.output.unwrap_or_default();
-        if let Some(failure) = self.cause().and_then(|cause| cause.request_failure(output)) {
+        if let Some(failure) = self.cause.as_ref().and_then(|cause| cause.request_failure(output)) {
             return shortened(&escape_control(&failure), REASON_MAX_BYTES).to_owned();
         }
         match (ending.end, ending.exit_code, ending.signal) {
@@ -363,18 +372,20 @@ impl<'a> NotificationFacts<'a> {
         }
     }
 
-    fn cause(&self) -> Option<Cause> {
-        Cause::of(self.job?, &self.execution?)
-    }
-
-    /// Why the run has ended so, after a colon; empty if that is not known.
-    fn reason(&self) -> String {
-        let Some(cause) = self.cause() else { return String::new() };
+    /// Why the run has ended so, after a colon; empty if that is not known. It has the last line of
+    /// the output only if the reader gets output.
+    pub(super) fn reason(&self, with_output: bool) -> String {
+        let Some(cause) = &self.cause else { return String::new() };
         // Without an output, the reason would be that it was dropped.
-        let output = Some(self.output.unwrap_or_default());
-        match escape_control(&cause.describe(output)) {
-            reason if reason.is_empty() => reason,
-            reason => format!(": {}", shortened(&reason, REASON_MAX_BYTES)),
+        let output = self.output.unwrap_or_default();
+        let reason = escape_control(&cause.describe(Some(output)));
+        let reason = shortened(&reason, REASON_MAX_BYTES);
+        if reason.is_empty() {
+            String::new()
+        } else if with_output && cause.has_last_line() {
+            format!(": {}", with_last_line(reason, output))
+        } else {
+            format!(": {reason}")
         }
     }
 
@@ -382,7 +393,7 @@ impl<'a> NotificationFacts<'a> {
     fn rerun(&self) -> String {
         match self.execution.filter(|execution| execution.trigger == FireTrigger::Rerun) {
             Some(run) => {
-                format!(", in a rerun for {}", self.clock.show_with_zone(run.scheduled_for()))
+                format!(", in a rerun for {}", self.clock.show(run.scheduled_for()))
             }
             None => String::new(),
         }
@@ -448,19 +459,35 @@ impl<'a> NotificationFacts<'a> {
         covering.map(|(.., skip)| skip.first)
     }
 
-    fn why_resolved(&self) -> &'static str {
+    fn resolution(&self) -> Resolution {
         // The time of a notification is rounded down to the second, that of a silence is not.
         let at = self.notification.at.second().plus(1).wall();
         match self.job.filter(|job| job.deletion().is_none()) {
-            None => "the job was deleted",
-            Some(job) if job.facts.disabled => "the job was disabled",
-            Some(job) if job.silence_at(at).is_some() => "the job was silenced",
-            Some(_) => "it no longer applies, but the job has not succeeded since",
+            None => Resolution::Deleted,
+            Some(job) if job.facts.disabled => Resolution::Disabled,
+            Some(job) if job.silence_at(at).is_some() => {
+                Resolution::Silenced { is_failing: job.is_failing() }
+            }
+            Some(_) => Resolution::Withdrawn,
+        }
+    }
+
+    /// What a summary says of all its jobs or nodes that are like this one.
+    pub(super) fn condition(&self) -> &'static str {
+        match self.label() {
+            "missed" => "with missed runs",
+            "lost" => "with lost runs",
+            "long" => "running long",
+            "problem" => "open",
+            "unreachable" => "not responding",
+            "reachable" => "working again",
+            "resolved" if self.about_cluster.is_none() => self.resolution().condition(),
+            other => other,
         }
     }
 
     fn no_success(&self) -> String {
-        let last = self.last_success().map(|at| self.clock.show_with_zone(at));
+        let last = self.last_success().map(|at| self.clock.show(at));
         let has_any = self.job.is_some_and(|job| job.counts().success_count > 1);
         let unknown = if has_any { "in time" } else { "yet" };
         let since = last.map_or(unknown.into(), |last| format!("since {last}"));
@@ -483,6 +510,37 @@ impl<'a> NotificationFacts<'a> {
         match self.job.and_then(usual_duration) {
             Some(usual) => format!("{time}, usually {}", spoken(usual)),
             None => time,
+        }
+    }
+}
+
+/// Why an alert has ended without a success.
+#[derive(Clone, Copy)]
+enum Resolution {
+    Deleted,
+    Disabled,
+    Silenced { is_failing: bool },
+    Withdrawn,
+}
+
+impl Resolution {
+    fn clause(self) -> &'static str {
+        match self {
+            Self::Deleted => "the job was deleted",
+            Self::Disabled => "the job was disabled",
+            Self::Silenced { is_failing: true } => "the job was silenced, and is still failing",
+            Self::Silenced { is_failing: false } => "the job was silenced",
+            Self::Withdrawn => "it no longer applies, but the job has not succeeded since",
+        }
+    }
+
+    fn condition(self) -> &'static str {
+        match self {
+            Self::Deleted => "deleted",
+            Self::Disabled => "disabled",
+            Self::Silenced { is_failing: true } => "silenced, still failing",
+            Self::Silenced { is_failing: false } => "silenced",
+            Self::Withdrawn => "no longer reported, without a success",
         }
     }
 }
@@ -535,7 +593,10 @@ fn runs(count: u32) -> String {
     counted(count, "run")
 }
 
-fn zone(context: &MessageContext<'_>, job: &Job) -> Zone {
+fn zone(context: &MessageContext<'_>, job: Option<&Job>) -> Zone {
+    let Some(job) = job else {
+        return context.zones.zone(context.default_zone).unwrap_or_else(Zone::utc);
+    };
     let JobTiming { schedule, timezone, .. } = &*job.timing;
     let own = cron::parse(schedule).ok().and_then(|expression| expression.zone);
     context.zones.zone(own.as_deref().unwrap_or(timezone)).unwrap_or_else(Zone::utc)
@@ -555,7 +616,7 @@ fn missed(
     (run, skip): (Option<Execution>, Option<&SkipEntry>),
     clock: &LocalClock,
 ) -> String {
-    if let Some(cause) = run.and_then(|run| Cause::of(job, &run)) {
+    if let Some(cause) = run.and_then(|run| Cause::of(context.state, job, &run)) {
         return escape_control(&cause.describe(Some(&[])));
     }
     let Some((.., skip)) = skip else { return String::new() };

@@ -38,7 +38,7 @@ pub use context::MessageContext;
 pub use delivery::{Delivery, compose, heartbeat};
 pub use dropped::DropCause;
 pub use escaping::{BodyType, TemplateFlaw, TemplateValue};
-pub use message::{OUTPUTS_MAX, output_records};
+pub use message::{OUTPUTS_MAX, grouped_jobs, output_records};
 pub use nodes::{NODE_ALERTS_MAX, examine_nodes};
 pub use outbox::{DeliveryStep, MESSAGE_MAX, NotificationCounts, OpenMessage, Outbox};
 pub use outcome::{Caveat, caveat, deferred, is_rejection, outcome};

@@ -128,7 +128,8 @@ fn notification_text(
 ) -> String {
     let name = &facts.name;
     let clock = &facts.clock;
-    let mut text = facts.text();
+    // The output follows.
+    let mut text = NotificationMessage { has_output: false, ..*message }.text();
     if facts.is_failing()
         && let Some(last) = facts.last_success()
     {
@@ -168,7 +169,7 @@ fn notification_text(
 }
 
 fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
-    let mut text = format!("{}\n\n", message.text());
+    let mut text = format!("{}\n\n", NotificationMessage { has_output: false, ..*message }.text());
     for facts in message.facts.iter().take(limits.notifications) {
         text += &format!("[{}] {}\n", facts.label(), facts.headline());
         if let Some(problem) = facts.about_cluster.as_ref().and_then(ClusterFacts::problem) {

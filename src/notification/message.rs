@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_api::listed;
 use bellwether_base::english;
 use bellwether_base::ident::{Index, JobId, NotificationId};
-use bellwether_base::text::percent_encoded;
+use bellwether_base::text::{escape_control, percent_encoded};
 use bellwether_core::job::NotificationKind;
 use bellwether_core::store::{Execution, Notification, State, subject_node};
 
@@ -19,6 +19,8 @@ use super::nodes::voters_text;
 
 /// Most outputs that one message shows.
 pub const OUTPUTS_MAX: usize = 5;
+/// Most groups whose state one message tells.
+const GROUPS_MAX: usize = 3;
 
 /// How much of the users' texts a message has.
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +40,28 @@ pub fn output_records(state: &State, notifications: &[&Notification]) -> Vec<Ind
         .into_iter()
         .filter_map(|(_, notification)| output_record(&execution_of(state, notification)?));
     runs.take(OUTPUTS_MAX).collect()
+}
+
+/// One job of each group whose state a message about `notifications` tells.
+pub fn grouped_jobs(
+    state: &State,
+    notifications: &[(NotificationId, &Notification)],
+) -> Vec<JobId> {
+    let mut groups = BTreeSet::new();
+    let mut jobs = Vec::new();
+    for (_, notification) in relevant(notifications.to_vec()) {
+        let is_alert =
+            changes_alert(notification.kind) || notification.kind == NotificationKind::Missed;
+        // Each run may have a report.
+        if is_alert
+            && notification.report.is_none()
+            && state.group_of(notification.job).is_some_and(|group| groups.insert(group))
+        {
+            jobs.push(notification.job);
+        }
+    }
+    jobs.truncate(GROUPS_MAX);
+    jobs
 }
 
 pub(super) fn output_record(execution: &Execution) -> Option<Index> {
@@ -91,6 +115,8 @@ pub(super) struct NotificationMessage<'m, 'a> {
     pub(super) facts: &'m [NotificationFacts<'m>],
     /// How many notifications are only counted.
     pub(super) dropped: u32,
+    /// Whether the recipient gets the output of runs, so that a text may quote it.
+    pub(super) has_output: bool,
 }
 
 impl<'m> NotificationMessage<'m, '_> {
@@ -127,8 +153,8 @@ impl<'m> NotificationMessage<'m, '_> {
         if let Some(facts) = self.single() {
             return format!("[{}] {}", facts.label(), facts.headline());
         }
-        let groups = self.groups();
-        let Some((label, first)) = groups.first() else {
+        let sections = self.sections();
+        let Some(first) = sections.first() else {
             return format!("[summary] {}", self.uncounted());
         };
         let others = self.facts.len() - first.len() + self.dropped as usize;
@@ -137,30 +163,47 @@ impl<'m> NotificationMessage<'m, '_> {
             1 => ", and 1 other".into(),
             _ => format!(", and {others} others"),
         };
-        format!("[{label}] {}{}{others}", counted(first), since(first))
+        let label = first[0].label();
+        // This label alone would read as a success.
+        let is_vague = first[0].notification.kind == NotificationKind::Resolved;
+        let condition = if is_vague { format!(" {}", first[0].condition()) } else { String::new() };
+        format!("[{label}] {}{condition}{}{others}", counted(first), since(first))
     }
 
-    /// The message in a sentence with a full stop.
+    /// The message in sentences with full stops.
     pub(super) fn text(&self) -> String {
-        if let Some(facts) = self.single() {
-            return facts.text();
+        let mut text = match self.single() {
+            Some(facts) => facts.text(self.has_output),
+            None => self.summary() + &self.first_cause() + &self.about_cluster(),
+        };
+        for group in self.context.groups {
+            text += &format!(" {}.", escape_control(group));
         }
+        text
+    }
+
+    fn summary(&self) -> String {
         let mut parts = Vec::new();
-        for (label, facts) in &self.groups() {
-            let state = match *label {
-                "missed" => "with missed runs",
-                "lost" => "with lost runs",
-                "long" => "running long",
-                "problem" => "open",
-                other => other,
-            };
-            let names = listed(&names(facts));
-            parts.push(format!("{} {state}{}: {names}", counted(facts), since(facts)));
+        for facts in &self.sections() {
+            let condition = facts[0].condition();
+            let names = names_by_group(facts);
+            let names = listed(&Vec::from_iter(names.iter().map(String::as_str)));
+            parts.push(format!("{} {condition}{}: {names}", counted(facts), since(facts)));
         }
         if self.dropped > 0 {
             parts.push(self.uncounted());
         }
-        format!("{}.{}", parts.join("; "), self.about_cluster())
+        parts.join("; ") + "."
+    }
+
+    /// Why the first job of a summary has failed, as a sentence after a blank.
+    fn first_cause(&self) -> String {
+        let is_failure = |facts: &&NotificationFacts<'_>| facts.is_failing() && facts.job.is_some();
+        let Some(first) = self.facts.iter().find(is_failure) else { return String::new() };
+        match first.reason(self.has_output) {
+            reason if reason.is_empty() => reason,
+            reason => format!(" {}{reason}.", first.name),
+        }
     }
 
     /// What a summary adds about failed nodes, as sentences after a blank.
@@ -211,32 +254,54 @@ impl<'m> NotificationMessage<'m, '_> {
         }
     }
 
-    /// The notifications with the same label together, worst first.
-    fn groups(&self) -> Vec<(&'static str, Vec<&NotificationFacts<'m>>)> {
-        let mut groups: Vec<(&str, Vec<&NotificationFacts<'m>>)> = Vec::new();
+    /// The notifications with the same condition together, worst first. No section is empty.
+    fn sections(&self) -> Vec<Vec<&NotificationFacts<'m>>> {
+        let mut sections: Vec<(&str, Vec<&NotificationFacts<'m>>)> = Vec::new();
         for facts in self.facts {
-            match groups.iter_mut().find(|(label, _)| *label == facts.label()) {
-                Some((_, group)) => group.push(facts),
-                None => groups.push((facts.label(), vec![facts])),
+            let condition = facts.condition();
+            match sections.iter_mut().find(|(known, _)| *known == condition) {
+                Some((_, section)) => section.push(facts),
+                None => sections.push((condition, vec![facts])),
             }
         }
-        groups
+        sections.into_iter().map(|(_, section)| section).collect()
     }
 }
 
-/// The names of the jobs or nodes in a group, each once.
-fn names<'f>(facts: &[&'f NotificationFacts<'_>]) -> Vec<&'f str> {
+/// The names in a section, with one for the jobs of a group, such as `backup on 11 hosts`.
+fn names_by_group(facts: &[&NotificationFacts<'_>]) -> Vec<String> {
+    let mut hosts = BTreeMap::<_, BTreeSet<JobId>>::new();
+    for facts in facts {
+        if let Some(group) = facts.group {
+            hosts.entry(group).or_default().insert(facts.notification.job);
+        }
+    }
     let mut seen = BTreeSet::new();
-    let first = facts.iter().filter(|facts| seen.insert(facts.notification.job));
-    first
-        .map(|facts| &**facts.about_cluster.as_ref().map_or(&facts.name, |about| &about.name))
-        .collect()
+    let mut names = Vec::new();
+    for facts in facts {
+        let group = facts.group.map(|group| (group, &hosts[group]));
+        match group {
+            Some((group, jobs)) if jobs.len() > 1 => {
+                if jobs.first().is_some_and(|first| seen.insert(*first)) {
+                    let name = escape_control(&group.section);
+                    names.push(format!("{name} on {} hosts", jobs.len()));
+                }
+            }
+            Some(_) | None if seen.insert(facts.notification.job) => {
+                let about = facts.about_cluster.as_ref();
+                names.push(about.map_or(&facts.name, |about| &about.name).clone());
+            }
+            Some(_) | None => {}
+        }
+    }
+    names
 }
 
-/// How many jobs or nodes a group has.
+/// How many jobs or nodes a section has.
 fn counted(facts: &[&NotificationFacts<'_>]) -> String {
     let about = facts.iter().find_map(|facts| facts.about_cluster.as_ref());
-    english::counted(names(facts).len(), about.map_or("job", ClusterFacts::noun))
+    let subjects: BTreeSet<JobId> = facts.iter().map(|facts| facts.notification.job).collect();
+    english::counted(subjects.len(), about.map_or("job", ClusterFacts::noun))
 }
 
 /// Since when the first of the jobs has had its alert.

@@ -107,7 +107,7 @@ pub(super) fn node_facts(
     let is_voter = state.servers().voters.contains(&node);
     let voters = if is_voter { voters_text(context) } else { String::new() };
     let (event, label, text) = if notification.kind != NotificationKind::Recovery {
-        let since = clock.show_with_zone(notification.since);
+        let since = clock.show(notification.since);
         let cause = cause_of(notification);
         let advice = cause.remedy(&name).unwrap_or_else(|| advice_if_lost(state, node, None));
         let label = if cause == Impairment::NoResponse { "unreachable" } else { "impaired" };

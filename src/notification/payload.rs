@@ -96,7 +96,11 @@ impl<'a> JobEvent<'a> {
         });
         Self {
             event: facts.event(),
-            text: facts.text(),
+            text: if message.single().is_some() {
+                message.text()
+            } else {
+                facts.text(message.has_output)
+            },
             job_name: if about.is_some() { "" } else { &facts.name },
             node_name: about.filter(|about| about.is_node()).map(|node| &*node.name),
             problem: about.and_then(ClusterFacts::problem),

@@ -65,7 +65,7 @@ pub(super) fn problem_facts(
             (id.to_string(), "its text is no longer kept".to_owned(), object)
         }
     };
-    let since = clock.show_with_zone(notification.since);
+    let since = clock.show(notification.since);
     let (event, label, text) = if notification.kind == NotificationKind::Recovery {
         ("problem_recovery", "solved", format!("No longer a standing problem: {what}."))
     } else {

@@ -24,8 +24,13 @@ impl LocalClock {
         Self { zone, now }
     }
 
-    /// `03:31` for a time of today, `Mon 03:31` within six days, and otherwise `2026-12-17 03:31`.
+    /// A time with the name of its zone.
     pub(super) fn show(&self, at: Wall) -> String {
+        format!("{} ({})", self.short(at), self.zone.name())
+    }
+
+    /// `03:31` for a time of today, `Mon 03:31` within six days, and otherwise `2026-12-17 03:31`.
+    fn short(&self, at: Wall) -> String {
         let text = format_in(at.second(), &self.zone);
         let time = text.get(11..16).unwrap_or_default();
         let today = day(self.now.second(), &self.zone);
@@ -41,20 +46,12 @@ impl LocalClock {
     pub(super) fn show_period(&self, from: Wall, until: Wall) -> String {
         let today = day(self.now.second(), &self.zone);
         let is_far = |at: Wall| day(at.second(), &self.zone).abs_diff(today) > 6;
-        if is_far(from) || is_far(until) {
-            format!("from {} to {}", self.show_with_date(from), self.show_with_date(until))
-        } else {
-            format!("from {} to {}", self.show(from), self.show(until))
-        }
+        let show = if is_far(from) || is_far(until) { Self::show_with_date } else { Self::short };
+        format!("from {} to {} ({})", show(self, from), show(self, until), self.zone.name())
     }
 
     fn show_with_date(&self, at: Wall) -> String {
         format_in(at.second(), &self.zone).get(..16).unwrap_or_default().replace('T', " ")
-    }
-
-    /// [`LocalClock::show`] with the name of the zone, which one time of a text needs.
-    pub(super) fn show_with_zone(&self, at: Wall) -> String {
-        format!("{} ({})", self.show(at), self.zone.name())
     }
 }
 
@@ -168,9 +165,8 @@ mod tests {
             ("2026-12-10T12:00:00Z", "2026-12-10 12:00"),
             ("1969-12-31T12:00:00Z", "1969-12-31 12:00"),
         ] {
-            assert_eq!(clock.show(at(time)), shown, "{time}");
+            assert_eq!(clock.show(at(time)), format!("{shown} (UTC)"), "{time}");
         }
-        assert_eq!(clock.show_with_zone(at("2026-12-17T03:31:00Z")), "03:31 (UTC)");
         assert_eq!(mail_date(at("2026-12-17T03:31:05Z")), "Thu, 17 Dec 2026 03:31:05 +0000");
         assert_eq!(mail_date(Wall(i64::MIN)), "Mon, 01 Jan 0001 00:00:00 +0000");
     }

@@ -79,6 +79,11 @@ impl Template {
         }
     }
 
+    /// Whether a message from this template has the output of runs.
+    pub(super) fn has_output(&self) -> bool {
+        self.names.iter().any(|name| ["Output", "Report", "execution"].contains(name))
+    }
+
     /// What is wrong with the template as the body of a request with these headers.
     pub fn flaw(&self, headers: &[String]) -> Option<TemplateFlaw> {
         self.body_type(headers).flaw(&self.skeleton)

@@ -152,6 +152,8 @@ impl World {
             state: &self.state,
             scheduler: &self.scheduler,
             zones: &self.zones,
+            default_zone: "UTC",
+            groups: &[],
             settings: &self.settings,
             failed: &self.failed,
             runs_left: &self.runs_left,
@@ -231,14 +233,16 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
             1,
             &[("03:00", bad)][..],
             "[failing] backup on db1: exit 1",
-            "backup failed on db1 at 03:31 (UTC), after 31m: it exited with status 1.",
+            "backup failed on db1 at 03:31 (UTC), after 31m: it exited with status 1: \"no space \
+             left\".",
         ),
         (
             Failure,
             3,
             &[("03:00", bad)],
             "[failing] backup on db1: exit 1, 3 times in a row",
-            "backup failed on db1 at 03:31 (UTC), after 31m: it exited with status 1.",
+            "backup failed on db1 at 03:31 (UTC), after 31m: it exited with status 1: \"no space \
+             left\".",
         ),
         (
             Recovery,
@@ -282,7 +286,8 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
             4,
             &[("11:00", bad)],
             "[still failing] backup on db1: exit 1, 4 times in a row",
-            "backup is still failing since 03:00 (UTC), 4 times in a row: it exited with status 1.",
+            "backup is still failing since 03:00 (UTC), 4 times in a row: it exited with status \
+             1: \"no space left\".",
         ),
         (
             Unstable,
@@ -319,7 +324,8 @@ fn a_short_history_gives_a_least_number_of_failures_and_the_cause_of_a_later_one
         let mail = world.mail(&failure, 0);
         assert!(mail.contains(&format!("a on db1: exit 1, {least}3 times in a row\n")), "{mail}");
         let json = world.json(&failure, 0);
-        let text = format!("a failed on db1 at {at} (UTC), after 31m: it exited with status 1.");
+        let cause = "it exited with status 1: \"no space\"";
+        let text = format!("a failed on db1 at {at} (UTC), after 31m: {cause}.");
         assert_eq!(json["text"], text);
         assert_eq!(json["execution"]["output"], "no space\n");
         let good = world.run(job, "08:00", Some((FinalState::Succeeded, b"")));
@@ -431,10 +437,10 @@ fn a_mail_has_the_output_and_what_to_do() {
          Content-Type: text/plain; charset=utf-8\n\
          Content-Transfer-Encoding: 7bit\n\n\
          backup failed on db1 at 03:31 (UTC), after 31m: it exited with status 1. The last \
-         success was Tue 03:31.\n\n\
+         success was Tue 03:31 (UTC).\n\n\
          {shown}\n\
-         Due:          03:00\n\
-         Next run:     Fri 03:00\n\
+         Due:          03:00 (UTC)\n\
+         Next run:     Fri 03:00 (UTC)\n\
          All output:   bellwether output {id}\n\
          Run again:    bellwether run backup -f\n\
          Dashboard:    http://cron.example.org/ui/#/jobs/backup/runs/{id}\n\n\
@@ -518,21 +524,22 @@ fn several_notices_are_a_summary_with_the_broken_jobs_first() {
         (
             &[(1, Recovery), (2, Failure), (3, Failure)][..],
             0,
-            "[failing] 2 jobs since 03:00, and 1 other",
-            "2 jobs failing since 03:00: j2, j3; 1 job recovered: j1.",
+            "[failing] 2 jobs since 03:00 (UTC), and 1 other",
+            "2 jobs failing since 03:00 (UTC): j2, j3; 1 job recovered: j1.",
         ),
         (
             &[(1, Failure), (2, Late), (1, Recovery)],
             2,
-            "[late] 1 job since 03:00, and 3 others",
-            "1 job late since 03:00: j2; 1 job recovered: j1; 2 more notifications were dropped.",
+            "[late] 1 job since 03:00 (UTC), and 3 others",
+            "1 job late since 03:00 (UTC): j2; 1 job recovered: j1; 2 more notifications were \
+             dropped.",
         ),
         (&[(1, Failure), (1, Recovery)], 0, "[recovered] j1: recovered after 9h", ""),
         (
             &[(1, Failure), (1, Missed)],
             0,
-            "[failing] 1 job since 03:00, and 1 other",
-            "1 job failing since 03:00: j1; 1 job with missed runs: j1.",
+            "[failing] 1 job since 03:00 (UTC), and 1 other",
+            "1 job failing since 03:00 (UTC): j1; 1 job with missed runs: j1.",
         ),
         (
             &[(1, Start), (2, Start), (3, Start), (4, Start), (5, Start), (6, Start), (7, Start)],
@@ -748,8 +755,8 @@ fn a_summary_does_not_say_that_outputs_are_gone() {
     for job in json["jobs"].as_array().unwrap() {
         assert_eq!(job["execution"]["reason"], "it exited with status 1");
     }
-    let shown = json["jobs"].to_string().matches("no space").count();
-    assert_eq!(shown, OUTPUTS_MAX);
+    let has_output = |job: &&Value| job["execution"]["output"] == "no space";
+    assert_eq!(json["jobs"].as_array().unwrap().iter().filter(has_output).count(), OUTPUTS_MAX);
 }
 
 #[test]
@@ -1093,9 +1100,10 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
                 fails, nothing is started. If db1 will not return: bellwether voters remove db1, \
                 then bellwether node remove db1.";
     let low = "Node db1 has had a nearly full disk since 11:00 (UTC); its reserve lasts for about \
-               5800 more runs. One of the voters may fail. Free space on the disk with the data \
+               5800 more runs. The cluster survives the loss of 1 server. Free space on the disk \
+               with the data \
                directory of db1.";
-    let back = "Node db1 works again, after 1h. One of the voters may fail.";
+    let back = "Node db1 works again, after 1h. The cluster survives the loss of 1 server.";
     let removed = "Node db1 has left the cluster, or was removed or replaced.";
     for (kind, responding, label, event, text) in [
         (Failure, 2, "unreachable", "node_failure", lost),
@@ -1205,4 +1213,56 @@ fn a_notification_about_a_standing_problem_has_its_remedy_and_an_id_that_its_end
     for part in ["Subject: [problem] 2 standing problems", "add ann", "add bob"] {
         assert!(mail.contains(part), "{mail}");
     }
+}
+
+/// The jobs that the file `backup.conf` defines on three hosts, each of which has failed.
+fn failing_group(world: &mut World) -> Vec<Notification> {
+    let mut failures = Vec::new();
+    for host in ["db1", "db2", "db3"] {
+        let job = world.job(Spec {
+            source_file: "/etc/jobs.d/backup.conf".into(),
+            tags: [("node".to_owned(), host.to_owned())].into_iter().collect(),
+            ..named(&format!("backup.{host}"))
+        });
+        let run = world.run(job, "03:00", Some((FinalState::Failed, b"dumping\nno space\n")));
+        failures.push(notification(job, NotificationKind::Failure, "03:31", Some(run)));
+    }
+    failures
+}
+
+#[test]
+fn the_jobs_of_a_group_are_named_once_with_the_cause_of_the_first() {
+    let mut world = World::new();
+    let failures = failing_group(&mut world);
+    assert_eq!(
+        world.json(&failures, 0)["text"],
+        "3 jobs failing since 03:31 (UTC): backup on 3 hosts. backup.db1: it exited with status \
+         1: \"no space\"."
+    );
+    let numbered = Vec::from_iter(failures.iter().map(|one| (NotificationId(1), one)));
+    assert_eq!(grouped_jobs(&world.state, &numbered).len(), 1);
+}
+
+#[test]
+fn a_template_without_the_output_does_not_get_its_last_line() {
+    for (template, has_line) in [("{{ .text }}", false), ("{{ .text }} {{ .Output }}", true)] {
+        let mut world = World::new();
+        world.settings.mail_template = Some(Template::read(template).unwrap());
+        let failure = failing_group(&mut world).remove(0);
+        let mail = world.mail(&[failure], 0).replace("=\n", "");
+        assert_eq!(mail.contains("status 1: \"no space\""), has_line, "{mail}");
+        assert_eq!(mail.contains("no space"), has_line, "{mail}");
+    }
+}
+
+#[test]
+fn a_silence_does_not_read_as_a_recovery() {
+    let mut world = World::new();
+    let mut ends = failing_group(&mut world);
+    for end in &mut ends {
+        let silence = Operation::Silence(end.job, at("13:00").second(), String::new());
+        world.apply("12:00", Record::Operation(silence));
+        end.kind = NotificationKind::Resolved;
+    }
+    assert_eq!(world.json(&ends, 0)["text"], "3 jobs silenced, still failing: backup on 3 hosts.");
 }

@@ -517,7 +517,7 @@ fn an_open_run_ends_lost_and_is_not_started_again() {
     assert_eq!(shown.as_array().map(Vec::len), Some(1), "{shown}");
     assert_eq!(shown[0]["state"], "lost", "{shown}");
     let reason = shown[0]["reason"].as_str().expect("it has one");
-    assert!(reason.contains("the node's data directory was replaced"), "{reason}");
+    assert!(reason.contains("the cluster was recovered"), "{reason}");
     run_by_hand_still_works(&agent);
     assert_eq!(fs::read_to_string(&witness).expect("it is there"), "started\n");
 }

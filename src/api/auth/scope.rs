@@ -264,6 +264,9 @@ impl<'a> ApiView<'a> {
         if self.job_or_deleted(blockage.holder).is_none() {
             blockage.advice = "Ask the owner of the job that holds the lock".into();
         }
+        if !self.can_judge_nodes() {
+            blockage.advice.clear();
+        }
         let parent = |job: &&Job| self.state.job_named(&job.timing.parent);
         let mut chain = std::iter::successors(Some(job), parent).take(1 + ANCESTORS_MAX);
         chain.all(|job| self.scope.contains(job)).then_some(blockage)

@@ -85,7 +85,8 @@ impl Quorum {
         self.full > 0 && self.working() <= self.voters / 2
     }
 
-    /// The state as a clause, such as `4 of 5 voters respond; 1 more may fail`.
+    /// The state as a clause, such as
+    /// `2 of 3 voters respond; if another fails, nothing is started`.
     pub fn describe(self) -> String {
         let Self { voters, full, has_leader, .. } = self;
         let working = self.working();
@@ -99,10 +100,9 @@ impl Quorum {
             _ if !has_leader => format!("{count}; there is no leader, so nothing is started"),
             _ if self.is_stalled() => format!("{count}, so no due time starts"),
             (0, true) => "if one of the voters fails, nothing is started".into(),
-            (1, true) => "one of the voters may fail".into(),
-            (more, true) => format!("{more} of the voters may fail at the same time"),
             (0, false) => format!("{count}; if another fails, nothing is started"),
-            (more, false) => format!("{count}; {more} more may fail"),
+            (more, true) => format!("the cluster survives the loss of {}", counted(more, "server")),
+            (more, false) => format!("{count}; the cluster survives the loss of {more} more"),
         }
     }
 }
@@ -126,6 +126,13 @@ impl ApiView<'_> {
         let is_full = |node: &&NodeId| self.impairment(**node) == Some(Impairment::DiskFull);
         let full = voters.iter().filter(is_full).count();
         Quorum { voters: voters.len(), responding, full, has_leader: self.leader.is_some() }
+    }
+
+    /// Whether this node may advise to give up on another one. If it is cut off itself, the others
+    /// only seem to have failed.
+    pub(crate) fn can_judge_nodes(&self) -> bool {
+        let quorum = self.quorum();
+        self.leads.is_some() && quorum.responding > quorum.voters / 2
     }
 
     /// What the leader knows to be wrong with `node`. Other nodes read it from the journal.
@@ -256,8 +263,11 @@ pub(super) fn warnings(view: &ApiView<'_>, has_role: bool) -> Vec<(&'static str,
     }
     let quorum = view.quorum();
     if quorum.is_redundancy_lost() {
-        let message =
-            if has_role { quorum.describe() } else { "no further voter may fail".to_owned() };
+        let message = if has_role {
+            quorum.describe()
+        } else {
+            "if another voter fails, nothing is started".to_owned()
+        };
         warnings.push((REDUNDANCY_LOST, message));
     }
     if view.is_worker_in_session() && view.live_servers.is_empty() && view.uptime >= HEARD_WITHIN {

@@ -10,9 +10,10 @@ use bellwether_base::ident::Index;
 use bellwether_base::time::Mono;
 use bellwether_core::job::SpecReader;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::JobCursor;
+use bellwether_core::store::{Job, JobCursor};
 
 use crate::ApiView;
+use crate::jobs::state::misses;
 use crate::router::params::SET;
 use crate::types::{MetadataKey, MetadataSummary, MetadataValue};
 
@@ -74,9 +75,31 @@ pub(crate) struct MetadataCounter {
 
 #[derive(Debug, Default)]
 struct Values {
-    /// The number of failing jobs and of all jobs, by value.
-    counts: BTreeMap<String, (u64, u64)>,
+    counts: BTreeMap<String, Counts>,
     has_more: bool,
+}
+
+/// The jobs with one value. Each counts in at most one of the first three fields.
+#[derive(Clone, Copy, Debug, Default)]
+struct Counts {
+    failing: u64,
+    missed: u64,
+    disabled: u64,
+    jobs: u64,
+}
+
+impl Counts {
+    fn of(view: &ApiView<'_>, job: &Job) -> Self {
+        let mut counts = Self { jobs: 1, ..Self::default() };
+        if job.is_failing() {
+            counts.failing = 1;
+        } else if !misses(view, job).is_empty() {
+            counts.missed = 1;
+        } else if job.facts.disabled {
+            counts.disabled = 1;
+        }
+        counts
+    }
 }
 
 impl MetadataCounter {
@@ -103,16 +126,22 @@ impl MetadataCounter {
                 continue;
             }
             budget.scan_bytes(job.spec.len());
-            for (key, value) in SpecReader::new(&job.spec).metadata().get() {
+            let metadata = SpecReader::new(&job.spec).metadata().get();
+            if metadata.is_empty() {
+                continue;
+            }
+            budget.scan_entries(job.history_len());
+            let counts = Counts::of(view, job);
+            for (key, value) in metadata {
                 budget.spend(1);
-                self.count(key, value, job.is_failing());
+                self.count(key, value, counts);
             }
         }
         self.full_steps += 1;
         None
     }
 
-    fn count(&mut self, key: String, value: String, is_failing: bool) {
+    fn count(&mut self, key: String, value: String, job: Counts) {
         if self.keys.len() >= KEYS_MAX && !self.keys.contains_key(&key) {
             self.has_more_keys = true;
             return;
@@ -123,11 +152,11 @@ impl MetadataCounter {
             values.has_more = true;
             return;
         }
-        let (failing, jobs) = values.counts.entry(value).or_default();
-        if is_failing {
-            *failing += 1;
-        }
-        *jobs += 1;
+        let counts = values.counts.entry(value).or_default();
+        counts.failing += job.failing;
+        counts.missed += job.missed;
+        counts.disabled += job.disabled;
+        counts.jobs += job.jobs;
     }
 
     fn summary(&self) -> MetadataSummary {
@@ -141,11 +170,10 @@ impl MetadataCounter {
 impl Values {
     fn object(&self, key: &str) -> MetadataKey {
         let mut sorted: Vec<_> = self.counts.iter().collect();
-        sorted.sort_by_key(|(_, counts)| Reverse(**counts));
-        let object = |(value, &(failing, jobs)): (&String, _)| MetadataValue {
-            value: value.clone().into(),
-            jobs,
-            failing,
+        sorted.sort_by_key(|(_, counts)| Reverse((counts.failing, counts.jobs)));
+        let object = |(value, counts): (&String, &Counts)| {
+            let Counts { failing, missed, disabled, jobs } = *counts;
+            MetadataValue { value: value.clone().into(), jobs, failing, missed, disabled }
         };
         MetadataKey {
             key: key.to_owned().into(),

@@ -5,20 +5,23 @@
 //!
 //! `job_lists` keeps lists of jobs, each in an `order`. `due_times`, with its `due_counter`, and
 //! `ended_runs` keep the counts of the timeline, and `metadata_counts` those of the metadata.
+//! `last_lines` is the exception: it is read only from records.
 
 pub(super) mod due_counter;
 pub(super) mod due_times;
 pub(super) mod ended_runs;
 pub(super) mod job_lists;
+pub(super) mod last_lines;
 pub(super) mod metadata_counts;
 pub(super) mod order;
 
 use super::ApiView;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{State, StateChange};
+use bellwether_core::store::{Record, State, StateChange};
 use due_times::{DueTimes, Steps};
 use ended_runs::EndedRuns;
 use job_lists::{JobLists, ListQuery};
+use last_lines::LastLines;
 use metadata_counts::SharedMetadata;
 use order::Order;
 
@@ -60,6 +63,7 @@ pub struct Overview {
     pub(super) due: DueTimes,
     pub(super) due_at_once: DueTimes,
     pub(super) metadata: SharedMetadata,
+    pub(super) last_lines: LastLines,
 }
 
 impl Overview {
@@ -80,6 +84,13 @@ impl Overview {
             }
             Need::Second(steps) => self.due_at_once.fill(view, steps, budget),
             Need::Metadata => self.metadata.fill(view, budget),
+        }
+    }
+
+    /// Reads the record that is applied next, for what the state does not keep of it.
+    pub fn note_record(&mut self, state: &State, record: &Record) {
+        if let Record::Finished(finished) = record {
+            self.last_lines.note(state, finished);
         }
     }
 

@@ -18,7 +18,7 @@ use bellwether_core::store::{
 
 use crate::cluster::voters::name_of;
 use crate::jobs::stored::stored_spec;
-use crate::runs::contact::unknown_since;
+use crate::runs::activity::{Activity, OpenRun, Wait};
 use crate::runs::holders::{HIDDEN, job_of};
 use crate::types::{Consequence, ConsequenceKind as Kind, Effect};
 use crate::{ApiView, ChangeRequest};
@@ -154,12 +154,16 @@ impl Effect {
 
     fn kill(&mut self, view: &ApiView<'_>, run: RunId) {
         let node = node_name(view.state, run);
-        let text = match job_of(view.state, run).and_then(|job| job.execution(run)) {
-            Some(open) if open.run.is_queued() => "the run will not start".to_owned(),
-            Some(open) if unknown_since(view, &open).is_some() => {
-                format!("the run stays open until {node} responds again, or it is forgotten")
+        let execution = job_of(view.state, run).and_then(|job| job.execution(run));
+        let open = execution.and_then(|execution| OpenRun::of(view, &execution));
+        let text = match open.map(|open| open.activity) {
+            Some(Activity::Queued(Wait::Offset | Wait::Turn)) => "the run will not start".into(),
+            Some(Activity::Unknown(_)) => {
+                format!("the run stays open until {node} responds again, or it is given up")
             }
-            Some(_) => format!("the run on {node} will be terminated, and not retried"),
+            Some(Activity::Queued(_) | Activity::Running | Activity::Lost) => {
+                format!("the run on {node} will be terminated, and not retried")
+            }
             None => "the run will not continue, and not be retried".to_owned(),
         };
         self.add(Kind::OpenRuns, text);
@@ -268,6 +272,10 @@ impl Effect {
             if !names.is_empty() {
                 self.add(Kind::Schedules, format!("{names} {fate}"));
             }
+        }
+        if state.jobs_of_files(&member.name).next().is_some() {
+            let command = format!("bellwether silence tags.node={} --for DURATION", member.name);
+            self.add(Kind::Schedules, format!("to get no alerts about its own jobs: {command}"));
         }
         if others.next().is_some() {
             let text = format!("apart from its files, only {EXAMINED_MAX} jobs were examined");

@@ -5,6 +5,7 @@
 //! recipients; `versions` rolls it back; `silence` suspends its notifications until an `expiry`.
 //! `definition` reads a job from a request and `stored` from the state, `locks` checks its lock and
 //! `takeover` a change of its user, and `render` writes it, with its `dependents` and its `state`.
+//! `grouped` makes the list for people.
 //! `node_files` is no route: it makes the changes that the files of a node ask for.
 
 pub(super) mod definition;
@@ -13,6 +14,7 @@ pub(super) mod dry_run;
 pub(super) mod edit;
 pub(super) mod effect;
 pub(super) mod expiry;
+mod grouped;
 pub(super) mod locks;
 pub(super) mod node_files;
 pub(super) mod notify;
@@ -34,7 +36,7 @@ use std::rc::Rc;
 
 use super::index::Pending;
 use super::index::job_lists::ListQuery;
-use super::index::order::{Order, Rank, Snapshot};
+use super::index::order::Snapshot;
 use super::response::etag::{Responder, job_hash, job_tag, tagged};
 use super::response::fields::Fields;
 use super::response::fingerprint::Print;
@@ -42,7 +44,7 @@ use super::response::incremental::{next_within, once};
 use super::response::paging::{JobQuery, Page};
 use super::response::stream::{Items, ResponseStream};
 use super::response::{fingerprint, incremental};
-use super::router::params::JOB_STATE;
+use super::router::params::{GROUPED, JOB_STATE};
 use super::router::source::leader_knows_states;
 use super::types::JobStateName;
 use super::{ApiAction, ApiView, Call, Handled};
@@ -50,44 +52,70 @@ use bellwether_base::ident::JobId;
 use bellwether_base::rng::stable_hash;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{RunTotals, known_keys};
+use bellwether_core::json::object::ToJson;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::State;
 use bellwether_http::{Body, Response};
 use definition::FILE;
 use dependents::ParentObject;
+use grouped::GroupedPage;
+use state::StateFilter;
 
 /// Lists the jobs that match the filters of the query.
 pub(super) fn list(call: &Call<'_>) -> Handled {
     let page = Page::of(call, false)?;
     let query = JobQuery::of(call)?;
     let fields = Fields::of(call, known_keys().chain(render::named_keys()))?;
-    let wanted = call.word(&JOB_STATE)?.and_then(JobStateName::from_word);
-    let query = query.for_state(wanted);
-    if (wanted.is_some() || fields.names_state()) && leader_knows_states(call.view) {
+    let word = call.word(&JOB_STATE)?;
+    let state = word.and_then(JobStateName::from_word);
+    let wanted = word.map(|_| state.map_or(StateFilter::Attention, StateFilter::Is));
+    let query = query.for_state(state);
+    let is_grouped = call.has(&GROUPED);
+    if (wanted.is_some() || is_grouped || fields.names_state()) && leader_knows_states(call.view) {
         return Ok(ApiAction::Forward);
     }
     let style = call.job_style();
     let responder = Responder::of(call);
     let mut by_name = PageByName::default();
     let mut by_state = PageByState::default();
+    let mut ungrouped = None;
+    let mut grouped = GroupedPage::new();
     let mut found = None;
     Ok(incremental::start(call.view, move |view, budget| {
         let (jobs, total, print) = once(&mut found, || {
-            let (jobs, total) = if let Some(wanted) = wanted {
+            let (jobs, total) = if is_grouped {
+                let all = once(&mut ungrouped, || match wanted {
+                    Some(wanted) => {
+                        Ok(by_state.step(view, &query, wanted, &page.widened(), budget)?.0)
+                    }
+                    None => whole_list(view, &query, &page),
+                })?;
+                grouped.step(view, all, query.is_sorted(), &page, budget)?
+            } else if let Some(wanted) = wanted {
                 by_state.step(view, &query, wanted, &page, budget)?
             } else if query == JobQuery::default() && !view.scope.is_limited() {
                 (by_name.step(view.state, &page, budget)?, view.state.jobs().len())
             } else {
                 let order = view.overview.list(view, ListQuery::Jobs(query.clone()))?;
-                (page_of(order, &page), order.len())
+                (page.of_order(order), order.len())
             };
-            let print = Print::new(jobs.len(), Some(total), || jobs.clone());
+            let mut print = Print::new(jobs.len(), Some(total), || jobs.clone());
+            for group in grouped.groups.values() {
+                print.add(&group.to_json());
+            }
             Ok((jobs, total, print))
         })?;
         let print = fingerprint::of_jobs(view, print, &fields, style, budget)?;
         let stream = ResponseStream::new(Items::Jobs(std::mem::take(jobs), style));
+        let stream = stream.with_groups(std::mem::take(&mut grouped.groups));
         Ok(responder.stream(stream.only(fields.clone()), Some(*total), print))
     }))
+}
+
+/// All jobs of `query`, in the order of `page`.
+fn whole_list(view: &ApiView<'_>, query: &JobQuery, page: &Page) -> Result<Snapshot, Pending> {
+    let order = view.overview.list(view, ListQuery::Jobs(query.clone()))?;
+    Ok(page.widened().of_order(order))
 }
 
 /// Shows a job, or only the keys that the query names.
@@ -112,19 +140,6 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
     Ok(if head.status == 304 { ApiAction::Now(head) } else { ApiAction::Stream(head, stream) })
 }
 
-/// A page of a sorted list. Jobs with the number [`Rank::LAST`] come last in both directions.
-fn page_of(order: &Order, page: &Page) -> Snapshot {
-    let positions = page.positions(order.len());
-    if !page.descending {
-        return order.snapshot(positions);
-    }
-    let ranked = order.count_before(Rank::LAST);
-    let mirrored = ranked.saturating_sub(positions.end)..ranked.saturating_sub(positions.start);
-    let mut jobs = order.snapshot(mirrored).reversed();
-    jobs.append(order.snapshot(positions.start.max(ranked)..positions.end));
-    jobs
-}
-
 /// Collects a page of the jobs to which a state applies. States change without a record, so no
 /// index has them.
 #[derive(Default)]
@@ -140,18 +155,15 @@ impl PageByState {
         &mut self,
         view: &ApiView<'_>,
         query: &JobQuery,
-        wanted: JobStateName,
+        wanted: StateFilter,
         page: &Page,
         budget: &mut Budget,
     ) -> Result<(Snapshot, usize), Pending> {
-        let unread = once(&mut self.unread, || {
-            let order = view.overview.list(view, ListQuery::Jobs(query.clone()))?;
-            Ok(page_of(order, &page.widened()))
-        })?;
+        let unread = once(&mut self.unread, || whole_list(view, query, page))?;
         while let Some((number, id)) = next_within(budget, unread)? {
             let Some(job) = view.job(id) else { continue };
             budget.read_state(view.scheduler, job);
-            if state::applies(view, job, wanted) {
+            if wanted.takes(view, job) {
                 self.found.push((number, id));
             }
         }

@@ -21,7 +21,7 @@ use super::recipients::undelivered_to;
 use super::state;
 use crate::ApiView;
 use crate::runs::history::outcomes;
-use crate::types::{JobStateKeys, JsonStr};
+use crate::types::{GroupKeys, JobGroup, JobStateKeys, JsonStr};
 
 /// Approximate size of a job object without its stored definition, in bytes.
 const SHOWN_BYTES: usize = 1_536;
@@ -70,7 +70,7 @@ pub(super) fn rendered(spec: &[u8], totals: &RunTotals) -> Vec<u8> {
 
 /// The keys that only those get who name them.
 pub(super) fn named_keys() -> impl Iterator<Item = &'static str> + Clone {
-    [WORDS, OPEN_RUNS].into_iter().chain(JobStateKeys::keys())
+    [WORDS, OPEN_RUNS].into_iter().chain(JobStateKeys::keys()).chain(GroupKeys::keys())
 }
 
 /// Adds the wanted ones of [`named_keys`] to the JSON object of `job` at the end of `out`.
@@ -90,6 +90,13 @@ pub(crate) fn add_named(
     keys.add_to(out);
     if JobStateKeys::keys().any(wants) && out.pop_if(|last| *last == b'}').is_some() {
         state::keys(view, job).finish_object(out);
+    }
+}
+
+/// Adds `group` to the JSON object of a job at the end of `out`.
+pub(crate) fn add_group(group: Option<JobGroup>, out: &mut Vec<u8>) {
+    if group.is_some() && out.pop_if(|last| *last == b'}').is_some() {
+        GroupKeys { group }.finish_object(out);
     }
 }
 

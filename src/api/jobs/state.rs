@@ -3,6 +3,8 @@
 //! The list of jobs, its filter, the summary and through them the commands and the dashboard all
 //! show what [`states`] returns.
 
+use std::collections::BTreeSet;
+
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::format::canonical::disabled_reason;
 use bellwether_core::run::blocked::advice_if_lost;
@@ -10,16 +12,16 @@ use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
     JobHealth, RecentRuns, deadline_giver, departed_nodes, is_node_of, replaced_in_a_row,
 };
-use bellwether_core::store::{Execution, FinalState, Fire, Job, SkipReason};
+use bellwether_core::store::{FinalState, Fire, Job, SkipReason};
 
 use super::stored::stored_spec;
 use crate::ApiView;
-use crate::runs::contact::unknown_since;
+use crate::runs::activity::{Activity, OpenRun, unknown_since};
 use crate::runs::history::id_of;
 use crate::runs::outcomes::{self, decisive, node_of, reason_of, unaccounted};
 use crate::runs::render::HistoryEntry;
 use crate::status::standing;
-use crate::types::{BlockingRun, JobState, JobStateKeys, JobStateName};
+use crate::types::{BlockingRun, JobProblems, JobState, JobStateKeys, JobStateName};
 
 /// How long a run that was missed or lost needs attention, in milliseconds.
 const UNACCOUNTED_MS: i64 = 24 * 3_600_000;
@@ -37,10 +39,24 @@ pub(crate) fn keys(view: &ApiView<'_>, job: &Job) -> JobStateKeys {
     }
 }
 
-/// Whether the state `name` applies to `job`.
-pub(crate) fn applies(view: &ApiView<'_>, job: &Job, name: JobStateName) -> bool {
-    let states = states(view, job);
-    states.iter().any(|it| it.state.is(name)) || name == JobStateName::Idle && states.is_empty()
+/// What the list of jobs can be filtered by.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StateFilter {
+    /// This state applies.
+    Is(JobStateName),
+    /// The job needs attention.
+    Attention,
+}
+
+impl StateFilter {
+    pub(crate) fn takes(self, view: &ApiView<'_>, job: &Job) -> bool {
+        let states = states(view, job);
+        match self {
+            Self::Is(JobStateName::Idle) => states.is_empty(),
+            Self::Is(name) => states.iter().any(|it| it.state.is(name)),
+            Self::Attention => !problems(states).is_empty(),
+        }
+    }
 }
 
 /// All states that apply to `job`, worst first.
@@ -52,8 +68,7 @@ pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     if let Some(since) = health.failing_since {
         states.push(failing(view, job, &recent, since));
     }
-    states.extend(missing(view, job, FinalState::Lost, JobStateName::Lost));
-    states.extend(missing(view, job, FinalState::Missed, JobStateName::Missed));
+    states.extend(misses(view, job));
     if let Some(since) = health.long_from
         && let Some((_, run)) = recent.long_run(job, &|run| view.running_since(run))
         && let Some(execution) = job.execution(run)
@@ -72,13 +87,20 @@ pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     states
 }
 
+/// The problems of `job`.
+pub(crate) fn problems_of(view: &ApiView<'_>, job: &Job) -> JobProblems {
+    JobProblems {
+        job_name: job.name.to_string().into(),
+        states: problems(states(view, job)),
+        silenced_until: job.silence_at(view.now.wall).map(|silence| silence.until),
+    }
+}
+
 /// The problems among the `states` of a job, without those that only follow from another one.
-pub(crate) fn problems(mut states: Vec<JobState>) -> Vec<JobState> {
-    states.retain(|it| it.state.known().is_some_and(JobStateName::is_problem));
+fn problems(mut states: Vec<JobState>) -> Vec<JobState> {
+    states.retain(JobState::needs_attention);
     if states.first().is_some_and(|worst| worst.state.is(JobStateName::Blocked)) {
         states.truncate(1);
-    } else if states.len() > 1 {
-        states.retain(|it| !it.state.is(JobStateName::Late));
     }
     states
 }
@@ -103,19 +125,18 @@ fn drained_node<'a>(view: &ApiView<'a>, job: &Job) -> Option<&'a str> {
 }
 
 /// What an operator can do about a job that has no node, because one is drained or has left.
-pub(crate) fn advice_without_node(view: &ApiView<'_>, job: &Job) -> String {
+pub(crate) fn advice_without_node(view: &ApiView<'_>, job: &Job) -> Option<String> {
     if let Some(node) = drained_node(view, job) {
-        return format!("{node} is drained: bellwether node undrain {node}");
+        return Some(format!("{node} is drained: bellwether node undrain {node}"));
     }
-    let Ok(spec) = stored_spec(job) else { return String::new() };
+    let spec = stored_spec(job).ok()?;
     let is_served = view.state.members().any(|member| is_node_of(view.state, member, &spec));
-    match departed_nodes(view.state, &spec).next() {
-        Some(member) if !is_served => {
-            let advice = advice_if_lost(view.state, member.id, None);
-            format!("{} has left the cluster. {advice}", member.name)
-        }
-        Some(_) | None => String::new(),
+    if is_served || !view.can_judge_nodes() {
+        return None;
     }
+    let member = departed_nodes(view.state, &spec).next()?;
+    let advice = advice_if_lost(view.state, member.id, None);
+    Some(format!("{} has left the cluster. {advice}", member.name))
 }
 
 /// The state `name`, of which one execution is the example.
@@ -136,7 +157,12 @@ fn of_open_runs(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     let lost = view.still_running(job).filter_map(|run| job.execution(run));
     let open = job.open_fires().flat_map(Fire::executions).filter(|it| it.run.is_open());
     for execution in lost.chain(open) {
-        let (name, since) = kind_of(view, &execution);
+        let Some(open) = OpenRun::of(view, &execution) else { continue };
+        let (name, since) = match open.activity {
+            Activity::Queued(_) => (JobStateName::Queued, Some(execution.claimed)),
+            Activity::Running | Activity::Lost => (JobStateName::Running, Some(open.started)),
+            Activity::Unknown(since) => (JobStateName::Unknown, since),
+        };
         match states.iter_mut().find(|known| known.state.is(name)) {
             Some(known) => known.count = known.count.map(|count| count + 1),
             None => {
@@ -146,21 +172,6 @@ fn of_open_runs(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
         }
     }
     states
-}
-
-fn kind_of(view: &ApiView<'_>, execution: &Execution) -> (JobStateName, Option<Wall>) {
-    let waits = (JobStateName::Queued, Some(execution.claimed));
-    if execution.run.is_queued() {
-        return waits;
-    }
-    let Some(leads) = view.leads else { return (JobStateName::Unknown, None) };
-    if let Some(since) = unknown_since(view, execution) {
-        (JobStateName::Unknown, Some(since))
-    } else if leads.dispatch.has_started(execution.id()) {
-        (JobStateName::Running, Some(HistoryEntry::Run(*execution).started_at(view)))
-    } else {
-        waits
-    }
 }
 
 fn blocked(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
@@ -198,7 +209,35 @@ fn failing(view: &ApiView<'_>, job: &Job, recent: &RecentRuns, since: Wall) -> J
         state.nodes = last.results().count();
         state.failed_nodes = last.results().filter(|(_, ending)| ending.is_error()).count();
     }
+    if state.nodes <= 1 {
+        state.nodes_in_all = Some(failed_nodes(job, since)).filter(|&count| count > 1).unwrap_or(0);
+    }
     state
+}
+
+/// On how many nodes `job` has failed from `since` on.
+fn failed_nodes(job: &Job, since: Wall) -> usize {
+    let mut nodes = BTreeSet::new();
+    for execution in job.newest_executions() {
+        if execution.run.outcome().is_some_and(|it| it.is_error() && it.finished >= since) {
+            nodes.insert(execution.run.node);
+        }
+    }
+    nodes.len()
+}
+
+/// The states `lost` and `missed`, as far as they apply.
+pub(crate) fn misses(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
+    // Most jobs have no such entry, and this search is much faster than reading the due times.
+    let is_miss = |end: FinalState| matches!(end, FinalState::Missed | FinalState::Lost);
+    let mut endings = job.newest_executions().filter_map(|it| it.run.outcome());
+    if !job.skips().any(|(.., skip)| is_miss(skip.reason.outcome()))
+        && !endings.any(|ending| is_miss(ending.end))
+    {
+        return Vec::new();
+    }
+    let lost = missing(view, job, FinalState::Lost, JobStateName::Lost);
+    lost.into_iter().chain(missing(view, job, FinalState::Missed, JobStateName::Missed)).collect()
 }
 
 /// The due times that have lately ended as `end` on some node, with the newest of them.
@@ -207,6 +246,7 @@ fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -
     let mut state = None;
     let mut count = 0;
     let mut more = false;
+    let mut first = None::<Second>;
     for due in job.due_times() {
         let is_meant = |(other, shown): &(FinalState, HistoryEntry<'_>)| {
             *other == end && shown.finished_at() >= Some(since)
@@ -214,13 +254,14 @@ fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -
         let Some((_, shown)) = unaccounted(&due).into_iter().find(is_meant) else { continue };
         count += u64::from(due.count);
         more |= due.range().is_some_and(|skip| skip.more);
+        first = first.into_iter().chain([due.range().map_or(due.at, |skip| skip.first)]).min();
         if state.is_none() {
             let at = view.past().last_due_time(job, &due);
             let mut shown =
                 JobState { since: shown.finished_at(), ..about(view, job, name, &shown) };
             let reason = due.range().map(|skip| skip.reason);
             if matches!(reason, Some(SkipReason::NoNode | SkipReason::Drained)) {
-                shown.advice = advice_without_node(view, job).into();
+                shown.advice = advice_without_node(view, job).unwrap_or_default().into();
             }
             if reason == Some(SkipReason::NoNode)
                 && let Some(node) = drained_node(view, job)
@@ -230,7 +271,8 @@ fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -
             state = Some(JobState { scheduled_for: Some(at.wall()), ..shown });
         }
     }
-    Some(JobState { count: Some(count), more, ..state? })
+    let first_scheduled_for = first.map(Second::wall);
+    Some(JobState { count: Some(count), more, first_scheduled_for, ..state? })
 }
 
 /// The worst of the `others` that has a cause is why the job is late.
@@ -254,7 +296,8 @@ fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> Jo
     } else {
         state.reason = "it has not run as often as its key expect says".into();
     }
-    JobState { since: Some(since.wall()), ..state }
+    let secondary = others.iter().any(JobState::needs_attention);
+    JobState { since: Some(since.wall()), secondary, ..state }
 }
 
 fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
@@ -275,6 +318,8 @@ fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
         since,
         until: until.map(Second::wall),
         reason: if note.is_empty() { what.into() } else { format!("{what}: {note}").into() },
+        kind: if job.facts.disabled { "disabled" } else { "paused" }.into(),
+        note: note.into(),
         ..JobState::default()
     })
 }

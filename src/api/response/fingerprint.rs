@@ -37,6 +37,11 @@ impl<I> Print<I> {
         Self { unread, out }
     }
 
+    /// Adds something else that the response shows.
+    pub(crate) fn add(&mut self, bytes: &[u8]) {
+        self.out.u64(stable_hash(bytes));
+    }
+
     fn finish(&mut self) -> u64 {
         stable_hash(&std::mem::replace(&mut self.out, Encoder::new()).into_bytes())
     }

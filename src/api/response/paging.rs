@@ -12,9 +12,9 @@ use bellwether_core::schedule::Budget;
 use bellwether_core::store::Job;
 
 use crate::error::ApiError;
-use crate::index::order::Rank;
+use crate::index::order::{Order, Rank, Snapshot};
 use crate::router::params::{
-    DISABLED, END, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT, USER,
+    DISABLED, END, GROUP, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT, USER,
 };
 use crate::types::JobStateName;
 use crate::{ApiView, Call};
@@ -86,6 +86,20 @@ impl Page {
         (found, total)
     }
 
+    /// This page of a sorted list. Jobs with the number [`Rank::LAST`] come last in both
+    /// directions.
+    pub(crate) fn of_order(&self, order: &Order) -> Snapshot {
+        let positions = self.positions(order.len());
+        if !self.descending {
+            return order.snapshot(positions);
+        }
+        let ranked = order.count_before(Rank::LAST);
+        let mirrored = ranked.saturating_sub(positions.end)..ranked.saturating_sub(positions.start);
+        let mut jobs = order.snapshot(mirrored).reversed();
+        jobs.append(order.snapshot(positions.start.max(ranked)..positions.end));
+        jobs
+    }
+
     /// The items of this page.
     pub(crate) fn cut<T>(&self, items: impl IntoIterator<Item = T>) -> VecDeque<T> {
         let count = self.end.map_or(usize::MAX, |end| end - self.start);
@@ -111,6 +125,7 @@ pub(crate) struct JobQuery {
     tags: Vec<(String, String)>,
     text: Option<String>,
     user: Option<String>,
+    group: Option<String>,
     status: Option<Status>,
     /// Only jobs with an open run.
     running: bool,
@@ -165,6 +180,7 @@ impl JobQuery {
             tags: texts(&TAGS),
             text: call.text(&TEXT).map(str::to_lowercase),
             user: call.text(&USER).map(str::to_owned),
+            group: call.text(&GROUP).map(str::to_owned),
             status: match status {
                 Some("untriggered") => Some(Status::Untriggered),
                 status => status.and_then(Status::from_word),
@@ -194,6 +210,10 @@ impl JobQuery {
         Self { sort: Some(SortKey::Next), ..Self::default() }
     }
 
+    pub(crate) fn is_sorted(&self) -> bool {
+        self.sort.is_some()
+    }
+
     pub(crate) fn is_by_next(&self) -> bool {
         self.sort == Some(SortKey::Next)
     }
@@ -209,7 +229,7 @@ impl JobQuery {
         let name = || Rc::clone(&job.name);
         let counts = job.counts();
         let (number, text) = match self.sort {
-            _ if !self.takes(job) => return None,
+            _ if !self.takes(view, job) => return None,
             None => (0, name()),
             Some(SortKey::Name) => (0, lower(&job.name)),
             Some(SortKey::DisplayName) => {
@@ -229,8 +249,11 @@ impl JobQuery {
         Some(Rank { number, text })
     }
 
-    fn takes(&self, job: &Job) -> bool {
-        let cheap = self.disabled.is_none_or(|wanted| wanted == job.facts.disabled)
+    fn takes(&self, view: &ApiView<'_>, job: &Job) -> bool {
+        let is_in =
+            |name: &String| view.state.group_of(job.id).is_some_and(|it| it.section == *name);
+        let cheap = self.group.as_ref().is_none_or(is_in)
+            && self.disabled.is_none_or(|wanted| wanted == job.facts.disabled)
             && self.status.is_none_or(|wanted| wanted == job.status())
             && (!self.running || job.has_open_fire())
             && (!self.failing || job.is_failing());

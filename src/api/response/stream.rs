@@ -23,7 +23,7 @@ use crate::jobs::render;
 use crate::jobs::render::JobStyle;
 use crate::jobs::why::reply::WhyReply;
 use crate::runs::render::{HistoryEntry, Style};
-use crate::types::{BackupFooter, BackupHeader};
+use crate::types::{BackupFooter, BackupHeader, JobGroup};
 use crate::{ApiView, Scope};
 
 /// Size of a piece, in bytes. Its last object may exceed this, and its budget may end it early.
@@ -65,6 +65,8 @@ pub struct ResponseStream {
     is_empty: bool,
     /// The keys to show.
     fields: Fields,
+    /// The groups that some of the jobs stand for.
+    groups: BTreeMap<JobId, JobGroup>,
     pretty: Option<Pretty>,
     scope: Scope,
 }
@@ -147,6 +149,7 @@ impl ResponseStream {
             is_array: true,
             is_empty: true,
             fields: Fields::default(),
+            groups: BTreeMap::new(),
             pretty: None,
             scope: Scope::default(),
         }
@@ -171,6 +174,11 @@ impl ResponseStream {
     /// Writes only these keys of each object.
     pub(crate) fn only(self, fields: Fields) -> Self {
         Self { fields, ..self }
+    }
+
+    /// Adds the key `group` to the objects of these jobs.
+    pub(crate) fn with_groups(self, groups: BTreeMap<JobId, JobGroup>) -> Self {
+        Self { groups, ..self }
     }
 
     /// Writes the only item without an array around it, or `null` if the item no longer exists.
@@ -247,7 +255,9 @@ impl ResponseStream {
         let Items::Executions(items, style) = &self.items else { return Vec::new() };
         let output = |(job, item): &(JobId, ExecutionItem)| {
             let (job, shown) = item.find(view, *job)?;
-            shown.output(job, *style).filter(|record| !self.outputs.contains_key(record))
+            shown
+                .output(view.state, job, *style)
+                .filter(|record| !self.outputs.contains_key(record))
         };
         match items.front().and_then(output) {
             Some(_) => items.iter().take(LOOK_AHEAD).filter_map(output).take(OUTPUTS_MAX).collect(),
@@ -294,12 +304,14 @@ impl ResponseStream {
                     budget.spend(totals.dependent_jobs.len());
                     render(&style.definition(job), &totals, piece);
                     render::add_named(view, job, |key| self.fields.names(key), piece);
+                    render::add_group(self.groups.remove(&id), piece);
                 }
             }),
             Items::Executions(items, style) => items.pop_front().map(|(job, item)| {
                 if let Some((job, shown)) = item.find(view, job) {
                     spend_on_run(view, job, &shown, budget);
-                    let output = shown.output(job, *style).and_then(|at| self.outputs.remove(&at));
+                    let record = shown.output(view.state, job, *style);
+                    let output = record.and_then(|at| self.outputs.remove(&at));
                     shown.render(view, job, *style, output.flatten().as_deref(), piece);
                 }
             }),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use bellwether_core::job::fields::value::Word as _;
 
-use crate::types::{ExecutionState, JobStateName};
+use crate::types::{ATTENTION, ExecutionState, JobStateName};
 use crate::{ApiError, ErrorCode};
 
 /// One parameter.
@@ -98,10 +98,11 @@ const fn word(key: &'static str, words: &'static [&'static str], help: &'static 
     Param { key, kind: ParamKind::Word(words), help }
 }
 
-const fn job_states() -> [&'static str; JobStateName::WORDS.len()] {
-    let mut words = [""; JobStateName::WORDS.len()];
+/// The names of the states of jobs, followed by [`ATTENTION`].
+const fn job_states() -> [&'static str; JobStateName::WORDS.len() + 1] {
+    let mut words = [ATTENTION; JobStateName::WORDS.len() + 1];
     let mut at = 0;
-    while at < words.len() {
+    while at < JobStateName::WORDS.len() {
         words[at] = JobStateName::WORDS[at].1;
         at += 1;
     }
@@ -157,15 +158,18 @@ pub(crate) const STATUS: Param = word(
      jobs",
 );
 pub(crate) const JOB_STATE: Param =
-    word("state", &job_states(), "Only jobs to which this state applies");
+    word("state", &job_states(), "Only jobs to which this state applies, or that need attention");
+pub(crate) const GROUP: Param = text("group", "Only the jobs of the groups with this name");
+pub(crate) const GROUPED: Param =
+    flag("grouped", "Show the jobs from the same section of the same file as one item");
 pub(crate) const DISABLED: Param =
     word("disabled", &["true", "false"], "Only jobs that are disabled, or that are not");
 pub(crate) const METADATA: Param = texts("metadata", "Only jobs with these metadata");
 pub(crate) const TAGS: Param = texts("tags", "Only jobs with these tags");
 pub(crate) const USER: Param = text("user", "Only jobs with this run_as_user");
 /// What [`crate::response::paging::Filters`] reads.
-pub(super) const JOB_FILTERS: [Param; 7] =
-    [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS, USER];
+pub(super) const JOB_FILTERS: [Param; 8] =
+    [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS, USER, GROUP];
 /// The router applies this one, by narrowing the scope of the caller.
 pub(crate) const OF_USER: Param =
     text("user", "Responds as if only the jobs with this run_as_user existed");

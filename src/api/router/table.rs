@@ -14,9 +14,9 @@ use super::openapi;
 use super::params::{
     ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER,
     COUNT, DAYS, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
-    ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
-    JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MASKED,
-    MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX,
+    ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, GROUPED, JOB,
+    JOB_FILTERS, JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL,
+    MASKED, MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX,
     OWED_SINCE, PAGE, PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE,
     RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP,
     TIMEZONE, TO, UNTIL, USER, VERSION, WAIT, WITHOUT_NEXT,
@@ -96,7 +96,7 @@ fn jobs_routes() -> Vec<Route> {
             .served_by(Source::Copy)
             .takes(&JOB_FILTERS)
             .takes(&PAGE)
-            .takes(&[JOB_SORT, FIELDS]),
+            .takes(&[JOB_SORT, GROUPED, FIELDS]),
         stores(Post, "/v1/jobs", edit::replace)
             .does("Create a job, or replace its definition", Filtered),
         merges("/v1/jobs").does("Create a job, or change the given keys", Filtered),
@@ -142,7 +142,7 @@ fn timeline_routes() -> Vec<Route> {
     vec![
         reads("/v1/upcoming", upcoming, timeline::upcoming)
             .does("List the jobs that are due next, soonest first", Filtered)
-            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, FIELDS, OF_USER]),
+            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, GROUPED, FIELDS, OF_USER]),
         reads("/v1/attention", attention, timeline::attention)
             .does(
                 "List the jobs that fail, are late, or run longer than usual, newest first",
@@ -235,7 +235,7 @@ fn overview_routes() -> Vec<Route> {
     vec![
         reads("/v1/timeline/lanes", spans, lanes::show)
             .does("Show the runs and due times of each job, jobs with failures first", Filtered)
-            .takes(&[START, END, FROM, REACHES, LOCAL_ZONE, JOB, OF_USER]),
+            .takes(&[START, END, FROM, REACHES, LOCAL_ZONE, JOB, GROUPED, OF_USER]),
         reads("/v1/stats", json::<Stats>("the numbers of runs by day"), stats::show)
             .does("Count the successes and failures of each day", Filtered)
             .takes(&[DAYS, OF_USER]),

@@ -20,7 +20,7 @@ use crate::response::incremental::{next_within, once};
 use crate::response::paging::{Page, Window};
 use crate::response::stream::ExecutionItem;
 use crate::router::params::JOB;
-use crate::{ApiView, Call, Handled};
+use crate::{ApiError, ApiView, Call, Handled};
 
 /// Most runs in one response, and how many it has if the query does not say.
 const RUNS_MAX: usize = 10_000;
@@ -31,13 +31,26 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, RUNS_DEFAULT, RUNS_MAX)?;
     let mut newest = NewestRuns::new(RunQuery::of(call)?, page);
     if let Some(name) = call.text(&JOB) {
-        newest.jobs = Some(vec![(Rank::LAST, existing_job(call, name)?.id)].into());
+        let jobs: Vec<_> = jobs_named(call, name)?.into_iter().map(|id| (Rank::LAST, id)).collect();
+        newest.jobs = Some(jobs.into());
     }
     let list = RunList::of(call, false)?;
     Ok(incremental::start(call.view, move |view, budget| {
         let (items, total) = newest.step(view, budget)?;
         Ok(list.respond(items, total))
     }))
+}
+
+/// The job `name`, or else the jobs of the groups with that name.
+fn jobs_named(call: &Call<'_>, name: &str) -> Result<Vec<JobId>, ApiError> {
+    let unknown = match existing_job(call, name) {
+        Ok(job) => return Ok(vec![job.id]),
+        Err(unknown) => unknown,
+    };
+    let view = call.view;
+    let mut jobs: Vec<JobId> = view.state.jobs_of_section(name).collect();
+    jobs.retain(|id| view.job(*id).is_some());
+    if jobs.is_empty() { Err(unknown) } else { Ok(jobs) }
 }
 
 /// Finds the runs of one page in steps.
@@ -93,7 +106,7 @@ impl NewestRuns {
             if !self.has_room(group) {
                 return;
             }
-            let is_taken = group <= newest && self.wanted.takes(view, &shown);
+            let is_taken = group <= newest && self.wanted.takes(view, job, &shown);
             if is_taken && !is_hidden(&shown, budget) && follows(&shown) {
                 budget.spend(1);
                 self.read += 1;

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Now, Wall};
-use bellwether_core::run::dispatch::RunContact;
 use bellwether_core::schedule::PastTimes;
-use bellwether_core::store::{Condition, Execution, Impairment, Job, RunState};
+use bellwether_core::store::{Condition, Execution, Impairment, Job};
 
 use crate::{ApiView, LeaderView};
 
@@ -44,15 +43,6 @@ impl<'a> ApiView<'a> {
         let since = self.leads?.dispatch.running_since(execution)?;
         self.responds(execution.run.node).then_some(since)
     }
-}
-
-/// When the node of a run that may have a process last responded, if it no longer does.
-pub(crate) fn unknown_since(view: &ApiView<'_>, execution: &Execution) -> Option<Wall> {
-    let contact_of_run = view.leads?.dispatch.contact(execution.id());
-    let may_run = execution.run.state == RunState::Open
-        && !matches!(contact_of_run, RunContact::Unsent | RunContact::Concluding);
-    let node = execution.run.node;
-    (may_run && !view.responds(node)).then(|| contact(view, node).1)
 }
 
 /// Whether a node is reachable, and when it last responded. Only the leader knows this of other

@@ -10,7 +10,7 @@ use bellwether_core::job::fields::params::ParamValues;
 use bellwether_core::store::{Ending, FinalState, Inputs, Skip};
 
 use super::reason::start_errno;
-use crate::types::{Execution, ExecutionState, SkippedCount};
+use crate::types::{ActivityName, Execution, ExecutionState, SkippedCount};
 
 /// Largest number of skipped due times that is shown exactly.
 const SKIPPED_MAX: u64 = 10_000;
@@ -18,6 +18,8 @@ const SKIPPED_MAX: u64 = 10_000;
 /// What is known about one run, or one range of skipped due times.
 pub(super) struct ExecutionFacts<'a> {
     pub(super) job_name: &'a str,
+    pub(super) job_group: &'a str,
+    pub(super) activity: Option<ActivityName>,
     /// Empty for skipped due times, which have no node.
     pub(super) node_name: Cow<'a, str>,
     pub(super) group: Index,
@@ -89,6 +91,8 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             skipped_count: run.skipped.map(skipped_count),
             kill_at: run.kill_at,
             unknown_since: run.unknown_since,
+            activity: run.activity.map(Into::into),
+            job_group: run.job_group.into(),
             held_up: run.held_up,
             still_running: run.still_running,
             nothing_to_do: run.ending.is_some_and(|ending| ending.is_idle()),
@@ -120,6 +124,8 @@ mod tests {
 
     const OPEN: ExecutionFacts<'_> = ExecutionFacts {
         job_name: "backup",
+        job_group: "",
+        activity: None,
         node_name: Cow::Borrowed("n1"),
         group: Index(17),
         attempt: 1,

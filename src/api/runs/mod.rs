@@ -2,10 +2,11 @@
 //!
 //! `all_jobs` lists the runs of all jobs, and `output` serves the output of one. A `query` selects
 //! runs from the `history` of a job. `render` makes an `execution` of each, with the `reason` for a
-//! failure, the `holders` of its lock, or the `contact` with its node. `outcomes` shows what has
-//! become of each due time, and `rerun` repeats those that lack a success, also single ones of a
-//! range that was `skipped`. `leftovers` lists and ends the processes of ended runs.
+//! failure, its `activity`, the `holders` of its lock, or the `contact` with its node. `outcomes`
+//! shows what has become of each due time, and `rerun` repeats those that lack a success.
+//! `leftovers` lists and ends the processes of ended runs.
 
+pub(super) mod activity;
 pub(super) mod all_jobs;
 pub(super) mod contact;
 mod execution;

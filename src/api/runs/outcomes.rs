@@ -8,6 +8,7 @@ use bellwether_base::ident::{Index, RunId};
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{DueTime, Execution, FinalState, Job, Role};
 
+use super::activity::OpenRun;
 use super::history::id_of;
 use super::reason::{self, Cause};
 use super::render::HistoryEntry;
@@ -76,10 +77,12 @@ pub(crate) fn node_of(view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> String {
 pub(crate) fn reason_of(view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>) -> String {
     match shown {
         HistoryEntry::Skip(_, _, skip) => reason::of_skip(skip.reason).into_owned(),
-        HistoryEntry::Run(run) if view.is_still_running(run.id()) => reason::STILL_RUNNING.into(),
-        HistoryEntry::Run(execution) => match Cause::of_result(job, execution) {
-            Some(cause) => cause.describe(Some(&[])) + &late_report(execution),
-            None => reason::of_open(view, execution).reason,
+        HistoryEntry::Run(execution) => match OpenRun::of(view, execution) {
+            Some(open) => open.reason(view),
+            None => {
+                let cause = Cause::of_result(view.state, job, execution);
+                cause.map_or(String::new(), |it| it.describe(Some(&[]))) + &late_report(execution)
+            }
         },
     }
 }

@@ -4,8 +4,9 @@ use std::rc::Rc;
 
 use bellwether_base::time::Wall;
 use bellwether_core::cron::moment::Direction;
+use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::value::Word;
-use bellwether_core::schedule::Budget;
+use bellwether_core::schedule::{Budget, NODE_TAG};
 use bellwether_core::store::{FinalState, Job};
 
 use super::history::{id_of, newest_first};
@@ -94,7 +95,10 @@ impl RunQuery {
         let is_hidden = self.hides(job);
         for shown in newest_first(job) {
             budget.scan_entries(1);
-            if may_be(&shown) && self.takes_otherwise(view, &shown) && !is_hidden(&shown, budget) {
+            if may_be(&shown)
+                && self.takes_otherwise(view, job, &shown)
+                && !is_hidden(&shown, budget)
+            {
                 return Some(Rank { number: group(&shown), text: Rc::clone(&job.name) });
             }
         }
@@ -125,13 +129,17 @@ impl RunQuery {
     }
 
     /// Whether the client wants this run.
-    pub(crate) fn takes(&self, view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> bool {
-        self.states.contains(&shown.state(view)) && self.takes_otherwise(view, shown)
+    pub(crate) fn takes(&self, view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>) -> bool {
+        self.states.contains(&shown.state(view)) && self.takes_otherwise(view, job, shown)
     }
 
     /// Whether the client wants the run, if it is in one of the wanted states.
-    fn takes_otherwise(&self, view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> bool {
-        let is_on = |name: &String| shown.node_name(view.state).is_some_and(|node| node == **name);
+    fn takes_otherwise(&self, view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>) -> bool {
+        let is_on = |name: &String| match shown.node_name(view.state) {
+            Some(node) => node == **name,
+            // Skipped due times name no node, but the job may have only one.
+            None => SpecReader::new(&job.spec).tags().get().get(NODE_TAG) == Some(name),
+        };
         // A run may be lost long after its start.
         let end = if self.hides_repeated { shown.finished_at() } else { None };
         let at = end.unwrap_or(shown.recorded_start());

@@ -4,7 +4,6 @@
 
 use std::borrow::Cow;
 use std::rc::Rc;
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -13,20 +12,14 @@ use bellwether_base::exec::order::{AbnormalEnd, StartStage};
 use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
-use bellwether_core::cron::civil::format_utc;
-use bellwether_core::cron::duration;
 use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::http;
 use bellwether_core::job::warnings::lasting;
-use bellwether_core::run::dispatch::RunContact;
+use bellwether_core::run::last_line::with_last_line;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{
-    Ending, Execution, FinalState, Hindrance, Job, Killed, LockMiss, Reason, RunState, SkipReason,
+    Ending, Execution, FinalState, Hindrance, Job, LockMiss, Reason, RunState, SkipReason, State,
 };
-
-use super::contact::unknown_since;
-use super::holders;
-use crate::{ApiView, LeaderView};
 
 /// Most bytes of output that a cause quotes.
 const QUOTE_MAX_BYTES: usize = 1_024;
@@ -50,24 +43,61 @@ pub struct Cause {
     before: Option<Ending>,
     /// The end of the retry that did not start after this run.
     retry: Option<Ending>,
+    /// Who has ended the run without its node, as long as the audit trail knows that.
+    intervention: Option<Intervention>,
+}
+
+#[derive(Clone, Debug)]
+enum Intervention {
+    GivenUp { actor: String, node: String },
+    Recovery,
+}
+
+impl Intervention {
+    fn of(state: &State, execution: &Execution, ending: &Ending) -> Option<Self> {
+        let record = execution.run.record;
+        match ending.reason? {
+            Reason::Forgotten => {
+                let actor = state.given_up_by(record)?.to_owned();
+                Some(Self::GivenUp { actor, node: node_name(state, execution.id()).into_owned() })
+            }
+            Reason::NodeRemoved | Reason::StoreReplaced => {
+                state.is_of_recovery(record, ending.finished).then_some(Self::Recovery)
+            }
+            _ => None,
+        }
+    }
+
+    fn clause(&self, ending: &Ending) -> String {
+        let is_missed = ending.end == FinalState::Missed;
+        match self {
+            Self::GivenUp { actor, node } => {
+                format!("{actor} gave it up, because {node} did not respond")
+            }
+            Self::Recovery if is_missed => "the cluster was recovered before it could start".into(),
+            Self::Recovery => "the cluster was recovered, so the outcome is unknown".into(),
+        }
+    }
 }
 
 impl Cause {
     /// The cause of `ending`, for a run of `job` that was claimed at the index `group`.
     pub fn new(job: &Job, group: Index, ending: Ending) -> Self {
         let is_current = job.version <= group.0;
-        Self { ending, spec: Rc::clone(&job.spec), is_current, before: None, retry: None }
+        Self { spec: Rc::clone(&job.spec), is_current, ..Self::without_job(ending) }
     }
 
     /// The cause of `ending`, for a node that does not have the job.
     pub fn without_job(ending: Ending) -> Self {
-        Self { ending, spec: Rc::default(), is_current: false, before: None, retry: None }
+        let spec = Rc::default();
+        Self { ending, spec, is_current: false, before: None, retry: None, intervention: None }
     }
 
     /// The cause of the end of `execution`; `None` while it is open.
-    pub fn of(job: &Job, execution: &Execution) -> Option<Self> {
+    pub fn of(state: &State, job: &Job, execution: &Execution) -> Option<Self> {
         let RunState::Ended(ending) = execution.run.state else { return None };
         let mut cause = Self::new(job, execution.group, ending);
+        cause.intervention = Intervention::of(state, execution, &ending);
         if execution.run.is_unstarted_retry() {
             let is_before = |it: &Execution| {
                 it.group == execution.group
@@ -82,8 +112,8 @@ impl Cause {
     }
 
     /// The same for the result of a due time, which may be an attempt whose retry did not start.
-    pub(crate) fn of_result(job: &Job, execution: &Execution) -> Option<Self> {
-        let mut cause = Self::of(job, execution)?;
+    pub(crate) fn of_result(state: &State, job: &Job, execution: &Execution) -> Option<Self> {
+        let mut cause = Self::of(state, job, execution)?;
         if execution.run.retried {
             let is_next = |it: &Execution| {
                 it.group == execution.group && it.run.attempt == execution.run.attempt + 1
@@ -111,7 +141,9 @@ impl Cause {
             return format!("{}; its retry did not start: {}", clause(before), clause(ending));
         }
         let tail = output.unwrap_or_default();
-        let known = self.launcher_message(tail).or_else(|| self.request_failure(tail));
+        let known = self.intervention.as_ref().map(|it| it.clause(ending));
+        let known = known.or_else(|| self.launcher_message(tail));
+        let known = known.or_else(|| self.request_failure(tail));
         let mut clauses = vec![known.unwrap_or_else(|| clause(ending).into_owned())];
         if ending.reason.is_none() && output.is_none() && ending.output_bytes > 0 {
             clauses.push("the output is no longer kept".into());
@@ -125,6 +157,20 @@ impl Cause {
         }
         clauses.retain(|clause| !clause.is_empty());
         clauses.join("; ")
+    }
+
+    /// Whether the last line of the output may say more than [`Self::describe`].
+    pub fn has_last_line(&self) -> bool {
+        self.ending.is_error() && self.ending.output_bytes > 0 && !self.needs_output()
+    }
+
+    /// [`Self::describe`], followed by that line.
+    pub fn describe_with_line(&self, output: Option<&[u8]>) -> String {
+        let reason = self.describe(output);
+        match output {
+            Some(output) if self.has_last_line() => with_last_line(&reason, output),
+            Some(_) | None => reason,
+        }
     }
 
     /// Why the request of an HTTP job failed; `None` for all other runs.
@@ -147,8 +193,8 @@ impl Cause {
         if !is_failed_start(&self.ending) {
             return None;
         }
-        let output = String::from_utf8_lossy(output);
-        match (shortened(output.trim_end(), QUOTE_MAX_BYTES), start_errno(&self.ending)) {
+        let output = String::from_utf8_lossy(output).trim_end().replace('\n', "; ");
+        match (shortened(&output, QUOTE_MAX_BYTES), start_errno(&self.ending)) {
             ("", _) => None,
             // Clients that don't know the key `errno` exit with 127 if they find these words.
             (message, Some(ENOENT)) => Some(format!("{message} ({})", errno_text(ENOENT))),
@@ -194,78 +240,6 @@ pub fn is_failed_start(ending: &Ending) -> bool {
 pub(super) fn start_errno(ending: &Ending) -> Option<i32> {
     let Some(Reason::StartFailed(_, errno)) = ending.reason else { return None };
     (errno != 0 && is_failed_start(ending)).then_some(errno)
-}
-
-/// What an open run waits for.
-#[derive(Default)]
-pub(crate) struct Wait {
-    /// As a clause; empty if it runs, or if only the leader knows.
-    pub(crate) reason: String,
-    /// Whether its node cannot start it.
-    pub(crate) is_held_up: bool,
-}
-
-impl Wait {
-    fn ordinary(reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), is_held_up: false }
-    }
-
-    /// `predicate` says what is wrong with the node.
-    fn held_up(predicate: &str) -> Self {
-        Self { reason: format!("its node {predicate}"), is_held_up: true }
-    }
-}
-
-/// The reason of a lost run that has a process.
-pub(crate) const STILL_RUNNING: &str = "it was abandoned, but is still running";
-
-/// What is wrong with a node that has no connection to the leader.
-const UNREACHABLE: &str = "cannot be reached";
-
-/// What an open run waits for.
-pub(crate) fn of_open(view: &ApiView<'_>, execution: &Execution) -> Wait {
-    if execution.run.awaits_offset() {
-        let start = execution.recorded_start();
-        let offset = (start.second() - execution.due_second()).unsigned_abs();
-        let offset = duration::format(Duration::from_secs(offset));
-        let start = format_utc(start);
-        return Wait::ordinary(format!("spread starts it at {start}, {offset} after its due time"));
-    }
-    if execution.run.is_queued() {
-        let for_lock = holders::awaited(view, execution.id());
-        let for_job = "it waits until another run of the job has ended";
-        return Wait::ordinary(for_lock.as_deref().unwrap_or(for_job));
-    }
-    let Some(LeaderView { dispatch, .. }) = view.leads else { return Wait::default() };
-    let run = execution.id();
-    if unknown_since(view, execution).is_some() {
-        return match execution.run.killed {
-            Killed::No => Wait::held_up(UNREACHABLE),
-            Killed::OnRequest | Killed::Replaced => {
-                let node = node_name(view.state, run);
-                Wait::ordinary(format!("the kill waits for {node}, which does not respond"))
-            }
-        };
-    }
-    let cause = view.condition(run.node).map(|condition| condition.cause);
-    if let Some(cause) = cause.filter(|cause| cause.is_inability()) {
-        return Wait::held_up(&cause.predicate());
-    }
-    let retried_at = execution.run.not_before.filter(|&at| at > view.now.wall);
-    Wait::ordinary(match (dispatch.contact(run), retried_at) {
-        (RunContact::Starting | RunContact::Running(_) | RunContact::Concluding, _) => "".into(),
-        (_, Some(at)) => format!("it is retried at {}", format_utc(at)),
-        (RunContact::Ordered, None) => match dispatch.waiting() {
-            all @ 2.. if !view.scope.is_limited() => {
-                format!("it waits until its node accepts it; {all} runs wait in all")
-            }
-            _ => "it waits until its node accepts it".into(),
-        },
-        _ if !dispatch.is_reachable(run.node) => return Wait::held_up(UNREACHABLE),
-        (RunContact::Nothing | RunContact::Unsent, None) => {
-            "its node has not confirmed the start yet".into()
-        }
-    })
 }
 
 /// Why due times were skipped, as a clause.
@@ -320,12 +294,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::Drained) => "its node was drained".into(),
         Some(Reason::JobDeleted) => "the job was deleted before it could start".into(),
         Some(Reason::Killed) => "it was killed before it was started".into(),
-        Some(Reason::Forgotten) if ending.end == FinalState::Missed => {
-            "its node could not be reached, and somebody gave it up before it could start".into()
-        }
-        Some(Reason::Forgotten) => {
-            "its node could not be asked, and somebody had it forgotten".into()
-        }
+        Some(Reason::Forgotten) => "a user gave it up, because its node did not respond".into(),
         Some(Reason::Replaced) => "it was replaced by a later run of the job".into(),
         Some(Reason::MemoryLimit) => of_end(AbnormalEnd::MemoryLimit),
         Some(Reason::OutOfMemory) => of_end(AbnormalEnd::OutOfMemory),
@@ -482,7 +451,7 @@ mod tests {
 
     fn cause(keys: &str, ending: Ending) -> Cause {
         let spec = Spec::from_bytes(format!(r#"{{"name":"a"{keys}}}"#).as_bytes()).unwrap();
-        Cause { ending, spec: spec.to_bytes().into(), is_current: true, before: None, retry: None }
+        Cause { spec: spec.to_bytes().into(), is_current: true, ..Cause::without_job(ending) }
     }
 
     fn failed(exit_code: Option<i32>) -> Ending {
@@ -523,6 +492,7 @@ mod tests {
         for (stage, errno, output, wanted) in [
             (User, 0, Some("no such user"), "no such user"),
             (User, 0, Some("no such user\n"), "no such user"),
+            (User, 0, Some("no such user\nls: no /log\n"), "no such user; ls: no /log"),
             (User, 0, Some(&long), &long[1..]),
             (User, 0, None, "the launcher rejected the user"),
             (User, 1, None, "the launcher could not switch to the user: operation not permitted"),

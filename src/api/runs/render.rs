@@ -5,17 +5,17 @@ use std::borrow::Cow;
 use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::json::object::ToJson;
-use bellwether_core::run::dispatch::RunContact;
 use bellwether_core::run::launch::{claimed_spec, node_name, skip_node_name};
 use bellwether_core::schedule::usual_duration;
 use bellwether_core::store::{Execution, FireTrigger, Job, Killed, RunState, Skip, State};
 
-use super::contact::{contact, unknown_since};
+use super::activity::{Activity, OpenRun};
+use super::contact::contact;
 use super::execution::ExecutionFacts;
 use super::reason;
 use super::reason::Cause;
 use crate::ApiView;
-use crate::types::{self, ExecutionState};
+use crate::types::{self, ActivityName, ExecutionState};
 
 /// One run, or one range of skipped due times.
 #[derive(Clone, Copy)]
@@ -44,19 +44,9 @@ impl HistoryEntry<'_> {
             HistoryEntry::Skip(_, _, skip) => ExecutionState::Ended(skip.reason.outcome()),
             HistoryEntry::Run(execution) => match execution.run.state {
                 RunState::Ended(ending) => ExecutionState::Ended(ending.end),
-                RunState::Open | RunState::Queued(_) if execution.run.killed != Killed::No => {
-                    ExecutionState::Terminating
+                RunState::Open | RunState::Queued(_) => {
+                    OpenRun::of(view, execution).map_or(ExecutionState::Claimed, |it| it.state)
                 }
-                RunState::Queued(_) => ExecutionState::Queued,
-                RunState::Open if run_contact(view, execution) == RunContact::Starting => {
-                    ExecutionState::Starting
-                }
-                RunState::Open => match view.leads {
-                    Some(leads) if leads.dispatch.has_started(execution.id()) => {
-                        ExecutionState::Running
-                    }
-                    Some(_) | None => ExecutionState::Claimed,
-                },
             },
         }
     }
@@ -96,7 +86,9 @@ impl HistoryEntry<'_> {
     /// When the run started, or when the due times were skipped.
     pub(crate) fn started_at(&self, view: &ApiView<'_>) -> Wall {
         match self {
-            HistoryEntry::Run(execution) => started(view, execution),
+            HistoryEntry::Run(execution) => {
+                OpenRun::of(view, execution).map_or(execution.recorded_start(), |it| it.started)
+            }
             HistoryEntry::Skip(_, wall, _) => *wall,
         }
     }
@@ -123,9 +115,9 @@ impl HistoryEntry<'_> {
 
     /// The journal index of the record with the end of the output; `None` if the object does not
     /// depend on it.
-    pub(crate) fn output(&self, job: &Job, style: Style) -> Option<Index> {
+    pub(crate) fn output(&self, state: &State, job: &Job, style: Style) -> Option<Index> {
         let HistoryEntry::Run(execution) = self else { return None };
-        let has_cause = || Cause::of(job, execution).is_some_and(|cause| cause.needs_output());
+        let has_cause = || Cause::of(state, job, execution).is_some_and(|it| it.needs_output());
         let is_needed = style.output_max != Some(0) || style.reason && has_cause();
         (is_needed && execution.may_have_output()).then_some(execution.run.record)
     }
@@ -167,6 +159,7 @@ impl<'a> HistoryEntry<'a> {
 /// What the state alone does not tell about a run.
 struct RunProgress {
     state: ExecutionState,
+    activity: Option<ActivityName>,
     started_at: Wall,
     reason: String,
     held_up: bool,
@@ -176,6 +169,28 @@ struct RunProgress {
     contact: Option<(bool, Wall)>,
 }
 
+impl RunProgress {
+    /// That of a run that has ended, or is taken to be running.
+    fn recorded(state: &State, job: &Job, execution: &Execution, output: Option<&[u8]>) -> Self {
+        let name = match execution.run.state {
+            RunState::Open | RunState::Queued(_) => ExecutionState::Running,
+            RunState::Ended(ending) => ExecutionState::Ended(ending.end),
+        };
+        let cause = Cause::of(state, job, execution);
+        Self {
+            state: name,
+            activity: None,
+            started_at: execution.recorded_start(),
+            reason: cause.map_or(String::new(), |cause| cause.describe(output)),
+            held_up: false,
+            still_running: false,
+            kill_at: None,
+            unknown_since: None,
+            contact: None,
+        }
+    }
+}
+
 fn progress(
     view: &ApiView<'_>,
     job: &Job,
@@ -183,32 +198,27 @@ fn progress(
     style: Style,
     output: Option<&[u8]>,
 ) -> RunProgress {
-    let mut held_up = false;
-    let still_running = view.is_still_running(execution.id());
-    let reason = match execution.run.state {
-        RunState::Open | RunState::Queued(_) => {
-            let wait = reason::of_open(view, execution);
-            held_up = wait.is_held_up;
-            wait.reason
-        }
-        RunState::Ended(_) if still_running => reason::STILL_RUNNING.into(),
-        RunState::Ended(_) => {
-            let output =
-                if style.output_max == Some(0) { Some(output.unwrap_or_default()) } else { output };
-            Cause::of(job, execution).map_or(String::new(), |cause| cause.describe(output))
-        }
-    };
     let shows_contact = style.contact && view.leads.is_some();
-    let unknown_since = unknown_since(view, execution);
+    let contact = if shows_contact { Some(contact(view, execution.run.node)) } else { None };
+    let Some(open) = OpenRun::of(view, execution) else {
+        let is_unread = style.output_max == Some(0);
+        let output = if is_unread { Some(output.unwrap_or_default()) } else { output };
+        return RunProgress {
+            contact,
+            ..RunProgress::recorded(view.state, job, execution, output)
+        };
+    };
+    let unknown_since = open.unknown_since();
     RunProgress {
-        state: HistoryEntry::Run(*execution).state(view),
-        started_at: started(view, execution),
-        reason,
-        held_up,
-        still_running,
+        state: open.state,
+        activity: open.name(),
+        started_at: open.started,
+        reason: open.reason(view),
+        held_up: open.is_held_up(),
+        still_running: open.activity == Activity::Lost,
         kill_at: if unknown_since.is_none() { kill_at(view, job, execution) } else { None },
         unknown_since,
-        contact: if shows_contact { Some(contact(view, execution.run.node)) } else { None },
+        contact,
     }
 }
 
@@ -221,22 +231,7 @@ pub fn execution_object<'a>(
     output: Option<&'a [u8]>,
     output_max: usize,
 ) -> types::Execution<'a> {
-    let name = match execution.run.state {
-        RunState::Open | RunState::Queued(_) => ExecutionState::Running,
-        RunState::Ended(ending) => ExecutionState::Ended(ending.end),
-    };
-    let reason = Cause::of(job, execution).map_or(String::new(), |cause| cause.describe(output));
-    let started_at = execution.recorded_start();
-    let progress = RunProgress {
-        state: name,
-        started_at,
-        reason,
-        held_up: false,
-        still_running: false,
-        kill_at: None,
-        unknown_since: None,
-        contact: None,
-    };
+    let progress = RunProgress::recorded(state, job, execution, output);
     let style = Style { output_max: Some(output_max), ..Style::default() };
     run_object(state, job, execution, progress, style, output)
 }
@@ -263,8 +258,11 @@ fn run_object<'a>(
     } else {
         last_lines(output.unwrap_or_default(), style.output_max, output_bytes).into()
     };
+    let group = if progress.activity.is_some() { state.group_of(job.id) } else { None };
     ExecutionFacts {
         job_name: &job.name,
+        job_group: group.map_or("", |group| &group.section),
+        activity: progress.activity,
         node_name: node_name(state, execution.id()),
         group: execution.group,
         attempt: run.attempt,
@@ -326,6 +324,8 @@ fn skip_object<'a>(
 ) -> types::Execution<'a> {
     ExecutionFacts {
         job_name: &job.name,
+        job_group: "",
+        activity: None,
         node_name: skip_node_name(state, index, skip).unwrap_or_default(),
         group: index,
         attempt: 1,
@@ -352,18 +352,6 @@ fn skip_object<'a>(
         contact: None,
     }
     .into()
-}
-
-/// What the leader knows about an open run; nothing on other nodes.
-fn run_contact(view: &ApiView<'_>, execution: &Execution) -> RunContact {
-    view.leads.map_or(RunContact::Nothing, |leads| leads.dispatch.contact(execution.id()))
-}
-
-fn started(view: &ApiView<'_>, execution: &Execution) -> Wall {
-    match (execution.run.state, run_contact(view, execution)) {
-        (RunState::Open, RunContact::Running(since)) => since,
-        _ => execution.recorded_start(),
-    }
 }
 
 #[cfg(test)]

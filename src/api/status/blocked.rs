@@ -13,23 +13,23 @@ use crate::types::BlockedJob;
 const AFFECTED_MAX: usize = 100;
 
 /// A scan of all jobs, in steps. It reads none while all nodes work.
-pub(super) struct BlockedJobs {
+pub(crate) struct BlockedJobs {
     cursor: JobCursor,
     /// The first of the blocked jobs.
     pub(super) found: Vec<BlockedJob<'static>>,
     /// The number of all blocked jobs.
     pub(super) count: usize,
     /// The first of the jobs that are blocked, or have a run on a node that does not respond.
-    pub(super) affected: Vec<JobId>,
+    pub(crate) affected: Vec<JobId>,
 }
 
 impl BlockedJobs {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { cursor: JobCursor::START, found: Vec::new(), count: 0, affected: Vec::new() }
     }
 
     /// Reads the next jobs, and keeps at most `max`.
-    pub(super) fn step(
+    pub(crate) fn step(
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,

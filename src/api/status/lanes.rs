@@ -17,11 +17,11 @@ use crate::index::order::Snapshot;
 use crate::response::etag::Responder;
 use crate::response::incremental::{self, next_within, once};
 use crate::response::paging::Page;
-use crate::router::params::JOB;
+use crate::router::params::{GROUPED, JOB};
 use crate::runs::render::HistoryEntry;
 use crate::status::attention::JobAlerts;
-use crate::status::period::{Period, Severity, Span};
-use crate::types::{DueSpan, Lane, Lanes};
+use crate::status::period::{Period, Severity};
+use crate::types::{DueSpan, Lane, Lanes, RunSpan};
 use crate::{ApiView, Call, Handled};
 
 /// Most lanes in a response, and how many it has if the query does not say.
@@ -30,31 +30,55 @@ const LANES_DEFAULT: usize = 20;
 /// Most runs in a lane, and most due times. More are merged by the slot in which they start.
 pub(crate) const SPANS_MAX: usize = 100;
 
-/// Shows the runs and due times of each job, the jobs with problems first.
+/// Shows the runs and due times of each job or group, those with problems first.
 pub(crate) fn show(call: &Call<'_>) -> Handled {
     let period = Period::of(call)?;
     let page = Page::limited(call, LANES_DEFAULT, LANES_MAX)?;
+    let is_grouped = call.has(&GROUPED);
     let one = call.text(&JOB).map(|name| call.job_named(name)).transpose()?;
-    let mut chosen = one.map(|job| (page.cut([job.id]).into_iter(), 1));
+    let mut chosen = one.map(|job| (page.cut([job.id]), 1));
     let responder = Responder::of(call);
     let mut alerting = None;
-    let mut lanes = Vec::new();
+    let mut lanes: Vec<Lane> = Vec::new();
+    // The jobs that are still to be added to the last lane.
+    let mut others = Vec::new().into_iter();
     Ok(incremental::start(call.view, move |view, budget| {
         let (ids, jobs) = once(&mut chosen, || {
             let alerting = once(&mut alerting, || needing_attention(view))?.clone();
             let all = view.overview.list(view, ListQuery::Lanes(period.in_whole_hours()))?;
             let mut seen = BTreeSet::new();
-            let ids = alerting.chain(all.snapshot(0..LANES_MAX)).map(|(_, id)| id);
-            Ok((page.cut(ids.filter(|id: &JobId| seen.insert(*id))).into_iter(), all.len()))
+            let is_first = |id: &JobId| match view.state.group_of(*id) {
+                Some(group) if is_grouped => seen.insert(Err(group)),
+                Some(_) | None => seen.insert(Ok(*id)),
+            };
+            let ids = alerting.chain(all.snapshot(0..all.len())).map(|(_, id)| id);
+            Ok((page.cut(ids.filter(is_first)), all.len()))
         })?;
-        while let Some(id) = next_within(budget, ids)? {
-            lanes.extend(view.job(id).map(|job| lane(view, job, period, budget)));
+        loop {
+            while let Some(id) = next_within(budget, &mut others)? {
+                if let Some((job, last)) = view.job(id).zip(lanes.last_mut()) {
+                    add_to_group(last, lane(view, job, period, budget), period);
+                }
+            }
+            let Some(id) = ids.pop_front() else { break };
+            let Some(job) = view.job(id) else { continue };
+            let mut first = lane(view, job, period, budget);
+            if is_grouped && let Some(group) = view.state.group_of(id) {
+                let rest = view.state.jobs_of_group(group).filter(|other| *other != id);
+                others = Vec::from_iter(rest.filter(|id| view.job(*id).is_some())).into_iter();
+                if others.len() > 0 {
+                    first.job_name = group.section.clone().into();
+                    first.jobs = 1;
+                }
+            }
+            lanes.push(first);
         }
+        let with_lane: usize = lanes.iter().map(|lane| lane.jobs.max(1)).sum();
         let shown = Lanes {
             from: period.from.wall(),
             until: period.until.wall(),
             jobs: *jobs,
-            omitted_jobs: jobs.saturating_sub(lanes.len()),
+            omitted_jobs: jobs.saturating_sub(with_lane),
             lanes: std::mem::take(&mut lanes),
         };
         Ok(responder.json(shown.to_json(), None))
@@ -66,32 +90,64 @@ fn needing_attention(view: &ApiView<'_>) -> Result<Snapshot, Pending> {
     let is_paused = view.state.paused().is_some();
     let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
     let count = jobs.count_before(view.now.wall.second().0.saturating_add(1));
-    Ok(jobs.snapshot(count.saturating_sub(LANES_MAX)..count).reversed())
+    Ok(jobs.snapshot(0..count).reversed())
 }
 
 fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> Lane {
-    let mut runs: Vec<_> = period.runs(view, job, budget).collect();
-    budget.spend(runs.len());
-    runs.sort_by_key(|run| (run.start, run.shown.group(), run.shown.attempt()));
+    let mut spans: Vec<_> = period.runs(view, job, budget).collect();
+    budget.spend(spans.len());
+    spans.sort_by_key(|run| (run.start, run.shown.group(), run.shown.attempt()));
+    let has_bad_run = spans.iter().any(|run| run.severity() >= Severity::Missed);
+    let mut runs: Vec<RunSpan> = spans.iter().map(|run| run.object(view)).collect();
     if runs.len() > SPANS_MAX {
-        let slot = |run: &Span<'_>| period.slot_end(run.start.second());
-        runs.dedup_by(|later, run| {
-            let is_same_slot = slot(later) == slot(run);
-            if is_same_slot {
-                run.merge(later);
-            }
-            is_same_slot
-        });
+        merge_runs(&mut runs, period);
     }
-    let alerts = JobAlerts::of(view, job, budget);
     Lane {
         job_name: job.name.to_string().into(),
-        problem: alerts.is_some() || runs.iter().any(|run| run.severity() >= Severity::Missed),
+        jobs: 0,
+        problem: JobAlerts::of(view, job, budget).is_some() || has_bad_run,
         disabled: job.facts.disabled,
         complete_since: complete_since(view, job).filter(|since| *since > period.from.wall()),
-        runs: runs.iter().map(|run| run.object(view)).collect(),
+        runs,
         due: due_times(view, job, period, budget),
     }
+}
+
+/// Adds the lane of a further job to that of its group.
+fn add_to_group(group: &mut Lane, job: Lane, period: Period) {
+    group.jobs += 1;
+    group.problem |= job.problem;
+    group.disabled &= job.disabled;
+    group.complete_since = group.complete_since.max(job.complete_since);
+    group.runs.extend(job.runs);
+    group.runs.sort_by_key(|run| run.start);
+    merge_runs(&mut group.runs, period);
+    group.due.extend(job.due);
+    group.due.sort_by_key(|times| times.start);
+    group.due.dedup_by(|later, times| {
+        let is_same_slot = period.is_same_slot(times.start, later.start);
+        if is_same_slot {
+            times.end = times.end.max(later.end);
+            times.count += later.count;
+        }
+        is_same_slot
+    });
+}
+
+/// Makes one span of those that start in the same slot. It shows the worst of them.
+fn merge_runs(runs: &mut Vec<RunSpan>, period: Period) {
+    let severity = |run: &RunSpan| run.state.known().map(|it| Severity::of(it, run.superseded));
+    runs.dedup_by(|later, run| {
+        if !period.is_same_slot(run.start, later.start) {
+            return false;
+        }
+        let start = run.start;
+        let end = run.end.zip(later.end).map(|(one, other)| one.max(other));
+        let count = run.count + later.count;
+        let worst = if severity(later) >= severity(run) { later } else { &mut *run };
+        *run = RunSpan { start, end, count, ..std::mem::take(worst) };
+        true
+    });
 }
 
 /// The time before which the history of `job` may have dropped runs; `None` if it has all.

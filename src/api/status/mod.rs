@@ -1,14 +1,15 @@
 //! The routes about all jobs at once: the `summary`, the `timeline` and its `lanes` for a
 //! `period`, the `stats` by day, the jobs that need `attention`, the `standing` problems, and their
-//! `metadata`, `locks` and `suspensions`.
+//! `groups`, `metadata`, `locks` and `suspensions`.
 
 pub(super) mod attention;
-mod blocked;
+pub(super) mod blocked;
+pub(super) mod groups;
 pub(super) mod lanes;
 pub(super) mod locks;
 pub(super) mod metadata;
 pub(super) mod period;
-mod problems;
+pub(super) mod problems;
 pub(super) mod standing;
 pub(super) mod stats;
 pub(super) mod summary;

@@ -9,7 +9,7 @@ use bellwether_core::store::{FinalState, Job};
 
 use crate::index::order::Rank;
 use crate::router::params::{FROM, REACHES};
-use crate::runs::contact::unknown_since;
+use crate::runs::activity::unknown_since;
 use crate::runs::history::{id_of, newest_first};
 use crate::runs::outcomes::Selection;
 use crate::runs::render::HistoryEntry;
@@ -72,6 +72,10 @@ impl Period {
         Second((at.max(self.from).0.div_euclid(length) + 1) * length - 1)
     }
 
+    pub(super) fn is_same_slot(self, one: Wall, other: Wall) -> bool {
+        self.slot_end(one.second()) == self.slot_end(other.second())
+    }
+
     /// The runs and skips of `job` that reach into this period.
     pub(super) fn runs<'a>(
         self,
@@ -92,9 +96,8 @@ impl Period {
     }
 }
 
-/// One run or one range of skipped due times, or several of them merged.
+/// One run or one range of skipped due times.
 pub(super) struct Span<'a> {
-    /// The worst of them, and its state.
     pub(super) shown: HistoryEntry<'a>,
     state: ExecutionState,
     pub(super) start: Wall,
@@ -117,6 +120,20 @@ pub(super) enum Severity {
     Failed,
 }
 
+impl Severity {
+    pub(super) fn of(state: ExecutionState, is_superseded: bool) -> Self {
+        let ExecutionState::Ended(end) = state else { return Self::Open };
+        match end {
+            _ if is_superseded => Self::Superseded,
+            FinalState::Succeeded => Self::Succeeded,
+            FinalState::Skipped => Self::Skipped,
+            FinalState::Killed => Self::Killed,
+            FinalState::Missed => Self::Missed,
+            FinalState::Failed | FinalState::TimedOut | FinalState::Lost => Self::Failed,
+        }
+    }
+}
+
 impl<'a> Span<'a> {
     fn of(view: &ApiView<'_>, shown: HistoryEntry<'a>) -> Self {
         let (start, end, count) = match shown {
@@ -136,26 +153,7 @@ impl<'a> Span<'a> {
     }
 
     pub(super) fn severity(&self) -> Severity {
-        let ExecutionState::Ended(end) = self.state else { return Severity::Open };
-        match end {
-            _ if self.is_superseded => Severity::Superseded,
-            FinalState::Succeeded => Severity::Succeeded,
-            FinalState::Skipped => Severity::Skipped,
-            FinalState::Killed => Severity::Killed,
-            FinalState::Missed => Severity::Missed,
-            FinalState::Failed | FinalState::TimedOut | FinalState::Lost => Severity::Failed,
-        }
-    }
-
-    /// Takes in a span that starts no earlier.
-    pub(super) fn merge(&mut self, later: &Self) {
-        if later.severity() >= self.severity() {
-            self.shown = later.shown;
-            self.state = later.state;
-            self.is_superseded = later.is_superseded;
-        }
-        self.end = self.end.zip(later.end).map(|(one, other)| one.max(other));
-        self.count += later.count;
+        Severity::of(self.state, self.is_superseded)
     }
 
     pub(super) fn object(&self, view: &ApiView<'_>) -> RunSpan {

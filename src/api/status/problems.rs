@@ -1,72 +1,183 @@
 //! Lists the jobs that need attention, worst first, with their states.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_core::schedule::Budget;
+use bellwether_core::store::GroupName;
 
+use super::groups::GroupTally;
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::index::order::Snapshot;
-use crate::jobs::state::{problems, states, unaccounted_since};
+use crate::jobs::state::{problems_of, unaccounted_since};
 use crate::response::incremental::{next_within, once};
 use crate::runs::query::RunQuery;
-use crate::types::JobProblems;
+use crate::types::{JobGroup, JobProblems, JobStateName};
 
-/// Most jobs that are examined of each list of candidates. The others are only counted.
+/// Most jobs and groups that are examined of each list of candidates. The others are only counted.
 const EXAMINED_MAX: usize = 100;
+/// How many problems the dashboard and the commands show at least.
+const LEADING: usize = 5;
+
+/// The jobs that an index takes to have a problem, each list with the newest problem first.
+#[derive(Default)]
+pub(crate) struct Candidates {
+    of_health: Option<Snapshot>,
+    of_misses: Option<Snapshot>,
+}
+
+impl Candidates {
+    /// What is left of the jobs that are failing, late or long, and of those with misses.
+    pub(crate) fn lists(&mut self, view: &ApiView<'_>) -> Result<[&mut Snapshot; 2], Pending> {
+        let newest = |query: ListQuery, before: i64| {
+            let jobs = view.overview.list(view, query)?;
+            Ok(jobs.snapshot(0..jobs.count_before(before)).reversed())
+        };
+        let is_paused = view.state.paused().is_some();
+        let now = view.now.wall.second().0.saturating_add(1);
+        let of_health =
+            once(&mut self.of_health, || newest(ListQuery::Attention { is_paused }, now))?;
+        let unaccounted = RunQuery::unstarted(unaccounted_since(view)).for_jobs();
+        let of_misses =
+            once(&mut self.of_misses, || newest(ListQuery::Runs(unaccounted), i64::MAX))?;
+        Ok([of_health, of_misses])
+    }
+}
+
+/// What needs attention.
+#[derive(Default)]
+pub(super) struct Problems {
+    pub(super) jobs: Vec<JobProblems>,
+    /// The groups, and the jobs without one.
+    pub(super) groups: Vec<JobGroup>,
+    /// The number of all jobs with a problem.
+    pub(super) count: usize,
+}
 
 /// Examines the jobs that may have a problem, in steps.
 #[derive(Default)]
 pub(super) struct ProblemList {
-    /// The candidates that are still to be read, the newest problem first.
-    of_health: Option<Snapshot>,
-    of_misses: Option<Snapshot>,
-    /// The size of the larger of these lists.
-    candidates: usize,
-    seen: BTreeSet<JobId>,
-    found: Vec<JobProblems>,
+    candidates: Candidates,
+    /// For the two lists of candidates, and for the jobs at failed nodes.
+    progress: [Progress; 3],
+    seen_jobs: BTreeSet<JobId>,
+    seen_groups: BTreeSet<Rc<GroupName>>,
+    tallies: VecDeque<GroupTally>,
+    found: Problems,
+}
+
+#[derive(Default)]
+struct Progress {
+    read: usize,
+    /// The groups, and the jobs without one.
+    examined: usize,
+    unexamined: usize,
 }
 
 impl ProblemList {
-    /// Reads the next jobs. The last step returns all that were found, and the number of jobs with
-    /// a problem. `at_failed_nodes` are the candidates that no index has.
+    /// Reads the next jobs. The last step returns all that were found. `at_failed_nodes` are the
+    /// candidates that no index has.
     pub(super) fn step(
         &mut self,
         view: &ApiView<'_>,
         at_failed_nodes: &mut Vec<JobId>,
         budget: &mut Budget,
-    ) -> Result<(Vec<JobProblems>, usize), Pending> {
-        let Self { of_health, of_misses, candidates, seen, found } = self;
-        let mut newest = |query: ListQuery, before: i64| {
-            let jobs = view.overview.list(view, query)?;
-            let count = jobs.count_before(before);
-            *candidates = count.max(*candidates);
-            Ok(jobs.snapshot(count.saturating_sub(EXAMINED_MAX)..count).reversed())
-        };
-        let is_paused = view.state.paused().is_some();
-        let now = view.now.wall.second().0.saturating_add(1);
-        let of_health = once(of_health, || newest(ListQuery::Attention { is_paused }, now))?;
-        let unaccounted = RunQuery::unstarted(unaccounted_since(view)).for_jobs();
-        let of_misses = once(of_misses, || newest(ListQuery::Runs(unaccounted), i64::MAX))?;
-        let indexed = of_health.chain(of_misses).map(|(_, id)| id);
-        let mut ids = std::iter::from_fn(|| at_failed_nodes.pop()).chain(indexed);
-        while let Some(id) = next_within(budget, &mut ids)? {
-            let Some(job) = view.job(id) else { continue };
-            if !seen.insert(id) {
-                continue;
-            }
-            budget.read_state(view.scheduler, job);
-            let states = problems(states(view, job));
-            if !states.is_empty() {
-                let silenced_until = job.silence_at(view.now.wall).map(|silence| silence.until);
-                let job_name = job.name.to_string().into();
-                found.push(JobProblems { job_name, states, silenced_until });
+    ) -> Result<Problems, Pending> {
+        while let Some(id) = next_within(budget, &mut std::iter::from_fn(|| at_failed_nodes.pop()))?
+        {
+            self.examine(view, 2, id, budget);
+        }
+        for list in [0, 1] {
+            while let Some((_, id)) = next_within(budget, self.candidates.lists(view)?[list])? {
+                self.examine(view, list, id, budget);
             }
         }
-        found.sort_by_key(|job| (job.silenced_until.is_some(), job.states[0].state.known()));
-        let count = found.len() + candidates.saturating_sub(EXAMINED_MAX);
-        Ok((std::mem::take(found), count))
+        while let Some(tally) = self.tallies.front_mut() {
+            let group = tally.step(view, budget)?;
+            self.tallies.pop_front();
+            if group.problem_jobs() > 0 {
+                self.found.groups.push(group);
+            }
+        }
+        let Problems { mut jobs, groups, .. } = std::mem::take(&mut self.found);
+        jobs.sort_by_key(rank);
+        let unexamined = self.progress.iter().map(|it| it.unexamined).max().unwrap_or(0);
+        let count = groups.iter().map(JobGroup::problem_jobs).sum::<usize>() + unexamined;
+        Ok(Problems { jobs, groups: ordered(groups), count })
     }
+
+    fn examine(&mut self, view: &ApiView<'_>, list: usize, id: JobId, budget: &mut Budget) {
+        budget.scan_entries(2);
+        let progress = &mut self.progress[list];
+        progress.read += 1;
+        let group = view.state.group_of(id);
+        let is_known = match group {
+            Some(group) => self.seen_groups.contains(group),
+            None => self.seen_jobs.contains(&id),
+        };
+        let is_taken = !is_known && progress.examined < EXAMINED_MAX;
+        if is_taken {
+            progress.examined += 1;
+        } else if !is_known {
+            progress.unexamined += 1;
+        }
+        if is_taken && let Some(group) = group {
+            budget.scan_entries(4 * view.state.members().len());
+            self.seen_groups.insert(Rc::clone(group));
+            self.tallies.push_back(GroupTally::new(view.state, group));
+        }
+        let stands_alone = is_taken && group.is_none();
+        let is_listed = stands_alone || progress.read <= EXAMINED_MAX;
+        if !is_listed || !self.seen_jobs.insert(id) {
+            return;
+        }
+        let Some(job) = view.job(id) else { return };
+        budget.read_state(view.scheduler, job);
+        let problems = problems_of(view, job);
+        if problems.states.is_empty() {
+            return;
+        }
+        if stands_alone {
+            self.found.groups.push(problems.clone().into());
+        }
+        self.found.jobs.push(problems);
+    }
+}
+
+/// The worst problem has the lowest rank, and a silenced one the highest.
+fn rank(job: &JobProblems) -> (bool, Option<JobStateName>) {
+    (job.silenced_until.is_some(), job.states.first().and_then(|worst| worst.state.known()))
+}
+
+/// The worst come first, and among them those on the most hosts. But many of one kind must not hide
+/// another kind, so the first of each kind is among the [`LEADING`] ones. Single jobs are a kind of
+/// their own.
+fn ordered(mut groups: Vec<JobGroup>) -> Vec<JobGroup> {
+    let rank_of = |group: &JobGroup| group.problems().map(|part| rank(&part.first)).min();
+    let kind_of = |group: &JobGroup| (rank_of(group), group.jobs == 1);
+    let order_of = |group: &JobGroup| {
+        // Single jobs keep their order, in which the newest problem is the first.
+        let name = if group.jobs == 1 { String::new() } else { group.name.to_string() };
+        (kind_of(group), Reverse(group.problem_jobs()), name)
+    };
+    groups.sort_by_cached_key(order_of);
+    let mut leading = Vec::new();
+    let mut others = VecDeque::new();
+    for group in groups {
+        let is_silenced = rank_of(&group).is_some_and(|(is_silenced, _)| is_silenced);
+        if is_silenced || leading.last().is_some_and(|last| kind_of(last) == kind_of(&group)) {
+            others.push_back(group);
+        } else {
+            leading.push(group);
+        }
+    }
+    let room = LEADING.saturating_sub(leading.len()).min(others.len());
+    leading.extend(others.drain(..room));
+    leading.sort_by_cached_key(order_of);
+    leading.extend(others);
+    leading
 }

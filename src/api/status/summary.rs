@@ -10,6 +10,7 @@ use bellwether_core::json::object::ToJson;
 use super::attention::JobAlerts;
 use super::blocked::BlockedJobs;
 use super::problems::ProblemList;
+use super::suspensions::SilencedCount;
 use super::timeline::AlertList;
 use crate::cluster::operations::pause_object;
 use crate::cluster::{count_members, leader_name};
@@ -46,13 +47,18 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let mut blocked = BlockedJobs::new();
     let mut examined = ProblemList::default();
     let mut problems = None;
+    let mut disabled = None;
+    let mut silenced = SilencedCount::new(call.view);
     // The result of each list is kept, so the lists need not be in the cache at the same time.
     Ok(incremental::start(call.view, move |view, budget| {
+        let disabled_jobs = *once(&mut disabled, || {
+            Ok(view.overview.list(view, ListQuery::Jobs(JobQuery::disabled()))?.len())
+        })?;
         let attention = once(&mut attention, || Ok(Vec::from(alerts.step(view, budget)?.0)))?;
         let unstarted = once(&mut unstarted, || Ok(Vec::from(runs.step(view, budget)?.0)))?;
         blocked.step(view, budget, SHOWN_MAX)?;
-        let (problems, problem_jobs) =
-            once(&mut problems, || examined.step(view, &mut blocked.affected, budget))?;
+        let problems = once(&mut problems, || examined.step(view, &mut blocked.affected, budget))?;
+        let silenced_jobs = silenced.step(view, budget)?;
         let mut jobs = view.state.jobs().len();
         let mut first = None;
         if wants_next || view.scope.is_limited() {
@@ -72,8 +78,11 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         let open: Vec<_> = open.collect();
         let summary = Summary {
             jobs,
-            problems: Some(problems.iter().take(SHOWN_MAX).cloned().collect()),
-            problem_jobs: blocked.count.max(*problem_jobs),
+            problems: Some(problems.jobs.iter().take(SHOWN_MAX).cloned().collect()),
+            problem_jobs: blocked.count.max(problems.count),
+            problem_groups: Some(problems.groups.iter().take(SHOWN_MAX).cloned().collect()),
+            disabled_jobs,
+            silenced_jobs,
             standing_problems: super::standing::list(view),
             attention: attention.iter().map(JobAlerts::object).collect(),
             blocked: blocked.found.clone(),

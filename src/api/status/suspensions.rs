@@ -4,13 +4,15 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::SpecReader;
 use bellwether_core::json::object::ToJson;
+use bellwether_core::schedule::Budget;
 use bellwether_core::store::{JOBS_MAX, Job, PLANNED_SILENCES_MAX, REVISIONS_MAX};
 
+use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::response::etag::Responder;
 use crate::response::incremental::{self, next_within};
 use crate::response::paging::{JobQuery, Page};
-use crate::types::{Suspension, SuspensionKind};
+use crate::types::{JsonStr, Suspension, SuspensionKind};
 use crate::{ApiView, Call, Handled};
 
 /// How many items a response has by default, and at most.
@@ -37,7 +39,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         let wanted = page.positions(total);
         let first = silenced.len();
         let of_silenced = silenced[wanted.start.min(first)..wanted.end.min(first)].iter();
-        let of_silenced = of_silenced.filter_map(|&(id, at)| silence(view.job(id)?, at, now));
+        let of_silenced = of_silenced.filter_map(|&(id, at)| silence(view, view.job(id)?, at, now));
         let rest = wanted.start.saturating_sub(first)..wanted.end.saturating_sub(first);
         let of_disabled = disabled.snapshot(rest).filter_map(|(_, id)| view.job(id));
         let shown = of_silenced.chain(of_disabled.map(|job| disabling(view, job)));
@@ -45,7 +47,44 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     }))
 }
 
-fn silence(job: &Job, position: usize, now: Wall) -> Option<Suspension<'_>> {
+/// Counts the jobs that are silenced now, in steps.
+pub(super) struct SilencedCount {
+    unread: std::vec::IntoIter<JobId>,
+    count: usize,
+}
+
+impl SilencedCount {
+    pub(super) fn new(view: &ApiView<'_>) -> Self {
+        let all: Vec<JobId> = view.state.silenced_jobs(view.now.wall).collect();
+        Self { unread: all.into_iter(), count: 0 }
+    }
+
+    pub(super) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+    ) -> Result<usize, Pending> {
+        while let Some(id) = next_within(budget, &mut self.unread)? {
+            budget.scan_entries(4);
+            let job = view.state.job(id).filter(|job| view.scope.contains_within(job, budget));
+            if job.is_some_and(|job| job.silence_at(view.now.wall).is_some()) {
+                self.count += 1;
+            }
+        }
+        Ok(self.count)
+    }
+}
+
+fn group_name<'a>(view: &ApiView<'a>, job: &Job) -> JsonStr<'a> {
+    view.state.group_of(job.id).map_or("", |group| &group.section).into()
+}
+
+fn silence<'a>(
+    view: &ApiView<'a>,
+    job: &'a Job,
+    position: usize,
+    now: Wall,
+) -> Option<Suspension<'a>> {
     let silence = job.silences().unended(now).nth(position)?;
     let kind = if now < silence.since { SuspensionKind::Planned } else { SuspensionKind::Silenced };
     Some(Suspension {
@@ -55,10 +94,11 @@ fn silence(job: &Job, position: usize, now: Wall) -> Option<Suspension<'_>> {
         until: Some(silence.until),
         author: (&*silence.author).into(),
         note: (&*silence.note).into(),
+        job_group: group_name(view, job),
     })
 }
 
-fn disabling<'a>(view: &ApiView<'_>, job: &'a Job) -> Suspension<'a> {
+fn disabling<'a>(view: &ApiView<'a>, job: &'a Job) -> Suspension<'a> {
     let revisions = job.revisions();
     let (since, author) = match revisions.iter().rfind(|revision| !revision.disabled) {
         Some(enabled) => (Some(enabled.until), enabled.actor.to_string()),
@@ -77,5 +117,6 @@ fn disabling<'a>(view: &ApiView<'_>, job: &'a Job) -> Suspension<'a> {
         until: job.disabled_until().map(Second::wall),
         author: author.into(),
         note: SpecReader::new(&job.spec).disabled_reason().get().into(),
+        job_group: group_name(view, job),
     }
 }

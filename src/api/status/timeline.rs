@@ -6,9 +6,10 @@ use bellwether_core::cron::duration;
 use bellwether_core::cron::moment::Direction;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::FinalState;
+use bellwether_core::store::{FinalState, Job};
 
 use super::attention::JobAlerts;
+use super::groups::{Row, Rows};
 use crate::index::due_counter::{DueCounter, TooMuchWork, add};
 use crate::index::due_times::{DueCounts, Steps};
 use crate::index::ended_runs::{EndedRuns, RETRIED};
@@ -21,7 +22,7 @@ use crate::response::fields::Fields;
 use crate::response::incremental;
 use crate::response::incremental::{Outcome, next_within, once};
 use crate::response::paging::{JobQuery, Page, Window};
-use crate::router::params::{DUE_UNTIL, FREQUENT, JOB};
+use crate::router::params::{DUE_UNTIL, FREQUENT, GROUPED, JOB};
 use crate::types::{Timeline, TimelineStep, UpcomingJob};
 use crate::{ApiError, ApiView, Call, Handled};
 
@@ -130,36 +131,43 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
     let now = call.view.now.wall.second();
     let until =
         call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
+    let is_grouped = call.has(&GROUPED);
     let responder = Responder::of(call);
-    let mut progress = None;
+    let mut counter = DueCounter::new(now, vec![until]);
+    let mut unread = None;
+    let mut rows = Rows::default();
+    let mut shown = None;
     let mut objects = Vec::new();
     Ok(incremental::start(call.view, move |view, budget| {
-        let (jobs, total, counter) = once(&mut progress, || {
+        let (due, jobs) = once(&mut unread, || {
             let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
             let total = jobs.count_before(until.0.saturating_add(1));
-            let counter = DueCounter::new(now, vec![until]);
-            Ok((jobs.snapshot(page.positions(total)).peekable(), total, counter))
+            Ok((jobs.snapshot(if is_grouped { 0..total } else { page.positions(total) }), total))
         })?;
-        while let Some(&(next, id)) = jobs.peek() {
-            if let Some(job) = view.job(id) {
+        let (shown, total) = once(&mut shown, || {
+            if !is_grouped {
+                return Ok((due.map(|first| Row { first, others: Vec::new() }).collect(), *jobs));
+            }
+            rows.add(view.state, due, budget)?;
+            let total = rows.rows.len();
+            Ok((page.cut(rows.rows.drain(..)), total))
+        })?;
+        while let Some(row) = shown.front() {
+            if let Some(job) = view.job(row.first.1) {
                 let Ok(counts) = counter.count(view, job, budget) else {
                     return Ok(too_much_work());
                 };
-                let count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
-                let mut later = Vec::new();
-                if fields.names("later") && (2..=LISTED_TIMES_MAX).contains(&count) {
-                    for at in view.past().scheduled(job, &(Second(next).plus(1)..=until)) {
+                let mut item = upcoming_item(view, job, row, budget);
+                item.count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
+                if fields.names("later") && (2..=LISTED_TIMES_MAX).contains(&item.count) {
+                    for at in view.past().scheduled(job, &(item.next.second().plus(1)..=until)) {
                         budget.spend(view.scheduler.search_cost(job));
-                        later.push(format_utc(at.wall()).into());
+                        item.later.push(format_utc(at.wall()).into());
                     }
                 }
-                let next = Second(next).wall();
-                let job_name = (&*job.name).into();
-                let offsets = offsets::of(view, job, offsets::NAMED_MAX);
-                budget.spend(offsets.as_ref().map_or(0, |offsets| offsets.count));
-                objects.push(UpcomingJob { job_name, next, count, later, offsets }.to_json());
+                objects.push(item.to_json());
             }
-            jobs.next();
+            shown.pop_front();
             if budget.is_spent() {
                 return Err(Pending::Turn);
             }
@@ -168,6 +176,28 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
         fields.put_array(objects.drain(..), &mut body);
         Ok(responder.json(body, Some(*total)))
     }))
+}
+
+/// The item for `row`, whose first job is `job`, without its further due times.
+fn upcoming_item<'a>(
+    view: &ApiView<'a>,
+    job: &'a Job,
+    row: &Row,
+    budget: &mut Budget,
+) -> UpcomingJob<'a> {
+    let next = Second(row.first.0).wall();
+    let mut item = UpcomingJob { job_name: (&*job.name).into(), next, ..UpcomingJob::default() };
+    if let Some(&(last, _)) = row.others.last()
+        && let Some(group) = view.state.group_of(job.id)
+    {
+        item.job_name = (&*group.section).into();
+        item.jobs = 1 + row.others.len();
+        item.last = Some(Second(last).wall()).filter(|last| *last > next);
+    } else {
+        item.offsets = offsets::of(view, job, offsets::NAMED_MAX);
+        budget.spend(item.offsets.as_ref().map_or(0, |offsets| offsets.count));
+    }
+    item
 }
 
 /// Lists the jobs that need someone, the newest alert first.

@@ -151,6 +151,32 @@ fn blocked(world: &mut World, jobs: &[&str]) -> Vec<String> {
     lines
 }
 
+#[test]
+fn a_leader_that_is_cut_off_gives_no_advice_about_other_nodes() {
+    let mut world = with_a_dead_worker();
+    world.body(&put("a", r#""run_on":"any","concurrency":"forbid""#), 201);
+    claim(&mut world, "a", &[2]);
+    let paths = ["GET /v1/summary", "GET /v1/jobs/a/why", "GET /v1/jobs/a?fields=states"];
+    world.talk(&paths.map(|path| (path, "200 | ~ --forget")));
+    for number in [3, 4] {
+        world.apply(Record::Node(member(number, &format!("n{number}"))));
+    }
+    world.apply(Record::Config(Servers::of(ClusterId(5), vec![node(1), node(3), node(4)])));
+    world.talk(&paths.map(|path| (path, "200 | ! --forget | ! node remove")));
+}
+
+#[test]
+fn a_run_that_was_given_up_names_who_did_that() {
+    let mut world = with_a_dead_worker();
+    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.body(&put("a", r#""run_on":"any""#), 201);
+    let run = format!("/v1/jobs/a/executions/{}-w1-1", claim(&mut world, "a", &[2]));
+    let run_id = RunId { group: world.state.applied(), node: node(2), attempt: 1 };
+    let ending = Ending::decided(FinalState::Lost, Reason::Forgotten, world.now.wall);
+    world.apply(Record::Finished(Finished { run: run_id, ending, tail: Vec::new() }));
+    world.talk(&[(&format!("GET {run}"), "200 | ~ test gave it up, because w1 did not respond")]);
+}
+
 const CHILD: &str = "POST /v1/jobs\n\n{\"name\":\"b\",\"parent_job\":\"a\",\"command\":\"true\"}";
 
 #[test]

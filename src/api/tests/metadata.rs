@@ -22,8 +22,10 @@ fn sets_come_first_and_then_the_values_whose_jobs_fail() {
     }
     world.body("POST /v1/jobs/a/disable", 200);
     let value = |value, jobs, failing| json!({ "value": value, "jobs": jobs, "failing": failing });
-    let sets = [value("worst", 1, 1), value("two", 2, 0), value("one", 1, 0)];
-    let others = [value("prod", 4, 1)];
+    let mut sets = [value("worst", 1, 1), value("two", 2, 0), value("one", 1, 0)];
+    let mut others = [value("prod", 4, 1)];
+    sets[2]["disabled"] = 1.into();
+    others[0]["disabled"] = 1.into();
     let keys = json!([{ "key": "set", "values": sets }, { "key": "env", "values": others }]);
     assert_eq!(world.body("GET /v1/metadata", 200), json!({ "keys": keys }));
 }

@@ -122,7 +122,7 @@ fn the_leader_says_what_a_run_without_a_process_waits_for() {
     let run = "GET /v1/jobs/a/executions/6-n1-1";
     world.talk(&[
         (run, &reason("it waits until its node accepts it\"")),
-        ("GET /v1/jobs/a/executions/6-n2-1", &reason("its node cannot be reached\"")),
+        ("GET /v1/jobs/a/executions/6-n2-1", &reason("its node does not respond\"")),
         (run, "200 | ! held_up"),
         ("GET /v1/jobs/a/executions/6-n2-1", "200 | ~ \"held_up\":true"),
         ("POST /v1/jobs/a/run", "200 | X-Execution-Group: 7"),
@@ -274,7 +274,7 @@ fn a_run_can_only_be_forgotten_while_its_node_is_unreachable() {
     start_run(&mut world, 2);
     world.talk(&[
         ("POST /v1/jobs/a/executions/6-n1-1/forget", "409 | ~ reachable; kill the run instead"),
-        ("POST /v1/jobs/a/executions/6-n2-1/forget", "200 | ~ \"state\":\"lost\" | ~ forgotten"),
+        ("POST /v1/jobs/a/executions/6-n2-1/forget", "200 | ~ \"state\":\"lost\" | ~ gave it up"),
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200 | ~ \"state\":\"lost\""),
         ("GET /v1/busy", "200 | X-Total-Count: 2 | ~ \"reachable\":false"),
         ("GET /v1/jobs/a", "200 | ~ \"error_count\":1"),
@@ -437,7 +437,7 @@ fn a_refused_run_says_what_keeps_each_node_from_running_it() {
     }
     let drain = |name| (format!("POST /v1/members/{name}/drain"), "200".to_owned());
     let run = |name, wanted: &str| (format!("POST /v1/jobs/{name}/run"), wanted.to_owned());
-    let away = "n1 is drained, n2 has left the cluster, n3 cannot be reached; nothing was started";
+    let away = "n1 is drained, n2 has left the cluster, n3 does not respond; nothing was started";
     let drained = "n1 is drained, n2 has left the cluster, n3 is drained";
     for (request, wanted) in [
         run("none", "409 | ~ see its tags and run_on"),

@@ -252,7 +252,7 @@ fn misses_need_attention_until_each_is_rerun_and_an_old_rerun_ends_no_failure() 
     world.talk(&[
         ("GET /v1/summary", r#"200 | ~ "count":1 | ~ "scheduled_for":"2026-06-01T13:00:00Z""#),
         ("GET /v1/jobs/a/why", "200 | ~ It last succeeded at | ~ it was due at 2026-06-01 13:00."),
-        ("GET /v1/jobs/a/why", "200 | ~ With catchup = all"),
+        ("GET /v1/jobs/a/why", "200 | ~ Its catchup is latest, so only | ~ rerun a --at"),
         (&hourly(r#","catchup":"all","catchup_max":1"#), "201"),
         ("GET /v1/jobs/a/why", "200 | ~ Its catchup_max allows only the newest 1"),
     ]);

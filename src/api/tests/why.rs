@@ -114,7 +114,7 @@ fn runs_are_explained_by_what_became_of_them() {
         &["14:00:05 on n1 and failed after 12s: it exited with status 3."],
     );
     run(&mut world, 240, None);
-    check(&mut world, "", "waiting", &["It was claimed and waits"]);
+    check(&mut world, "", "waiting", &["It is queued: it waits until its node accepts it."]);
     check(&mut world, "2026-06-01T15:00:00Z", "ran", &["succeeded"]);
     check(&mut world, "2026-06-02+17:00", "later", &["not come yet"]);
     world.talk(&[("GET /v1/jobs/a/why?at=soon", "400 | ~ at must be a time such as")]);
@@ -133,6 +133,36 @@ fn a_retry_that_did_not_start_names_the_failure_before_it() {
     for path in [&format!("executions/{}-n1-2", run.group), "why", "outcomes"] {
         world.talk(&[(&format!("GET /v1/jobs/a/{path}"), wanted)]);
     }
+}
+
+#[test]
+fn a_full_queue_is_named_with_its_size() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","concurrency":"queue""#), "201")]);
+    skip(&mut world, (60, 60), SkipReason::Overlap);
+    check(&mut world, "13:00", "overlap", &["its queue was full (queue_max = 1)."]);
+    world.talk(&[("GET /v1/jobs/a/why", "200 | ! would have")]);
+}
+
+#[test]
+fn a_child_that_has_succeeded_names_a_later_failure_of_its_parent() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201"), (&define("b", r#""parent_job":"a""#), "201")]);
+    run(&mut world, 60, Some(ending(60, FinalState::Succeeded, 0)));
+    world.body("POST /v1/jobs/b/run", 200);
+    world.end(world.state.applied().0, 1, FinalState::Succeeded, b"");
+    world.talk(&[("GET /v1/jobs/b/why", "200 | ! failed")]);
+    run(&mut world, 120, Some(ending(120, FinalState::Failed, 3)));
+    pass(&mut world, 121);
+    world.talk(&[("GET /v1/jobs/b/why", "200 | ~ each success of a, which failed at")]);
+}
+
+#[test]
+fn the_explanation_of_a_failure_has_the_last_line_of_its_output() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201"), ("POST /v1/jobs/a/run", "200")]);
+    world.end(world.state.applied().0, 1, FinalState::Failed, b"dumping\nno space left\n\n");
+    check(&mut world, "", "ran", &["it exited with status 1: \"no space left\"."]);
 }
 
 #[test]

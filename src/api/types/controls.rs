@@ -89,6 +89,9 @@ json_struct! {
         pub author: JsonStr<'a>,
         /// Why.
         pub note: JsonStr<'a>,
+        /// The name of the group of the job.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub job_group: JsonStr<'a>,
     }
 
     /// A lock that is held.

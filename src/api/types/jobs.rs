@@ -1,11 +1,13 @@
 //! The responses about one job.
 
+use std::collections::BTreeMap;
+
 use bellwether_base::time::Wall;
 use bellwether_core::job::{RunTotals, Status};
 use bellwether_core::json::object::json_struct;
 use bellwether_core::json::rfc3339;
 
-use super::{DueTimeOutcome, JobState, JsonStr, Keyword, StandingProblemItem};
+use super::{DueTimeOutcome, JobGroup, JobState, JsonStr, Keyword, StandingProblemItem};
 
 json_struct! {
     /// The job object, as far as a client reads it by key. The server does not build this: it
@@ -28,6 +30,8 @@ json_struct! {
         pub unit: JsonStr<'static>,
         /// The user who runs the command.
         pub run_as_user: JsonStr<'static>,
+        /// The tags that its nodes must have.
+        pub tags: Option<BTreeMap<JsonStr<'static>, JsonStr<'static>>>,
         /// Whether the job has no due times.
         pub disabled: bool,
         /// Why the job is disabled.
@@ -56,6 +60,10 @@ json_struct! {
         /// The next due time that no suspension covers.
         #[serde(with = "rfc3339")]
         pub next_run: Option<Wall>,
+        /// The standing problems that concern it, if they were requested.
+        pub standing_problems: Vec<StandingProblemItem>,
+        /// The group that it stands for in a grouped list.
+        pub group: Option<JobGroup>,
     }
 
     /// The repeated response to a change of a job that is deleted by now.
@@ -97,8 +105,11 @@ json_struct! {
         /// When the cluster decided this.
         #[serde(with = "rfc3339")]
         pub decided_at: Option<Wall>,
-        /// What would have made the job run.
+        /// What an operator can do.
         pub advice: JsonStr<'a>,
+        /// The last line of the output of a run that has failed.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub last_line: JsonStr<'a>,
         /// The ids of the executions.
         pub executions: Vec<JsonStr<'a>>,
         /// When the job is due next; null while it is disabled.

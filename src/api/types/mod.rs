@@ -11,6 +11,7 @@ mod cluster;
 mod controls;
 mod effect;
 mod error;
+mod groups;
 mod jobs;
 mod keyword;
 mod leftovers;
@@ -31,15 +32,18 @@ pub use controls::{
 };
 pub use effect::{Consequence, ConsequenceKind, DryRunKeys, Effect};
 pub use error::{AllowedMethods, ErrorBody, NestedErrors};
+pub use groups::{GroupKeys, GroupPart, JobGroup};
 pub use jobs::{Explanation, Job, JobName, NodeOffset, NotifyResult, Offsets, SchedulePreview};
 pub use keyword::Keyword;
 pub use leftovers::{LeftoverList, LeftoverRun, UnknownNode};
 pub use outcomes::{
-    BlockingRun, DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName,
+    ATTENTION, BlockingRun, DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName,
     StandingProblemItem,
 };
 pub use reruns::{Backfill, PastDueTime, RerunPreview};
-pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};
+pub use runs::{
+    ActivityName, BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount,
+};
 pub use status::{
     AttentionItem, BlockedJob, DayStats, DueSpan, Lane, Lanes, MetadataKey, MetadataSummary,
     MetadataValue, NextJob, RunSpan, Stats, Summary, Timeline, TimelineStep, UpcomingJob,

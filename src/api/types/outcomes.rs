@@ -37,10 +37,20 @@ keywords! {
     }
 }
 
+/// The filter for the jobs with any state that is a problem.
+pub const ATTENTION: &str = "attention";
+
 impl JobStateName {
     /// Whether the job needs attention.
     pub fn is_problem(self) -> bool {
         self <= Self::Long
+    }
+}
+
+impl JobState {
+    /// Whether it is a problem of its own.
+    pub fn needs_attention(&self) -> bool {
+        self.state.known().is_some_and(JobStateName::is_problem) && !self.secondary
     }
 }
 
@@ -115,6 +125,10 @@ json_struct! {
         /// On how many nodes it was to run.
         #[serde(skip_serializing_if = "is_default")]
         pub nodes: usize,
+        /// On how many nodes a job with one node for each due time has failed since then, if that
+        /// is more than one.
+        #[serde(skip_serializing_if = "is_default")]
+        pub nodes_in_all: usize,
         /// Whether a newer due time has succeeded without ending the failure.
         #[serde(skip_serializing_if = "is_default")]
         pub overtaken: bool,
@@ -125,6 +139,19 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub scheduled_for: Option<Wall>,
+        /// The first of the due times that were missed or lost.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub first_scheduled_for: Option<Wall>,
+        /// How the job is suspended: disabled or paused.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub kind: JsonStr<'static>,
+        /// The note of that suspension.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub note: JsonStr<'static>,
+        /// Whether the state only follows from a worse one.
+        #[serde(skip_serializing_if = "is_default")]
+        pub secondary: bool,
         /// The open run that blocks the job, if the caller may see it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub blocked_by: Option<BlockingRun>,

@@ -10,7 +10,22 @@ use bellwether_core::json::object::{JsonSchema, is_default, json_struct};
 use bellwether_core::json::rfc3339;
 use bellwether_core::store::FinalState;
 
+use super::keyword::keywords;
 use super::{JsonStr, Keyword};
+
+keywords! {
+    /// What an open run is doing, in the words of the commands and the dashboard.
+    pub enum ActivityName {
+        /// It has no process yet.
+        Queued = "queued",
+        /// It has a process.
+        Running = "running",
+        /// It was killed, and has not ended yet.
+        Terminating = "terminating",
+        /// Nobody can tell whether it has a process.
+        Unknown = "unknown",
+    }
+}
 
 json_struct! {
     /// One run, or one range of skipped due times.
@@ -89,7 +104,13 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub unknown_since: Option<Wall>,
-        /// Whether the run is open, and its node cannot be reached or cannot start runs.
+        /// What the run is doing while it is open: queued, running, terminating or unknown.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub activity: Option<Keyword<ActivityName>>,
+        /// The name of the group of the job, while the run is open.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub job_group: JsonStr<'a>,
+        /// Whether the run is open, and its node does not respond or cannot start runs.
         #[serde(skip_serializing_if = "is_default")]
         pub held_up: bool,
         /// Whether the run is lost, but its node is back and reports a process.
@@ -149,6 +170,9 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub unknown_since: Option<Wall>,
+        /// What the run is doing while it is open.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub activity: Option<Keyword<ActivityName>>,
         /// Whether the run is lost, but has a process.
         #[serde(skip_serializing_if = "is_default")]
         pub still_running: bool,
@@ -277,6 +301,7 @@ impl<'a> From<Execution<'a>> for BriefExecution<'a> {
             skipped_count: run.skipped_count,
             kill_at: run.kill_at,
             unknown_since: run.unknown_since,
+            activity: run.activity,
             still_running: run.still_running,
         }
     }

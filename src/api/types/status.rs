@@ -6,7 +6,7 @@ use bellwether_core::json::object::{is_default, json_struct};
 use bellwether_core::json::rfc3339;
 
 use super::{
-    BriefExecutions, ExecutionState, JobProblems, JsonStr, Keyword, Offsets, PauseState,
+    BriefExecutions, ExecutionState, JobGroup, JobProblems, JsonStr, Keyword, Offsets, PauseState,
     StandingProblemItem,
 };
 
@@ -21,6 +21,13 @@ json_struct! {
         /// The number of these jobs, including those that are not listed. Above 100, it is
         /// estimated.
         pub problem_jobs: usize,
+        /// The same with one item for each group. Each kind of problem is among the first ones.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub problem_groups: Option<Vec<JobGroup>>,
+        /// The number of disabled jobs.
+        pub disabled_jobs: usize,
+        /// The number of jobs that are silenced now.
+        pub silenced_jobs: usize,
         /// What is certain to make a job fail, not run, run twice or notify nobody. It is
         /// missing until all servers are upgraded.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -121,6 +128,14 @@ json_struct! {
         /// When its nodes start their runs, if the job has spread.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub offsets: Option<Offsets>,
+        /// How many jobs of a group the item stands for. It then has the name of the group, and the
+        /// times of the job that is due first.
+        #[serde(skip_serializing_if = "is_default")]
+        pub jobs: usize,
+        /// When the last of these jobs is due next, if that is later.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub last: Option<Wall>,
     }
 
     /// What ended and what is due in equal steps of time.
@@ -214,6 +229,9 @@ json_struct! {
     pub struct Lane {
         /// The name of the job.
         pub job_name: JsonStr<'static>,
+        /// How many jobs of a group the lane stands for. It then has the name of the group.
+        #[serde(skip_serializing_if = "is_default")]
+        pub jobs: usize,
         /// Whether the job needs attention, or a due time in the period failed or was missed.
         #[serde(skip_serializing_if = "is_default")]
         pub problem: bool,
@@ -295,5 +313,11 @@ json_struct! {
         pub jobs: u64,
         /// How many of them are enabled, and have failed in their last run.
         pub failing: u64,
+        /// How many of the others have missed or lost a run that still needs attention.
+        #[serde(skip_serializing_if = "is_default")]
+        pub missed: u64,
+        /// How many of the rest are disabled.
+        #[serde(skip_serializing_if = "is_default")]
+        pub disabled: u64,
     }
 }

@@ -43,7 +43,7 @@ fn run_line(state: &State, run: &EndedRun) -> LogRecord {
         ("run", execution_id(state, execution.id())),
         ("node", node_name(state, execution.id()).into_owned()),
     ];
-    let cause = state.job_or_deleted(*job).and_then(|job| api::Cause::of(job, execution));
+    let cause = state.job_or_deleted(*job).and_then(|job| api::Cause::of(state, job, execution));
     let cause = cause.unwrap_or_else(|| api::Cause::without_job(*ending));
     fields.extend(cause_fields(&cause, tail));
     LogRecord { level, message, fields }
@@ -268,7 +268,7 @@ mod tests {
         );
         lines(&mut node, Record::Operation(Operation::Drain(node_id(), true)));
         let (index, missed) = lines(&mut node, skip(SkipReason::NoNode, 3));
-        let reason = "reason=no registered node may run it: n is drained, away cannot be reached";
+        let reason = "reason=no registered node may run it: n is drained, away does not respond";
         assert_eq!(
             missed,
             [format!(

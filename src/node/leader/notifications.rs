@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_api::Quorum;
+use bellwether_api::{LeaderView, Quorum, group_status};
 use bellwether_base::exec::order::{LauncherCommand, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES};
 use bellwether_base::ident::{Index, NodeId, RecipientId, RunId};
 use bellwether_base::text::abridged;
@@ -358,7 +358,8 @@ impl Leader {
             return;
         }
         let health = self.health(cx);
-        while let Some(message) = self.notifier.outbox.next_due(now) {
+        let mut outbox = std::mem::take(&mut self.notifier.outbox);
+        while let Some(message) = outbox.next_due(now) {
             if cx.runner.deliveries().processes().contains_key(&message.run(node)) {
                 // This node was sending the message before it was restarted.
                 message.set_step(DeliveryStep::Runs(launcher, now + UNHEARD));
@@ -369,7 +370,7 @@ impl Leader {
                 notifications.into_iter().map(|(_, notification)| notification).collect();
             let records = notification::output_records(cx.replica.state(), &notifications);
             if records.is_empty() {
-                deliver(cx, message, &[], &health);
+                deliver(cx, self.view(), message, &[], &health);
             } else {
                 let read = cx.runner.deliveries_mut().next_read();
                 message.set_step(DeliveryStep::Reads(read));
@@ -377,6 +378,7 @@ impl Leader {
                     .push(Effect::ReadOutputs(OutputsFor::Notification(read).into(), records));
             }
         }
+        self.notifier.outbox = outbox;
     }
 
     /// Starts the process for the message that has waited for these outputs, if there still is one.
@@ -387,11 +389,13 @@ impl Leader {
         outputs: &[(Index, Option<Vec<u8>>)],
     ) {
         let health = self.health(cx);
-        for (_, message) in self.notifier.outbox.messages() {
+        let mut outbox = std::mem::take(&mut self.notifier.outbox);
+        for (_, message) in outbox.messages() {
             if message.step() == DeliveryStep::Reads(read) {
-                deliver(cx, message, outputs, &health);
+                deliver(cx, self.view(), message, outputs, &health);
             }
         }
+        self.notifier.outbox = outbox;
     }
 
     /// Lets the launcher forget the ended processes that no message needs.
@@ -518,6 +522,8 @@ pub(super) fn notification_context<'a>(
         state: view.state(),
         scheduler: view.scheduler,
         zones: &*view.local.zones,
+        default_zone: &view.local.settings.default_zone,
+        groups: &[],
         settings: &view.local.settings.notifications,
         failed: &health.failed,
         runs_left: &health.runs_left,
@@ -529,6 +535,7 @@ pub(super) fn notification_context<'a>(
 /// Starts the process that delivers a message.
 fn deliver(
     cx: &mut Context<'_>,
+    leads: LeaderView<'_>,
     message: &mut OpenMessage,
     outputs: &[(Index, Option<Vec<u8>>)],
     health: &ClusterHealth,
@@ -538,8 +545,14 @@ fn deliver(
         return message.set_step(DeliveryStep::Due(now.mono));
     };
     let (notifications, dropped) = message.content(cx.replica.state());
+    let view = cx.requests.api_view(cx.view(), Some(leads));
+    let mut groups = Vec::new();
+    for job in notification::grouped_jobs(view.state, &notifications) {
+        groups.extend(group_status(&view, job).map(|it| format!("{}: {}", it.name, it.text)));
+    }
+    let context = notification_context(cx.view(), health);
     let delivery = notification::compose(
-        &MessageContext { attempt: message.attempt, ..notification_context(cx.view(), health) },
+        &MessageContext { attempt: message.attempt, groups: &groups, ..context },
         &message.recipient,
         &notifications,
         dropped,

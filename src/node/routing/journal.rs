@@ -138,6 +138,7 @@ impl Node {
                 Err(Diverged) => return,
             };
             self.requests.compare(&entry);
+            self.requests.overview().note_record(self.replica.state(), &entry.record);
             let jobs = self.local.settings.restored_at_once;
             let Some(change) = self.replica.begin_applying(entry, jobs, &mut self.effects) else {
                 continue;

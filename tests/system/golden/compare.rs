@@ -15,8 +15,12 @@ const MAPS: [&str; 5] =
 #[track_caller]
 pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
     let wanted = fs::read_to_string(baseline.path(name)).unwrap_or_default();
-    let got = &*without_digest(got);
-    let wanted = &*without_digest(&wanted);
+    let comparable = |text: &str| {
+        let text = without_digest(text);
+        if name.ends_with(".outcomes") { without_prose(&text) } else { text }
+    };
+    let got = &*comparable(got);
+    let wanted = &*comparable(&wanted);
     if got == wanted {
         return;
     }
@@ -48,16 +52,38 @@ pub(crate) fn check_answers(baseline: &Baseline, name: &str, got: &str) {
     check(baseline, name, &known.collect::<Vec<_>>().join("\n\n"));
 }
 
-/// `text` without the digest in the tag of a job, which also covers keys that are new since then.
+/// `text` without the digests that also cover keys that are new since then: that in the tag of a
+/// job, and the tag of the counts of metadata.
 fn without_digest(text: &str) -> String {
-    let cut = |line: &str| {
-        if line.starts_with("etag: ") {
-            format!("{}\n", line.split('-').next().unwrap_or_default())
-        } else {
-            format!("{line}\n")
+    let mut kept = String::new();
+    let mut path = "";
+    for mut line in text.lines() {
+        if line.starts_with('/') {
+            path = line;
+        } else if line.starts_with("etag: ") {
+            let separator = if path == "/v1/metadata" { '"' } else { '-' };
+            line = line.split(separator).next().unwrap_or_default();
         }
-    };
-    text.lines().map(cut).collect()
+        kept.extend([line, "\n"]);
+    }
+    kept
+}
+
+/// `text` without the sentences of `why`, which are for people. Its slug, its times and its runs
+/// are for programs.
+fn without_prose(text: &str) -> String {
+    let mut kept = String::new();
+    for line in text.lines() {
+        let mut line = line.to_owned();
+        for key in ["\"text\":", "\"advice\":"] {
+            if line.starts_with("{\"slug\":") {
+                let value = line.find(key).expect("each explanation has it") + key.len();
+                line.replace_range(value..value + string_length(&line[value..]), "\"\"");
+            }
+        }
+        kept += &(line + "\n");
+    }
+    kept
 }
 
 /// Works on text, because the order of keys and the layout are compared too.

@@ -88,5 +88,8 @@ fn without_reason(line: &str) -> String {
 pub(crate) fn rewrite_reason(reason: &str) -> &str {
     let new = ["it exited with", "it was ended by", "it was killed on", "it took longer than"];
     let is_new = new.iter().any(|start| reason.starts_with(start));
+    if reason == "a user gave it up, because its node did not respond" {
+        return "its node could not be asked, and somebody had it forgotten";
+    }
     if is_new { "" } else { reason }
 }

@@ -1,90 +1,154 @@
-//! What an explanation says about reruns, versions, silences and the holders of locks.
+//! What holds for a job as a whole, beside the account of one time; and which remedy comes first.
 
 use bellwether_base::ident::RunId;
-use bellwether_base::time::Wall;
-use bellwether_core::job::Lock;
-use bellwether_core::job::fields::params::ParamValues;
-use bellwether_core::store::{Execution, FireTrigger, Job, RunState};
+use bellwether_core::job::Feature;
+use bellwether_core::run::blocked::{Blockage, advice_if_lost};
+use bellwether_core::run::launch::node_name;
+use bellwether_core::schedule::replaced_in_a_row;
+use bellwether_core::store::{DueTime, FinalState, Impairment, Silence};
 
-use super::{Explained, WhyQuestion};
-use crate::runs::holders::{awaited, holder_name};
-
-/// Most jobs of a lock, and most runs of each, that are searched for a former holder.
-const SEARCHED_MAX: usize = 200;
+use super::WhyQuestion;
+use super::explanation::{
+    Account, Circumstance, Event, Explained, ParentEnd, ParentResult, Remedy, Sequel,
+};
+use super::history::rerun_of;
+use crate::cluster::health::{NO_COMMIT, why_no_commit};
+use crate::runs::holders::awaited;
 
 impl WhyQuestion<'_> {
-    /// Says that `run` is a rerun, that the job has had another definition since its claim, and
-    /// which parameters it has.
-    pub(super) fn add_origin(&self, explained: &mut Explained, run: &Execution) {
-        let mut origin = String::new();
-        if run.trigger == FireTrigger::Rerun
-            && let Some(due) = run.due
+    /// Completes `account`. `is_latest` says that the question is about the present.
+    pub(super) fn explained(
+        &self,
+        mut account: Account,
+        last_problem: Option<Account>,
+        is_latest: bool,
+    ) -> Explained {
+        let mut circumstances = Vec::new();
+        // The first remedy counts, because a more general cause must be removed first.
+        let mut remedies = Vec::new();
+        for silence in self.silences(is_latest) {
+            circumstances.push(Circumstance::Silence(silence.clone(), self.view.now.wall));
+        }
+        if is_latest || account.event.is_waiting() {
+            circumstances.extend(self.stall());
+        }
+        if let Some((parent, remedy)) = self.awaited_parent(&account.event, is_latest) {
+            circumstances.push(parent);
+            remedies.push(remedy);
+        } else if is_latest && let Some(end) = self.unsuccessful_parent(&account.event) {
+            circumstances.push(Circumstance::UnsuccessfulParent(end));
+        }
+        if let Some(Blockage { reason, advice, .. }) = self.blockage(&account.event, is_latest) {
+            circumstances.push(Circumstance::Blocked(reason));
+            remedies.push(Remedy::AboutNode(advice));
+        }
+        if self.is_deleted() {
+            if !matches!(account.event, Event::Deleted(_)) {
+                circumstances.push(Circumstance::Deleted(self.deletion()));
+            }
+            return Explained { circumstances, account, last_problem, remedy: None };
+        }
+        if let Some(count) = replaced_in_a_row(self.job)
+            && self.is_replaced(&account)
         {
-            origin += &format!("The due time {} was rerun. ", self.show(due));
+            circumstances.push(Circumstance::AlwaysReplaced(count));
+            remedies.push(Remedy::RunLessOften);
         }
-        let version = self.view.state.version_at(self.job, run.group);
-        if let Some(version) = version.filter(|&version| version != self.job.version) {
-            origin += &format!("The run has version {version}; the job was changed since. ");
+        match self.awaited_lock(&account.event) {
+            Some(clause) => account.sequel = Some(Sequel::AwaitedLock(clause)),
+            None => remedies.extend(account.remedy.take()),
         }
-        if let Some(inputs) = self.job.inputs(run.group).filter(|it| !it.params().is_empty()) {
-            origin += &format!("The run has {}. ", ParamValues(inputs.params().clone()));
-        }
-        explained.text.insert_str(0, &origin);
+        Explained { circumstances, account, last_problem, remedy: remedies.into_iter().next() }
     }
 
-    /// Says that the job is silenced now or at the time of the question, and which silence is next.
-    pub(super) fn add_silence(&self, explained: &mut Explained, is_latest: bool) {
-        let job = self.job;
+    /// The silence that holds now or at the time of the question, and the next one.
+    fn silences(&self, is_latest: bool) -> Vec<&Silence> {
+        let then = self.job.silence_at(self.from.wall());
+        if !is_latest {
+            return Vec::from_iter(then);
+        }
         let now = self.view.now.wall;
-        let current = if is_latest { job.silence_at(now) } else { None };
-        let next = if is_latest { job.silences().planned_after(now).next() } else { None };
-        let meant = current.or_else(|| job.silence_at(self.from.wall()));
-        for silence in [next, meant].into_iter().flatten() {
-            let since = self.show(silence.since.second());
-            let until = self.show(silence.until.second());
-            let head = if now < silence.since {
-                "A silence is planned"
-            } else if now < silence.until {
-                "The job is silenced"
-            } else {
-                "The job was silenced"
-            };
-            let note = Some(&silence.note).filter(|note| !note.is_empty());
-            let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
-            let by = &silence.author;
-            let message = format!("{head} from {since} to {until}, by {by}{note}. ");
-            explained.text.insert_str(0, &message);
-        }
+        let next = self.job.silences().planned_after(now).next();
+        self.job.silence_at(now).or(then).into_iter().chain(next).collect()
     }
 
-    /// Names the holders of the lock, if the run that has caused an overlap still waits for them.
-    pub(super) fn add_awaited_lock(&self, explained: &mut Explained) {
+    /// Why the leader starts nothing.
+    fn stall(&self) -> Option<Circumstance> {
+        let view = self.view;
+        let is_full = view.impairment(view.me) == Some(Impairment::DiskFull);
+        if !view.not_ready.contains(&NO_COMMIT) && !is_full {
+            return None;
+        }
+        Some(Circumstance::Stalled(why_no_commit(view, !view.scope.is_limited())))
+    }
+
+    /// The due time of the parent job that has not started this job yet, and what would.
+    fn awaited_parent(&self, event: &Event, is_latest: bool) -> Option<(Circumstance, Remedy)> {
+        let state = self.view.state;
+        let parent = self.view.job_named(&self.job.timing.parent)?;
+        let is_asked = is_latest || event.is_about_parent();
+        if !is_asked || self.job.facts.disabled || !state.supports(Feature::OwedWork) {
+            return None;
+        }
+        let is_meant = |due: &DueTime<'_>| {
+            (is_latest || due.at < self.until) && due.finished() >= Some(self.job.created)
+        };
+        let due = state.awaited_due_time(parent).filter(is_meant)?;
+        let (run, ending) = due.worst()?;
+        let parent_due = parent.due_for_children(&due);
+        if state.passed_over(self.job, parent_due).is_some_and(|own| own.reruns() > 0) {
+            return None;
+        }
+        let is_lost = parent.facts.per_node
+            && self.view.has_failed(run.run.node)
+            && self.view.can_judge_nodes();
+        let about_node =
+            if is_lost { Some(advice_if_lost(state, run.run.node, None)) } else { None };
+        let awaited = Circumstance::AwaitedParent {
+            parent: parent.name.to_string(),
+            due: due.at,
+            ending,
+            node: node_name(state, run.id()).into_owned(),
+        };
+        Some((awaited, Remedy::RerunParent(rerun_of(state, parent, &due), about_node)))
+    }
+
+    /// The last end of the parent job, if that is no success, and `event` is about an earlier run.
+    fn unsuccessful_parent(&self, event: &Event) -> Option<ParentEnd> {
+        if !matches!(event, Event::Ended(_)) {
+            return None;
+        }
+        let present = self.about(self.view.now.wall.second(), 1);
+        let end = present.parent_end(&self.job.timing.parent);
+        let is_failure = matches!(end.last, ParentResult::Ended { result, .. }
+            if result.end != FinalState::Succeeded);
+        is_failure.then_some(end)
+    }
+
+    /// What blocks the job, if the question is about the present or a time that this explains.
+    fn blockage(&self, event: &Event, is_latest: bool) -> Option<Blockage> {
+        let view = self.view;
+        let blockage = view.blockage(view.state.job(self.job.id)?, &|id| view.has_failed(id))?;
+        let is_effect = event.is_overlap() || event.is_about_parent() || event.is_pending();
+        (is_latest || is_effect && blockage.since.second() < self.until).then_some(blockage)
+    }
+
+    /// Whether `account` is about a run that is open or was replaced.
+    fn is_replaced(&self, account: &Account) -> bool {
+        let runs = self.job.newest_executions();
+        let mut latest =
+            runs.take_while(|run| run.run.outcome().is_none_or(|end| end.is_replaced()));
+        !account.executions.is_empty()
+            && latest.any(|run| run.scheduled_for().second() < self.until)
+    }
+
+    /// The clause about the holders of the lock, if the run that has caused an overlap still waits
+    /// for them.
+    fn awaited_lock(&self, event: &Event) -> Option<String> {
         let is_cause = |run: &RunId| {
             let fire = self.view.state.fire(self.job.id, run.group);
-            explained.slug == "overlap" && fire.is_some_and(|it| it.claimed.second() < self.until)
+            event.is_overlap() && fire.is_some_and(|it| it.claimed.second() < self.until)
         };
-        let waiter = self.job.lock_waiter().filter(is_cause);
-        if let Some(clause) = waiter.and_then(|run| awaited(self.view, run)) {
-            explained.text += &format!(" That run is queued: {clause}.");
-            explained.advice.clear();
-        }
-    }
-
-    /// The clause that names a run that had the job's lock at `at`; empty if none is known.
-    pub(super) fn former_holder(&self, at: Wall) -> String {
-        let Some(lock) = Lock::of(&self.job.spec) else { return String::new() };
-        let held = |execution: &Execution| match execution.run.state {
-            RunState::Open => execution.run.not_before.unwrap_or(execution.claimed) <= at,
-            RunState::Ended(ending) => {
-                ending.was_tried() && (ending.started..=ending.finished).contains(&at)
-            }
-            RunState::Queued(_) => false,
-        };
-        let holder = |job: &Job| {
-            let run = job.newest_executions().take(SEARCHED_MAX).find(held)?;
-            Some(holder_name(self.view, Some(job), run.id()))
-        };
-        let found = self.view.state.jobs_with_lock(&lock.name).take(SEARCHED_MAX).find_map(holder);
-        found.map_or(String::new(), |holder| format!("; {} was held by {holder}", lock.name))
+        awaited(self.view, self.job.lock_waiter().filter(is_cause)?)
     }
 }

@@ -1,0 +1,157 @@
+//! The list of jobs for people: a group is one item, and problems come first.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bellwether_base::ident::JobId;
+use bellwether_core::schedule::Budget;
+
+use crate::ApiView;
+use crate::index::Pending;
+use crate::index::order::{Entry, Snapshot};
+use crate::response::incremental::{next_within, once};
+use crate::response::paging::Page;
+use crate::status::blocked::BlockedJobs;
+use crate::status::groups::{GroupTally, Row, Rows};
+use crate::status::problems::Candidates;
+use crate::types::JobGroup;
+
+/// Collects a page of that list, in steps.
+pub(super) struct GroupedPage {
+    blocked: BlockedJobs,
+    candidates: Candidates,
+    /// The jobs that probably need attention.
+    troubled: BTreeSet<JobId>,
+    rows: Rows,
+    items: Items,
+    /// The page, and the number of all items.
+    page: Option<(Vec<Entry>, usize)>,
+    /// Each with the position of its group on the page.
+    tallies: VecDeque<(usize, GroupTally)>,
+    /// The groups on the page, by the job that stands for each.
+    pub(super) groups: BTreeMap<JobId, JobGroup>,
+}
+
+/// The list in its final order.
+#[derive(Default)]
+struct Items {
+    /// How many rows were read.
+    read: usize,
+    troubled: Vec<Entry>,
+    others: Vec<Entry>,
+    /// The jobs that stand for their group.
+    groups: BTreeSet<JobId>,
+}
+
+impl GroupedPage {
+    pub(super) fn new() -> Self {
+        Self {
+            blocked: BlockedJobs::new(),
+            candidates: Candidates::default(),
+            troubled: BTreeSet::new(),
+            rows: Rows::default(),
+            items: Items::default(),
+            page: None,
+            tallies: VecDeque::new(),
+            groups: BTreeMap::new(),
+        }
+    }
+
+    /// Reads the next jobs of `unread`, which keep their order if the client has chosen it. The
+    /// last step returns the page, and the number of all items.
+    pub(super) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        unread: &mut Snapshot,
+        keeps_order: bool,
+        page: &Page,
+        budget: &mut Budget,
+    ) -> Result<(Snapshot, usize), Pending> {
+        if !keeps_order {
+            self.find_troubled(view, budget)?;
+        }
+        self.rows.add(view.state, unread, budget)?;
+        while let Some(row) = next_within(budget, &mut self.rows.rows[self.items.read..].iter())? {
+            self.items.add(view, row, &self.troubled, budget);
+        }
+        let (entries, total) = once(&mut self.page, || {
+            let Items { troubled, others, groups, .. } = &self.items;
+            let entries = Vec::from(page.cut(troubled.iter().chain(others).copied()));
+            for (position, (_, id)) in entries.iter().enumerate() {
+                if let Some(group) = view.state.group_of(*id).filter(|_| groups.contains(id)) {
+                    self.tallies.push_back((position, GroupTally::new(view.state, group)));
+                }
+            }
+            Ok((entries, troubled.len() + others.len()))
+        })?;
+        while let Some((position, tally)) = self.tallies.front_mut() {
+            let group = tally.step(view, budget)?;
+            let (_, id) = &mut entries[*position];
+            *id = due_first(view, *id, budget).unwrap_or(*id);
+            self.groups.insert(*id, group);
+            self.tallies.pop_front();
+        }
+        Ok((std::mem::take(entries).into(), *total))
+    }
+
+    fn find_troubled(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<(), Pending> {
+        self.blocked.step(view, budget, 0)?;
+        self.troubled.extend(self.blocked.affected.drain(..));
+        for list in self.candidates.lists(view)? {
+            while let Some((_, id)) = next_within(budget, list)? {
+                budget.scan_entries(2);
+                self.troubled.insert(id);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Items {
+    fn add(
+        &mut self,
+        view: &ApiView<'_>,
+        row: &Row,
+        troubled: &BTreeSet<JobId>,
+        budget: &mut Budget,
+    ) {
+        self.read += 1;
+        budget.scan_entries(1 + 4 * row.others.len());
+        let entries = || [&row.first].into_iter().chain(&row.others);
+        if is_whole_group(view, row) {
+            self.groups.insert(row.first.1);
+            self.push(row.first, entries().any(|(_, id)| troubled.contains(id)));
+        } else {
+            for entry in entries() {
+                self.push(*entry, troubled.contains(&entry.1));
+            }
+        }
+    }
+
+    fn push(&mut self, entry: Entry, is_troubled: bool) {
+        if is_troubled {
+            self.troubled.push(entry);
+        } else {
+            self.others.push(entry);
+        }
+    }
+}
+
+/// The job in the group of `id` that runs next. The item of the group has its schedule.
+fn due_first(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> Option<JobId> {
+    let mut due = Vec::new();
+    for job in view.state.jobs_of_group(view.state.group_of(id)?).filter_map(|id| view.job(id)) {
+        budget.spend(view.scheduler.search_cost(job));
+        due.extend(view.scheduler.next_run(view.state, job, view.now).map(|at| (at, job.id)));
+    }
+    due.into_iter().min().map(|(_, id)| id)
+}
+
+/// If a filter takes only a part of a group, whoever selects the item must not get the others.
+fn is_whole_group(view: &ApiView<'_>, row: &Row) -> bool {
+    if row.others.is_empty() {
+        return false;
+    }
+    let Some(group) = view.state.group_of(row.first.1) else { return false };
+    let visible = view.state.jobs_of_group(group).filter(|id| view.job(*id).is_some());
+    visible.count() == 1 + row.others.len()
+}

@@ -1,0 +1,424 @@
+//! An explanation as a value. The other modules decide it, and `words` turns it into text.
+
+use std::time::Duration;
+
+use bellwether_base::ident::Index;
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::job::fields::params::ParamValues;
+use bellwether_core::job::node_files::Source;
+use bellwether_core::store::{Ending, FinalState, Hindrance, Paused, Reason, Silence, SkipReason};
+
+use crate::runs::activity::{Activity, OpenRun};
+use crate::runs::reason::Cause;
+use crate::types::{DueTimeOutcome, ExecutionState};
+
+/// Why a job did or did not run.
+#[derive(Debug)]
+pub(super) struct Explained {
+    /// What holds for the job as a whole, the most general first.
+    pub(super) circumstances: Vec<Circumstance>,
+    pub(super) account: Account,
+    /// The last failure or miss of a job that is no longer due.
+    pub(super) last_problem: Option<Account>,
+    pub(super) remedy: Option<Remedy>,
+}
+
+/// What has become of one time.
+#[derive(Debug)]
+pub(super) struct Account {
+    /// What the reader must know first.
+    pub(super) notes: Vec<Note>,
+    pub(super) event: Event,
+    /// What has followed, or will.
+    pub(super) sequel: Option<Sequel>,
+    pub(super) remedy: Option<Remedy>,
+    /// When the cluster decided this, if it did.
+    pub(super) decided: Option<Wall>,
+    /// The ids of the executions.
+    pub(super) executions: Vec<String>,
+    pub(super) outcome: Option<DueTimeOutcome>,
+}
+
+impl From<Event> for Account {
+    fn from(event: Event) -> Self {
+        Self {
+            notes: Vec::new(),
+            event,
+            sequel: None,
+            remedy: None,
+            decided: None,
+            executions: Vec::new(),
+            outcome: None,
+        }
+    }
+}
+
+/// When a user has done something.
+#[derive(Debug)]
+pub(super) struct Act {
+    pub(super) at: Second,
+    pub(super) actor: String,
+}
+
+#[derive(Debug)]
+pub(super) enum Circumstance {
+    /// With the present time.
+    Silence(Silence, Wall),
+    /// The leader starts nothing, for the reason in this clause.
+    Stalled(String),
+    /// A due time of the parent job has not succeeded on a node.
+    AwaitedParent {
+        parent: String,
+        due: Second,
+        ending: Ending,
+        node: String,
+    },
+    /// The parent job has not succeeded since the last run.
+    UnsuccessfulParent(ParentEnd),
+    /// A node blocks the job, for the reason in this clause.
+    Blocked(String),
+    Deleted(Option<Act>),
+    /// So many runs in a row were replaced.
+    AlwaysReplaced(u32),
+}
+
+#[derive(Debug)]
+pub(super) enum Note {
+    /// The time that the account is about, if the question has not named it.
+    Due {
+        at: Second,
+        is_manual: bool,
+    },
+    /// The job has succeeded since, at `success`.
+    EarlierDue {
+        at: Second,
+        is_manual: bool,
+        success: Second,
+    },
+    /// Another run decides the due time. That has this result; `None` while it is open.
+    Superseded(Option<RunResult>),
+    RerunOf(Second),
+    OlderVersion(u64),
+    Params(ParamValues),
+}
+
+/// How a run has ended, without the cause.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RunResult {
+    pub(super) end: FinalState,
+    pub(super) is_idle: bool,
+}
+
+impl From<Ending> for RunResult {
+    fn from(ending: Ending) -> Self {
+        Self { end: ending.end, is_idle: ending.is_idle() }
+    }
+}
+
+#[derive(Debug)]
+pub(super) enum Event {
+    // No run was to be expected.
+    CreatedLater(Second),
+    Deleted(Option<Act>),
+    Disabled {
+        by: Option<Act>,
+        note: String,
+        end: Option<End>,
+    },
+    NotStarted(Second),
+    Expired(Second),
+    Paused(Paused),
+    WasPaused {
+        from: Second,
+        until: Second,
+        note: String,
+    },
+    AfterParent(ParentEnd),
+    OnlyManual,
+    /// With the first due time, if there is one.
+    NotDueYet(Option<Second>),
+    /// With the nearest due times, and whether a change of the clocks has moved this one.
+    NotDue {
+        nearest: Vec<Second>,
+        is_moved: bool,
+    },
+    ScheduleChanged {
+        old: String,
+        by: Act,
+    },
+
+    // Nothing is recorded.
+    Future,
+    /// With the codes that say why the cluster is not ready.
+    Undecided(Vec<&'static str>),
+    /// With the number of runs that the job keeps.
+    Forgotten(u16),
+
+    // The due time was skipped.
+    Skipped(Skipped),
+    /// It was decided at this time, too late to be caught up.
+    DecidedLate(Second),
+    Interrupted {
+        cause: Outage,
+        from: Second,
+        until: Second,
+    },
+
+    // It has runs.
+    Open {
+        run: OpenRun,
+        node: String,
+        awaited: String,
+    },
+    Unstarted(Unstarted),
+    Ended(Box<Ended>),
+}
+
+/// When a suspension ends.
+#[derive(Debug)]
+pub(super) enum End {
+    Past(Second),
+    Future(Second),
+}
+
+/// The last due time of a parent job.
+#[derive(Debug)]
+pub(super) struct ParentEnd {
+    pub(super) parent: String,
+    pub(super) last: ParentResult,
+}
+
+#[derive(Debug)]
+pub(super) enum ParentResult {
+    /// The parent is outside of the scope.
+    Hidden,
+    None,
+    Ended {
+        result: RunResult,
+        at: Second,
+        is_in_pause: bool,
+    },
+    /// It has succeeded on `node`, but not on `other`. That has this result unless it was open.
+    Partial {
+        node: String,
+        at: Second,
+        other: String,
+        result: Option<RunResult>,
+    },
+}
+
+#[derive(Debug)]
+pub(super) struct Skipped {
+    pub(super) reason: SkipReason,
+    pub(super) node: Option<String>,
+    pub(super) holder: Option<Holder>,
+    /// The `queue_max` that was reached.
+    pub(super) full_queue: Option<u8>,
+}
+
+/// The run that had a lock.
+#[derive(Debug)]
+pub(super) struct Holder {
+    pub(super) lock: String,
+    pub(super) name: String,
+}
+
+/// Why nothing was decided for some time.
+#[derive(Debug)]
+pub(super) enum Outage {
+    /// With the server that took over.
+    NoLeader(Option<String>),
+    DiskFull,
+    Clock,
+}
+
+/// A run that has ended without a process.
+#[derive(Debug)]
+pub(super) struct Unstarted {
+    pub(super) reason: Option<Reason>,
+    pub(super) cause: Cause,
+    pub(super) is_in_pause: bool,
+    pub(super) holder: Option<Holder>,
+    pub(super) node: String,
+    pub(super) attempt: u32,
+    /// On how many other nodes the due time has succeeded.
+    pub(super) succeeded: usize,
+}
+
+/// A run that may have had a process.
+#[derive(Debug)]
+pub(super) struct Ended {
+    pub(super) ending: Ending,
+    pub(super) cause: Cause,
+    /// The record with its output, if that says more about the cause.
+    pub(super) output: Option<Index>,
+    pub(super) node: String,
+    pub(super) attempt: u32,
+    /// On how many nodes the due time has run, has ended in the same way, and has succeeded.
+    pub(super) nodes: usize,
+    pub(super) alike: usize,
+    pub(super) succeeded: usize,
+    /// Another node, on which its run was lost.
+    pub(super) lost_on: Option<String>,
+    pub(super) is_still_running: bool,
+}
+
+#[derive(Debug)]
+pub(super) enum Sequel {
+    /// It is caught up if one of the nodes, or each, works again by this time.
+    AwaitedCatchup {
+        nodes: Vec<String>,
+        needs_each: bool,
+        until: Second,
+    },
+    NotCaughtUp(CatchupLimit),
+    ForgottenRerun,
+    /// The run that was in the way still waits, for what this clause says.
+    AwaitedLock(String),
+}
+
+/// The key of a job that has kept a due time from being caught up.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum CatchupLimit {
+    Skip,
+    Latest,
+    Max(u64),
+    /// The due time was so late.
+    Window(Duration),
+}
+
+/// What an operator can do.
+#[derive(Clone, Debug)]
+pub(super) enum Remedy {
+    Enable,
+    EditFile(Source),
+    Unpause,
+    RunLessOften,
+    Undrain(String),
+    EditTags(String),
+    Kill(String),
+    /// Perhaps after the end of the drain of a node.
+    Rerun(RerunOf, Option<String>),
+    /// The same for the parent job, perhaps with advice about a node that does not respond.
+    RerunParent(RerunOf, Option<String>),
+    /// Sentences about a node that does not work, which the notifications have too.
+    AboutNode(String),
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum RerunOf {
+    Run(String),
+    DueTime { job: String, at: Second },
+}
+
+impl Explained {
+    /// The ended run whose output the text needs.
+    pub(super) fn awaited_output(&self) -> Option<Index> {
+        let mut accounts = [&self.account].into_iter().chain(&self.last_problem);
+        accounts.find_map(|account| match &account.event {
+            Event::Ended(ended) => ended.output,
+            _ => None,
+        })
+    }
+}
+
+impl Event {
+    /// Whether a run is open, or about to be.
+    pub(super) fn is_pending(&self) -> bool {
+        matches!(self, Self::Open { .. } | Self::Undecided(_))
+    }
+
+    /// Whether work is due, and has no process yet.
+    pub(super) fn is_waiting(&self) -> bool {
+        match self {
+            Self::Open { run, .. } => run.activity != Activity::Running,
+            other => other.is_pending(),
+        }
+    }
+
+    /// Whether another run of the job has prevented this one.
+    pub(super) fn is_overlap(&self) -> bool {
+        self.slug() == OVERLAP
+    }
+
+    /// Whether the job has not run because of its parent.
+    pub(super) fn is_about_parent(&self) -> bool {
+        self.slug() == PARENT
+    }
+
+    /// A word for programs. The man page bellwether-job(5) lists all of them.
+    pub(super) fn slug(&self) -> &'static str {
+        match self {
+            Self::CreatedLater(_) => "created_later",
+            Self::Deleted(_) => "deleted",
+            Self::Disabled { .. } => "disabled",
+            Self::NotStarted(_) => "not_started",
+            Self::Expired(_) => "expired",
+            Self::Paused(_) | Self::WasPaused { .. } => "paused",
+            Self::AfterParent(_) => PARENT,
+            Self::OnlyManual | Self::NotDueYet(_) | Self::NotDue { .. } => "not_due",
+            Self::ScheduleChanged { .. } => "changed",
+            Self::Future => "later",
+            Self::Undecided(_) => "waiting",
+            Self::Forgotten(_) => "forgotten",
+            Self::Skipped(skipped) => skip_slug(skipped.reason),
+            Self::DecidedLate(_) => "too_late",
+            Self::Interrupted { cause: Outage::NoLeader(_), .. } => "no_leader",
+            Self::Interrupted { cause: Outage::DiskFull, .. } => "disk_full",
+            Self::Interrupted { cause: Outage::Clock, .. } => "clock",
+            Self::Open { run, .. } => match run.state {
+                ExecutionState::Running | ExecutionState::Terminating => "running",
+                _ => "waiting",
+            },
+            Self::Unstarted(run) => unstarted_slug(run),
+            Self::Ended(_) => "ran",
+        }
+    }
+}
+
+const OVERLAP: &str = "overlap";
+const PARENT: &str = "parent";
+
+fn skip_slug(reason: SkipReason) -> &'static str {
+    match reason {
+        SkipReason::Overlap => OVERLAP,
+        SkipReason::Hindered(cause) => hindrance_slug(cause),
+        SkipReason::NoNode | SkipReason::Drained => "no_node",
+        SkipReason::Unreachable => "unreachable",
+        SkipReason::Lock(_) => "lock",
+        SkipReason::Lost => "lost",
+        SkipReason::WindowPassed
+        | SkipReason::DeadlinePassed
+        | SkipReason::Unable(_)
+        | SkipReason::Backlog
+        | SkipReason::Withdrawn => "too_late",
+    }
+}
+
+fn unstarted_slug(run: &Unstarted) -> &'static str {
+    match run.reason {
+        Some(Reason::Overlap | Reason::AlreadyActive) => OVERLAP,
+        Some(Reason::Hindered(cause)) => hindrance_slug(cause),
+        Some(Reason::Suspended) if run.is_in_pause => "paused",
+        Some(Reason::Suspended) => "disabled",
+        Some(Reason::Unreachable | Reason::NodeRemoved | Reason::Forgotten) => "unreachable",
+        Some(Reason::Drained) => "no_node",
+        Some(Reason::Killed) => "killed",
+        Some(Reason::Lock(_)) => "lock",
+        _ => "too_late",
+    }
+}
+
+fn hindrance_slug(cause: Hindrance) -> &'static str {
+    match cause {
+        Hindrance::PartialParent => PARENT,
+        Hindrance::Pause => "paused",
+        Hindrance::Rerun
+        | Hindrance::CaughtUp
+        | Hindrance::StuckRun
+        | Hindrance::DeletedJob
+        | Hindrance::Unreplaced
+        | Hindrance::Edit
+        | Hindrance::Limit => OVERLAP,
+    }
+}

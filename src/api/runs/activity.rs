@@ -1,0 +1,202 @@
+//! Decides what an open run is doing. Its object, the state of its job, the explanations and the
+//! effect of a kill all read that.
+
+use std::time::Duration;
+
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::cron::duration;
+use bellwether_core::run::dispatch::{Dispatch, RunContact};
+use bellwether_core::run::launch::node_name;
+use bellwether_core::store::{Execution, Impairment, Killed, RunState};
+
+use super::contact::contact;
+use super::holders;
+use crate::ApiView;
+use crate::types::{ActivityName, ExecutionState};
+
+/// What a run is doing that has not ended, or still has a process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Activity {
+    /// It has no process yet.
+    Queued(Wait),
+    /// It has a process.
+    Running,
+    /// It may have a process. Its node last responded at this time; only the leader knows that.
+    Unknown(Option<Wall>),
+    /// It was given up as lost, but its node is back and reports a process.
+    Lost,
+}
+
+/// What a run without a process waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Wait {
+    /// The offset of its node.
+    Offset,
+    /// Its lock, or the end of another run of its job.
+    Turn,
+    /// The time of its retry.
+    Retry(Wall),
+    /// Its node, which has not been sent the order, or has not said what became of it.
+    Confirmation,
+    /// Its node, which has been sent the order.
+    Acceptance,
+    /// The start of its process.
+    Process,
+}
+
+/// A run with its [`Activity`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OpenRun {
+    execution: Execution,
+    pub(crate) activity: Activity,
+    /// What keeps its node from working, unless the run does not need the node yet.
+    pub(crate) obstacle: Option<Impairment>,
+    /// The key `state` of its object, which says how far it was last known to have come.
+    pub(crate) state: ExecutionState,
+    /// When its process started, or else when it will or may have.
+    pub(crate) started: Wall,
+}
+
+impl OpenRun {
+    /// `None` if the run has ended, and has no process.
+    pub(crate) fn of(view: &ApiView<'_>, execution: &Execution) -> Option<Self> {
+        let mut run = Self {
+            execution: *execution,
+            activity: Activity::Unknown(None),
+            obstacle: None,
+            state: ExecutionState::Claimed,
+            started: execution.recorded_start(),
+        };
+        match execution.run.state {
+            RunState::Ended(ending) if view.is_still_running(execution.id()) => {
+                let state = ExecutionState::Ended(ending.end);
+                return Some(Self { activity: Activity::Lost, state, ..run });
+            }
+            RunState::Ended(_) => return None,
+            RunState::Queued(_) => {
+                let wait = if execution.run.awaits_offset() { Wait::Offset } else { Wait::Turn };
+                run.activity = Activity::Queued(wait);
+                run.state = ExecutionState::Queued;
+            }
+            RunState::Open => {
+                if let Some(leads) = view.leads {
+                    run.add_reports(view, leads.dispatch);
+                }
+            }
+        }
+        if execution.run.killed != Killed::No {
+            run.state = ExecutionState::Terminating;
+        }
+        Some(run)
+    }
+
+    /// Adds what the leader knows about a run that has left the queues.
+    fn add_reports(&mut self, view: &ApiView<'_>, dispatch: &Dispatch) {
+        let run = self.execution.id();
+        let reported = dispatch.contact(run);
+        if reported == RunContact::Starting {
+            self.state = ExecutionState::Starting;
+        } else if dispatch.has_started(run) {
+            self.state = ExecutionState::Running;
+        }
+        if let RunContact::Running(since) = reported {
+            self.started = since;
+        }
+        let may_have_process = !matches!(reported, RunContact::Unsent | RunContact::Concluding);
+        if may_have_process && !view.responds(run.node) {
+            self.activity = Activity::Unknown(Some(contact(view, run.node).1));
+            self.obstacle = Some(Impairment::NoResponse);
+            return;
+        }
+        let retried_at = self.execution.run.not_before.filter(|&at| at > view.now.wall);
+        self.activity = match (reported, retried_at) {
+            _ if dispatch.has_started(run) => Activity::Running,
+            (RunContact::Starting | RunContact::Running(_) | RunContact::Concluding, _) => {
+                Activity::Queued(Wait::Process)
+            }
+            (_, Some(at)) => Activity::Queued(Wait::Retry(at)),
+            (RunContact::Ordered, None) => Activity::Queued(Wait::Acceptance),
+            (RunContact::Nothing | RunContact::Unsent, None) => {
+                Activity::Queued(Wait::Confirmation)
+            }
+        };
+        let cause = view.condition(run.node).map(|condition| condition.cause);
+        if cause.is_some_and(Impairment::is_inability) {
+            self.obstacle = cause;
+        } else if self.activity == Activity::Queued(Wait::Confirmation)
+            && !dispatch.is_reachable(run.node)
+        {
+            self.obstacle = Some(Impairment::NoResponse);
+        }
+    }
+
+    /// The word for people; `None` for a lost run, which keeps that word.
+    pub(crate) fn name(&self) -> Option<ActivityName> {
+        match self.activity {
+            Activity::Lost => None,
+            Activity::Unknown(_) => Some(ActivityName::Unknown),
+            _ if self.state == ExecutionState::Terminating => Some(ActivityName::Terminating),
+            Activity::Running => Some(ActivityName::Running),
+            Activity::Queued(_) => Some(ActivityName::Queued),
+        }
+    }
+
+    /// When its node last responded, if nobody knows for that reason whether it has a process.
+    pub(crate) fn unknown_since(&self) -> Option<Wall> {
+        match self.activity {
+            Activity::Unknown(since) => since,
+            Activity::Queued(_) | Activity::Running | Activity::Lost => None,
+        }
+    }
+
+    /// Whether it waits for a node that does not work, and no user has asked to end it.
+    pub(crate) fn is_held_up(&self) -> bool {
+        self.obstacle.is_some() && !self.awaits_kill()
+    }
+
+    fn awaits_kill(&self) -> bool {
+        self.state == ExecutionState::Terminating && self.unknown_since().is_some()
+    }
+
+    /// What it waits for, as a clause; empty if it runs or is about to, or only the leader knows.
+    pub(crate) fn reason(&self, view: &ApiView<'_>) -> String {
+        if self.awaits_kill() {
+            let node = node_name(view.state, self.execution.id());
+            return format!("the kill waits for {node}, which does not respond");
+        }
+        match (self.obstacle, self.activity) {
+            (Some(cause), _) => format!("its node {}", cause.predicate()),
+            (None, Activity::Queued(wait)) => self.awaited(view, wait),
+            (None, Activity::Lost) => "it was given up, but is still running".into(),
+            (None, Activity::Running | Activity::Unknown(_)) => String::new(),
+        }
+    }
+
+    fn awaited(&self, view: &ApiView<'_>, wait: Wait) -> String {
+        match wait {
+            Wait::Offset => {
+                let offset = (self.started.second() - self.execution.due_second()).unsigned_abs();
+                let offset = duration::format(Duration::from_secs(offset));
+                let start = format_utc(self.started);
+                format!("spread starts it at {start}, {offset} after its due time")
+            }
+            Wait::Turn => holders::awaited(view, self.execution.id())
+                .unwrap_or_else(|| "it waits until another run of the job has ended".into()),
+            Wait::Retry(at) => format!("it is retried at {}", format_utc(at)),
+            Wait::Confirmation => "its node has not confirmed the start yet".into(),
+            Wait::Acceptance => match view.leads.map(|leads| leads.dispatch.waiting()) {
+                Some(all @ 2..) if !view.scope.is_limited() => {
+                    format!("it waits until its node accepts it; {all} runs wait in all")
+                }
+                Some(_) | None => "it waits until its node accepts it".into(),
+            },
+            Wait::Process => String::new(),
+        }
+    }
+}
+
+/// [`OpenRun::unknown_since`] for any run.
+pub(crate) fn unknown_since(view: &ApiView<'_>, execution: &Execution) -> Option<Wall> {
+    OpenRun::of(view, execution)?.unknown_since()
+}

@@ -1,0 +1,252 @@
+//! Says in one object how the jobs of a group are: those from the same section of the same file.
+//!
+//! [`GroupTally`] counts them by their worst problem and its cause. [`Rows`] gives a group one
+//! place in a list.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bellwether_base::ident::JobId;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::run::last_line::gist;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{FinalState, GroupName, Job, Reason, State};
+
+use crate::ApiView;
+use crate::index::Pending;
+use crate::index::order::Entry;
+use crate::jobs::state::problems_of;
+use crate::response::incremental::next_within;
+use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName};
+
+/// Most parts with a cause of their own. Further causes share one part for each state.
+pub(crate) const CAUSES_MAX: usize = 10;
+
+/// Counts the jobs of a group, in steps.
+pub(crate) struct GroupTally {
+    name: Rc<GroupName>,
+    unread: std::vec::IntoIter<JobId>,
+    parts: Vec<Part>,
+    /// The part of each kind of failure. It takes far less time to find the kind than the states.
+    failures: Vec<(FailureKind, usize)>,
+}
+
+struct Part {
+    key: PartKey,
+    first: JobProblems,
+    nodes: Vec<String>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PartKey {
+    condition: Condition,
+    is_silenced: bool,
+    cause: String,
+    last_line: Option<u64>,
+}
+
+/// Worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Condition {
+    Problem(JobStateName),
+    Disabled,
+    Fine,
+}
+
+impl Condition {
+    fn word(self) -> &'static str {
+        match self {
+            Self::Problem(state) => state.as_str(),
+            Self::Disabled => "disabled",
+            Self::Fine => "fine",
+        }
+    }
+}
+
+/// How a job has failed for which that is the worst problem.
+#[derive(PartialEq, Eq)]
+struct FailureKind {
+    end: FinalState,
+    reason: Option<Reason>,
+    exit_code: Option<i32>,
+    signal: Option<i32>,
+    last_line: Option<u64>,
+    is_silenced: bool,
+}
+
+impl FailureKind {
+    fn of(view: &ApiView<'_>, job: &Job, node: &str) -> Option<Self> {
+        let last =
+            job.last_result().filter(|last| last.verdict().is_some_and(|it| it.is_failure()));
+        let (run, ending) = last?.worst_started()?;
+        // Only a node that does not work causes a worse problem.
+        let works = view.state.member(run.node).is_some_and(|member| member.name == node)
+            && !view.has_failed(run.node)
+            && !view.state.is_unable(run.node);
+        (works && !job.facts.disabled && view.leads.is_some()).then(|| Self {
+            end: ending.end,
+            reason: ending.reason,
+            exit_code: ending.exit_code,
+            signal: ending.signal,
+            last_line: view.overview.last_lines.digest(job.id, run),
+            is_silenced: job.silence_at(view.now.wall).is_some(),
+        })
+    }
+}
+
+impl GroupTally {
+    pub(crate) fn new(state: &State, name: &Rc<GroupName>) -> Self {
+        let mut jobs: Vec<&Job> =
+            state.jobs_of_group(name).filter_map(|id| state.job(id)).collect();
+        jobs.sort_unstable_by_key(|job| &job.name);
+        let unread = Vec::from_iter(jobs.iter().map(|job| job.id)).into_iter();
+        Self { name: Rc::clone(name), unread, parts: Vec::new(), failures: Vec::new() }
+    }
+
+    /// Reads the next jobs. The last step returns the group, as far as it is in the scope.
+    pub(crate) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+    ) -> Result<JobGroup, Pending> {
+        while let Some(id) = next_within(budget, &mut self.unread)? {
+            budget.spend(2);
+            let Some(job) = view.job(id) else { continue };
+            let node = self.name.node_of(job);
+            let failure = FailureKind::of(view, job, node);
+            let known = self.failures.iter().find(|(kind, _)| Some(kind) == failure.as_ref());
+            let part = match known {
+                Some((_, part)) => *part,
+                None => {
+                    budget.read_state(view.scheduler, job);
+                    let last_line = failure.as_ref().and_then(|kind| kind.last_line);
+                    let part = self.part_for(job, problems_of(view, job), last_line);
+                    self.failures.extend(failure.map(|kind| (kind, part)));
+                    part
+                }
+            };
+            self.parts[part].nodes.push(node.to_owned());
+        }
+        Ok(self.finish())
+    }
+
+    /// The position of the part to which `job` belongs. That may be a new one.
+    fn part_for(&mut self, job: &Job, mut first: JobProblems, last_line: Option<u64>) -> usize {
+        let cause = String::new();
+        let mut key = PartKey { condition: Condition::Fine, is_silenced: false, cause, last_line };
+        if let Some(worst) = first.states.first()
+            && let Some(state) = worst.state.known()
+        {
+            key.condition = Condition::Problem(state);
+            key.is_silenced = first.silenced_until.is_some();
+            // An exit status is part of a cause, unlike the id of a run.
+            key.cause = match state {
+                JobStateName::Failing => worst.reason.raw().replace(self.name.node_of(job), ""),
+                _ => gist(worst.reason.raw(), self.name.node_of(job)),
+            };
+        } else {
+            first.silenced_until = None;
+            if job.facts.disabled {
+                key.condition = Condition::Disabled;
+            }
+        }
+        let is_new = self.parts.iter().all(|part| part.key != key);
+        if is_new
+            && self.parts.len() >= CAUSES_MAX
+            && let Some(worst) = first.states.first_mut()
+        {
+            key.cause = "other causes".into();
+            key.last_line = None;
+            worst.reason = key.cause.clone().into();
+            worst.execution_id = "".into();
+        }
+        self.parts.iter().position(|part| part.key == key).unwrap_or_else(|| {
+            self.parts.push(Part { key, first, nodes: Vec::new() });
+            self.parts.len() - 1
+        })
+    }
+
+    fn finish(&mut self) -> JobGroup {
+        let mut parts = std::mem::take(&mut self.parts);
+        parts.sort_by_key(|part| {
+            let PartKey { condition, is_silenced, .. } = part.key;
+            (condition, is_silenced, std::cmp::Reverse(part.nodes.len()))
+        });
+        let mut counts = BTreeMap::<Condition, usize>::new();
+        for part in &parts {
+            *counts.entry(part.key.condition).or_default() += part.nodes.len();
+        }
+        let jobs = counts.values().sum();
+        if jobs == 1 {
+            return parts.remove(0).first.into();
+        }
+        let object = |part: Part| GroupPart {
+            first: part.first,
+            state: part.key.condition.word().into(),
+            nodes: part.nodes.into_iter().map(Into::into).collect(),
+        };
+        JobGroup {
+            name: self.name.section.clone().into(),
+            file: self.name.file.clone().into(),
+            jobs,
+            text: in_words(counts, jobs).into(),
+            parts: parts.into_iter().map(object).collect(),
+        }
+    }
+}
+
+/// Such as `10 of 12 hosts fine, 1 missed, 1 disabled`.
+fn in_words(mut counts: BTreeMap<Condition, usize>, jobs: usize) -> String {
+    let fine = counts.remove_entry(&Condition::Fine);
+    let mut clauses = Vec::new();
+    for (condition, count) in fine.into_iter().chain(counts) {
+        let of_all = if clauses.is_empty() { format!(" of {jobs} hosts") } else { String::new() };
+        clauses.push(format!("{count}{of_all} {}", condition.word()));
+    }
+    clauses.join(", ")
+}
+
+/// The state of the group of the job `id`, if that has several jobs.
+pub fn group_status(view: &ApiView<'_>, id: JobId) -> Option<JobGroup> {
+    let mut tally = GroupTally::new(view.state, view.state.group_of(id)?);
+    loop {
+        if let Ok(group) = tally.step(view, &mut Budget::step()) {
+            return (group.jobs > 1).then_some(group);
+        }
+    }
+}
+
+/// A list in which the jobs of a group have the place of the first one.
+#[derive(Default)]
+pub(crate) struct Rows {
+    pub(crate) rows: Vec<Row>,
+    places: BTreeMap<Rc<GroupName>, usize>,
+}
+
+/// One job of a list, with the later ones of its group.
+pub(crate) struct Row {
+    pub(crate) first: Entry,
+    pub(crate) others: Vec<Entry>,
+}
+
+impl Rows {
+    /// Adds the next entries of `list`, until the budget is spent.
+    pub(crate) fn add(
+        &mut self,
+        state: &State,
+        list: &mut impl Iterator<Item = Entry>,
+        budget: &mut Budget,
+    ) -> Result<(), Pending> {
+        while let Some(entry) = next_within(budget, list)? {
+            budget.scan_entries(2);
+            let end = self.rows.len();
+            let group = state.group_of(entry.1);
+            let place = group.map_or(end, |it| *self.places.entry(Rc::clone(it)).or_insert(end));
+            match self.rows.get_mut(place) {
+                Some(row) => row.others.push(entry),
+                None => self.rows.push(Row { first: entry, others: Vec::new() }),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,63 @@
+//! The responses about groups: the jobs from the same section of the same file on several nodes.
+
+use bellwether_core::json::object::json_struct;
+
+use super::{JobProblems, JsonStr};
+
+json_struct! {
+    /// The state of a group, or of one job that stands alone.
+    pub struct JobGroup {
+        /// The name of the section; for one job, its name.
+        pub name: JsonStr<'static>,
+        /// The name of the file; missing for one job.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub file: JsonStr<'static>,
+        /// The number of jobs.
+        pub jobs: usize,
+        /// How many hosts are in which state, in words; missing for one job.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub text: JsonStr<'static>,
+        /// The jobs by their state and its cause, worst first.
+        pub parts: Vec<GroupPart>,
+    }
+
+    /// The jobs of a group that are in the same state for the same cause.
+    pub struct GroupPart {
+        #[serde(flatten)]
+        /// The first of these jobs.
+        pub first: JobProblems,
+        /// Their worst problem, or else disabled or fine.
+        pub state: JsonStr<'static>,
+        /// Their nodes, sorted. The name of a job is that of the group, a dot, and its node.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub nodes: Vec<JsonStr<'static>>,
+    }
+
+    /// The key of a job object that stands for its group.
+    pub struct GroupKeys {
+        /// The group that the job stands for in a grouped list, if fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub group: Option<JobGroup>,
+    }
+}
+
+impl JobGroup {
+    /// The parts that need attention.
+    pub fn problems(&self) -> impl Iterator<Item = &GroupPart> {
+        self.parts.iter().filter(|part| !part.first.states.is_empty())
+    }
+
+    /// How many of its jobs need attention.
+    pub fn problem_jobs(&self) -> usize {
+        self.problems().map(|part| part.nodes.len().max(1)).sum()
+    }
+}
+
+impl From<JobProblems> for JobGroup {
+    fn from(job: JobProblems) -> Self {
+        let name = job.job_name.clone();
+        let state = job.states.first().map(|worst| worst.state.to_string()).unwrap_or_default();
+        let part = GroupPart { first: job, state: state.into(), nodes: Vec::new() };
+        Self { name, jobs: 1, parts: vec![part], ..Self::default() }
+    }
+}
