@@ -58,7 +58,7 @@ grow() {
     install_on bellwether.deb n1 n2 n3 n4
     witness old '"schedule": "@every 5s", "run_on": "all"'
     follow 'From one node to three'
-    check "it says how many may fail" grep '1 server may fail' /tmp/last
+    check "it says how many may fail" grep 'survives the loss of 1 server' /tmp/last
     witness new '"schedule": "@every 5s"'
     follow 'Add a worker'
     goes_on old
@@ -69,7 +69,7 @@ grow() {
 
     step "mistakes"
     check "not as root" prints 'sudo bellwether cluster init' on n2 'bellwether cluster init'
-    check "again" prints '1 server may fail' on n2 'sudo bellwether cluster join n1'
+    check "again" prints 'survives the loss of 1 server' on n2 'sudo bellwether cluster join n1'
     check "another key" prints 'is not the key' \
         on n2 'bellwether keygen | sudo bellwether cluster join n1 --key-file -'
 }
@@ -78,7 +78,7 @@ replace() {
     on n3 'sudo systemctl kill -s KILL bellwether; sudo systemctl stop bellwether' || :
     install_on bellwether.deb n3
     follow 'Replace a server'
-    check "it says how many may fail" grep '1 server may fail' /tmp/last
+    check "it says how many may fail" grep 'survives the loss of 1 server' /tmp/last
     check "the new server counts" on n2 'sudo systemctl stop bellwether'
     goes_on new
 }
@@ -88,7 +88,7 @@ recover() {
     until_true 30 "there is no leader" fails bellwether status -q
     install_on bellwether.deb n2 n3
     follow 'Recover from a lost majority'
-    check "it says how many may fail" prints 'one of the voters may fail' bellwether voters
+    check "it says how many may fail" prints 'survives the loss of 1 server' bellwether voters
     goes_on old
     goes_on new
     check "the history is kept" has there '"state":"succeeded"'

@@ -58,7 +58,7 @@ follow 'Repair the job'
 shows 'all is well'
 until_true 90 "the alert ends" is_notified recovery
 follow 'Add two servers'
-shows 'one of the voters may fail'
+shows 'survives the loss of 1 server'
 follow 'Stop a server'
 shows '-n[23]-1 .*succeeded'
 until_true 60 "n1 is back" bellwether status -q

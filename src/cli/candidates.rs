@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 
 use bellwether_api::types::{
-    DeletedJob, Execution, ExecutionState, Job, JobStateName, JobVersion, JsonStr, Member,
-    MetadataSummary, Suspension, SuspensionKind,
+    ATTENTION, DeletedJob, Execution, ExecutionState, Job, JobStateName, JobVersion, JsonStr,
+    Member, MetadataSummary, Suspension, SuspensionKind,
 };
 use bellwether_core::job::Feature;
 use bellwether_core::job::fields::value::Word;
@@ -124,7 +124,10 @@ fn values(client: &ApiClient<'_>, kind: Values, partial: &Partial) -> Result<Vec
             let sets = metadata.keys.iter().filter(|it| it.key == "set").flat_map(|it| &it.values);
             sets.map(|set| set.value.to_string()).collect()
         }
-        Values::JobStates => JobStateName::WORDS.iter().map(|(_, word)| (*word).into()).collect(),
+        Values::JobStates => {
+            let words = JobStateName::WORDS.iter().map(|(_, word)| *word);
+            words.chain([ATTENTION, "disabled"]).map(Into::into).collect()
+        }
         Values::RunStates => {
             let earlier = prefix.trim_end_matches(|c| c != ',');
             let words = ExecutionState::WORDS.iter().map(|(_, word)| *word).chain(["open"]);

@@ -6,7 +6,9 @@ use log::{Level, LevelFilter, Log, Metadata, Record};
 use simple_logger::SimpleLogger;
 
 use bellwether_base::text::escape_control;
+use bellwether_sys::terminal_columns;
 
+use super::format::wrap::wrap;
 use super::terminal::Stream;
 
 /// The target of the debug records that `--verbose` shows. Those of libraries have other ones.
@@ -43,7 +45,9 @@ impl Log for Messages {
         let mut stderr = Stream::stderr();
         if record.level() <= Level::Info {
             let label = if record.level() == Level::Warn { "warning: " } else { "" };
-            let line = format!("{PREFIX}{label}{}\n", record.args());
+            let columns = if stderr.is_terminal() { terminal_columns() } else { None };
+            let line =
+                wrap(&format!("{PREFIX}{label}{}", record.args()), columns.unwrap_or(usize::MAX));
             // There is no other place to report that standard error is closed or full.
             let _ = stderr.write_all(line.as_bytes());
         } else if stderr.write_all(PREFIX.as_bytes()).is_ok() {

@@ -109,6 +109,10 @@ pub enum Invocation {
     Version,
     /// Print the help of a command or a family; the overview when `None`.
     Help(Option<&'static str>),
+    /// List all commands.
+    HelpAll,
+    /// Explain the states of jobs and runs.
+    HelpStates,
 }
 
 /// Why a command line or its settings are refused.
@@ -196,7 +200,7 @@ pub fn run(
         Invocation::CheckJobs(line) => Ok(commands::check::run(&line, world, out)),
         Invocation::Next(line) => Ok(next::run(&line, out, err)),
         Invocation::CheckConfig(file) => Ok(check_config::run(file.as_deref(), world, out, err)),
-        Invocation::Reload(command) => reload::run(&command, out),
+        Invocation::Reload(command) => reload::run(&command, world, out),
         Invocation::Journal(command) => journal::run(&command, out),
         Invocation::RecoverCluster(command) => survivor::run(&command),
         Invocation::Reset(command) => reset::run(&command),
@@ -212,6 +216,8 @@ pub fn run(
             Ok(print(concat!("bellwether ", env!("CARGO_PKG_VERSION"), "\n"), out))
         }
         Invocation::Help(name) => Ok(print(&usage::text(name), out)),
+        Invocation::HelpAll => Ok(print(&usage::all_commands(), out)),
+        Invocation::HelpStates => Ok(print(usage::STATES, out)),
     };
     done.unwrap_or_else(|why| {
         error!("{why}");
@@ -329,7 +335,12 @@ fn completion_action(line: &CommandLine) -> Result<Invocation, String> {
 }
 
 fn help_action(line: &CommandLine) -> Result<Invocation, String> {
-    let Some((first, rest)) = line.args.split_first() else { return Ok(Invocation::Help(None)) };
+    let Some((first, rest)) = line.args.split_first() else {
+        return Ok(if line.has("all") { Invocation::HelpAll } else { Invocation::Help(None) });
+    };
+    if line.args == ["states"] {
+        return Ok(Invocation::HelpStates);
+    }
     match parser::find(first, rest).map_err(|error| error.errors.concat())? {
         Named::Family { name, .. } => Ok(Invocation::Help(Some(name))),
         Named::Command(row, words) => match words.first() {

@@ -492,6 +492,9 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     agents[0].post("/v1/jobs", job).expect(201);
     let failing = json!({"name": "b", "schedule": "* * * * * *", "command": "false", "keep": 500});
     agents[0].post("/v1/jobs", failing).expect(201);
+    let slow = json!({"name": "c", "schedule": "@manually", "command": "sleep 600",
+        "tags": {"node": "n1"}});
+    agents[0].post("/v1/jobs?runoncreate=true", slow).expect(201);
     let starts = || -> Vec<String> {
         fs::read_to_string(&witness).unwrap_or_default().lines().map(str::to_owned).collect()
     };
@@ -513,7 +516,7 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     });
     agents[0].kill9();
     check(&agents[0], "journal recover DIR", 0, &["help cluster recover"]);
-    check(&agents[0], "cluster recover DIR", 2, &["the last record", "2 jobs", "n2, n3", "--yes"]);
+    check(&agents[0], "cluster recover DIR", 2, &["the last record", "3 jobs", "n2, n3", "--yes"]);
     // A recovery that fails leaves the old files in force.
     let in_the_way = agents[0].data_dir().join("recovery.tmp");
     fs::write(&in_the_way, "").expect("room");
@@ -526,8 +529,9 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     wait_for_starts(2);
     agents[0].get(&format!("/v1/jobs/a/executions/{}", text(&known))).expect(200);
     check(&agents[0], "runs a", 0, &["lost"]);
-    let status = wait_for_text(&agents[0], "status", "b  failed");
-    assert!(status.contains("was recovered and has") && !status.contains("at least"), "{status}");
+    check(&agents[0], "why c", 0, &["the cluster was recovered"]);
+    let status = wait_for_text(&agents[0], "status", "b  failing");
+    assert!(status.contains("was recovered and has") && status.contains(" in a row"), "{status}");
     let preview = agents[0].get("/v1/jobs/a/rerun?since=1h").expect(200).text();
     assert!(!preview.contains("complete_since\":\""), "{preview}");
 
@@ -606,7 +610,7 @@ fn a_lost_run_and_a_node_that_has_left_are_reported_once() {
     wait_for_text(server, "audit --action leave", "leave  n2");
     wait_for_text(server, "kill a --forget", "of a: lost");
     let status = wait_for_text(server, "status", "n2 has left\n");
-    assert_eq!(status.matches("somebody had it forgotten").count(), 1, "{status}");
+    assert_eq!(status.matches("gave it up, because").count(), 1, "{status}");
     check(server, "node remove n1", 1, &["n1 votes; first: bellwether voters remove n1"]);
 }
 

@@ -123,19 +123,23 @@ fn one_node_with_jobs_grows_to_three_voters_and_a_worker_and_no_job_multiplies()
     first.run_without_effect("cluster init --pin --dry-run", 0, "would pin 1 job (invoices) to n1");
     first.run_without_effect("cluster init --pin --key-file systemctl", 1, "systemctl: ");
     second.run_without_effect(&format!("cluster join {}", first.address), 2, "key of the cluster");
-    first.run("cluster init --pin", 0, "Voters: n1. No server may fail");
+    first.run("cluster init --pin", 0, "Voters: n1. The cluster needs each of them");
     first.run_without_effect("cluster init", 0, "Voters: n1.");
     assert_eq!(fs::metadata(&key).expect("a key").permissions().mode() & 0o007, 0);
 
     let nobody = format!("cluster join {} --key-file {key}", net.address(9));
     second.run_without_effect(&nobody, 1, "cannot reach");
     second.run_without_effect(&format!("{join} --dry-run"), 0, "would join the cluster as a voter");
-    second.run(&join, 0, "Voters: n1, n2. No server may fail");
+    second.run(&join, 0, "Voters: n1, n2. The cluster needs each of them");
     second.run_without_effect(&join, 0, "Voters: n1, n2.");
     third.run("add own @manually true", 0, "");
     third.run_without_effect(&join, 1, "n3 has 1 job, which joining would lose");
     third.run_without_effect(&format!("{join} --reset --dry-run"), 0, "would move the data");
-    third.run(&format!("{join} --reset"), 0, "Voters: n1, n2, n3. 1 server may fail.");
+    third.run(
+        &format!("{join} --reset"),
+        0,
+        "Voters: n1, n2, n3. The cluster survives the loss of 1 server.",
+    );
     worker.run(&format!("{join} --worker"), 0, "n4 is a worker of the cluster.");
     worker.run_without_effect(&format!("{join} --worker"), 0, "n4 is a worker");
 

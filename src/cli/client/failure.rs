@@ -19,6 +19,16 @@ pub(in crate::cli) struct Failure {
     pub(in crate::cli) message: String,
     /// The error, if it comes from the agent.
     error: Option<Box<ApiError>>,
+    /// The name that no job has, if it is that of a group with one job. The command is then run
+    /// again for that job, so it must not have changed anything.
+    pub(in crate::cli) alias: Option<Box<Alias>>,
+}
+
+/// A word of the command line, and the job that it stands for.
+#[derive(Debug)]
+pub(in crate::cli) struct Alias {
+    pub(in crate::cli) word: String,
+    pub(in crate::cli) job: String,
 }
 
 /// Finds the `FILE:LINE` that an error is about.
@@ -26,7 +36,7 @@ type Locate<'a> = &'a dyn Fn(&ApiError) -> Option<String>;
 
 impl Failure {
     pub(in crate::cli) fn new(code: u8, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), error: None }
+        Self { code, message: message.into(), error: None, alias: None }
     }
 
     pub(in crate::cli) fn refused(message: impl Into<String>) -> Self {
@@ -47,7 +57,8 @@ impl Failure {
 
     /// The error response to a request of the command `line`.
     pub(super) fn from_agent(code: u8, error: ApiError, line: &CommandLine) -> Self {
-        Self { code, message: describe(&error, line, &|_| None), error: Some(Box::new(error)) }
+        let message = describe(&error, line, &|_| None);
+        Self { error: Some(Box::new(error)), ..Self::new(code, message) }
     }
 
     /// Words an error of the agent about jobs from files, as `FILE:LINE: JOB: FIELD: DETAIL`.
@@ -62,6 +73,11 @@ impl Failure {
             return self;
         }
         Self { message: format!("{}: {}", escape_control(name), self.message), ..self }
+    }
+
+    /// Says that `word` stands for `job`.
+    pub(super) fn meaning(self, word: &str, job: &str) -> Self {
+        Self { alias: Some(Box::new(Alias { word: word.into(), job: job.into() })), ..self }
     }
 
     /// Whether the agent has responded with this code.
@@ -116,6 +132,9 @@ fn on_command_line(error: &ApiError, line: &CommandLine) -> String {
                 None if line.has(field) => format!("--{field} {detail}"),
                 None => format!("{field}: {detail}"),
             }
+        }
+        (None, _) if error.code == ErrorCode::NotAServer => {
+            format!("{detail}: run the command there, or give the address of its API in --addr")
         }
         (None, _) => detail.clone(),
     }

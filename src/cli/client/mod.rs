@@ -24,6 +24,7 @@ use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
 use bellwether_base::english::did_you_mean;
 use bellwether_core::job::Draft;
 use bellwether_core::job::fields::value::Word;
+use bellwether_core::job::node_files::SourceKeys;
 use bellwether_core::store::{Feature, ProblemCause};
 
 use crate::cli::command::{CommandLine, Effect};
@@ -201,6 +202,22 @@ impl<'a> ApiClient<'a> {
         self.send(Request::get(target))
     }
 
+    /// The response to the first of `targets` whose query the agent knows. An older agent refuses a
+    /// key in `fields` that it does not have.
+    pub(super) fn open_first(
+        &self,
+        targets: impl IntoIterator<Item = String>,
+    ) -> Result<ClientResponse, Failure> {
+        let mut result = Err(Failure::refused("there is nothing to request"));
+        for target in targets {
+            result = self.open(&target);
+            if !result.as_ref().is_err_and(|failure| failure.is(ErrorCode::BadQuery)) {
+                break;
+            }
+        }
+        result
+    }
+
     pub(super) fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, Failure> {
         self.fetch(Request::get(target))
     }
@@ -329,20 +346,39 @@ impl<'a> ApiClient<'a> {
         }
     }
 
-    /// The whole name of a job. For a request that only reads, the beginning of a name is enough if
-    /// no other name begins so.
-    pub(super) fn full_name(&self, name: &str) -> Result<String, Failure> {
+    /// The jobs that a command reads: the one with this name, those of the groups with this name,
+    /// or the only one whose name begins so.
+    pub(super) fn jobs_named(&self, name: &str) -> Result<Vec<String>, Failure> {
         if self.has_job(name)? {
-            return Ok(name.to_owned());
+            return Ok(vec![name.to_owned()]);
         }
-        match self.names(name)?.as_slice() {
-            [only] => Ok(only.clone()),
+        let group = self.group(name)?;
+        if !group.is_empty() {
+            return Ok(group.into_iter().map(|job| job.name).collect());
+        }
+        let names = self.names(name)?;
+        match names.as_slice() {
+            [_] => Ok(names),
             [] => Err(self.unknown(name)),
             [first, second, ..] => Err(Failure::refused(format!(
                 "several jobs begin with {}, such as {first} and {second}",
                 quoted(name)
             ))),
         }
+    }
+
+    /// The jobs of the groups with this name.
+    pub(super) fn group(&self, name: &str) -> Result<Vec<FileJob>, Failure> {
+        let part = in_path(name);
+        let target = format!("/v1/jobs?group={part}&q={part}.&fields=name,tags,source_file");
+        let mut jobs: Vec<FileJob> = match self.get(&target) {
+            // An agent without these keys has no job files.
+            Err(failure) if failure.is(ErrorCode::BadQuery) => Vec::new(),
+            jobs => jobs?,
+        };
+        // An older agent ignores the group.
+        jobs.retain(|job| job.keys.source().is_some_and(|it| it.section_of(&job.name) == name));
+        Ok(jobs)
     }
 
     /// The names of the jobs that begin with `prefix`.
@@ -374,17 +410,50 @@ impl<'a> ApiClient<'a> {
     }
 
     /// Says that there is no job `name`, and that it was deleted or which one may be meant.
-    fn unknown(&self, name: &str) -> Failure {
-        let hint = if self.get::<Explanation<'_>>(&format!("{}/why", job_path(name))).is_ok() {
-            format!("; it was deleted, see: bellwether why {}", escape_control(name))
-        } else {
-            let names = self.names("").unwrap_or_default();
-            let of_file = names.iter().find(|it| it.starts_with(&format!("{name}.")));
-            let similar = nearest(name, names.iter().map(String::as_str));
-            did_you_mean(of_file.map(String::as_str).or(similar)) + &self.unread_file()
-        };
-        Failure::refused(format!("there is no job {}{hint}", quoted(name)))
+    pub(super) fn unknown(&self, name: &str) -> Failure {
+        let failure =
+            |hint: &str| Failure::refused(format!("there is no job {}{hint}", quoted(name)));
+        match self.group(name).unwrap_or_default().as_slice() {
+            [] => failure(&self.hint(name)),
+            [only] => {
+                failure(&did_you_mean([escape_control(&only.name)])).meaning(name, &only.name)
+            }
+            all @ [first, ..] => {
+                let file = first.keys.source().map(|it| it.file_name().to_owned());
+                let mut hint = format!(", but a group of {}, such as {}", all.len(), first.name);
+                let takes_many = self.line.command.options().any(|option| option.name == "set");
+                if takes_many && !self.line.command.is_named("job edit") {
+                    hint +=
+                        &format!("; to select them all: {name} file={}", file.unwrap_or_default());
+                }
+                failure(&escape_control(&hint))
+            }
+        }
     }
+
+    /// What may be meant by a name that no job and no group has.
+    fn hint(&self, name: &str) -> String {
+        let shown = escape_control(name);
+        if self.get::<Explanation<'_>>(&format!("{}/why", job_path(name))).is_ok() {
+            return format!("; it was deleted, see: bellwether why {shown}");
+        }
+        let members: Vec<Member<'_>> = self.get("/v1/members").unwrap_or_default();
+        if members.iter().any(|node| node.name == name) {
+            return format!("; for the jobs of that node, write tags.node={shown}");
+        }
+        let names = self.names("").unwrap_or_default();
+        let of_file = names.iter().find(|it| it.starts_with(&format!("{name}.")));
+        let similar = nearest(name, names.iter().map(String::as_str));
+        did_you_mean(of_file.map(String::as_str).or(similar)) + &self.unread_file()
+    }
+}
+
+/// A job with the keys that say which file defines it.
+#[derive(Deserialize)]
+pub(super) struct FileJob {
+    pub(super) name: String,
+    #[serde(flatten)]
+    keys: SourceKeys,
 }
 
 pub(super) fn job_path(name: &str) -> String {

@@ -12,16 +12,17 @@ use serde_json::json;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::ExecutionState::{self, Ended};
-use bellwether_api::types::{self, Job};
+use bellwether_api::types::{self, Job, JobStateName};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::job::Feature;
-use bellwether_core::job::fields::value::Texts;
+use bellwether_core::job::fields::value::{Texts, Word};
 use bellwether_core::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_sys::file::wait_readable;
 use bellwether_sys::random;
 use bellwether_sys::signal::{Signal, SignalPipe};
 
-use super::{leftovers, selection};
+use super::states::word_of_run;
+use super::{groups, leftovers, selection};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
 use crate::cli::client::{Request, in_path, job_path, read_json};
@@ -73,12 +74,15 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let request = Request::post(&cx.with_options(&(job_path(name) + "/run")));
         if params.is_empty() { request } else { request.json(&json!({ "params": params })) }
     };
-    if cx.line.args.len() > 1 {
+    let mut names = cx.line.args.clone();
+    if let Some(selected) = selection::selected(cx)? {
+        names = selection::names(&selected);
+    } else if names.len() > 1 {
         // Not a dry run: a job that cannot start now must not keep those before it from running.
         selection::to_change(cx)?;
     }
     let mut code = 0;
-    for name in &cx.line.args {
+    for name in &names {
         let started = start(cx, || request(name));
         let response =
             started.map_err(|failure| cx.client.or_unknown(name, failure).about(name))?;
@@ -427,8 +431,7 @@ pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let path = job_path(named.job_name.raw());
     let id = named.id.to_string();
     if waits(&named) || is_unstarted(&named) {
-        let state = named.unknown_since.map_or(named.state.to_string(), |_| "unknown".into());
-        log::info!("{id} is {state}: {}", named.reason);
+        log::info!("{id} is {}: {}", word_of_run(cx, &named), named.reason);
     }
     let run = format!("{path}/executions/{}", in_path(&id));
     match print_output(cx, &path, &id, tail) {
@@ -599,23 +602,46 @@ pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution
     Err(Failure::refused(format!("no run {} is kept; see: bellwether runs", escape_control(id))))
 }
 
-/// The run that a word means: the one with this id, or the newest of a job.
+/// The run that a word means: the one with this id, or the newest of a job. Of several nodes or
+/// hosts, one on which it has failed says most.
 fn run_named(cx: &Context<'_>, word: &str) -> Result<Execution, Failure> {
     if let Some(run) = run_with_id(cx, word)? {
         return Ok(run);
     }
-    let path = job_path(&cx.client.full_name(word)?);
+    let path = job_path(&job_to_show(cx, word)?);
     let newest: Vec<Execution> =
         cx.client.get(&format!("{path}/executions?output_size_limit=0&_end=2"))?;
     // A retry that waits has no output, unlike the failure before it.
     let is_useful = |run: &&Execution| run.attempt == 1 || !waits(run) || cx.line.has("follow");
-    let run = newest.iter().find(is_useful).or(newest.first());
-    if let Some(run) = run
-        && newest.iter().any(|it| it.group == run.group && it.node_name != run.node_name)
-    {
-        log::info!("this is {}; for other nodes, see: bellwether runs {}", run.id, run.job_name);
+    let Some(run) = newest.iter().find(is_useful).or(newest.first()) else {
+        return Err(Failure::refused(format!("{word} has not run yet")));
+    };
+    if newest.iter().all(|it| it.group != run.group || it.node_name == run.node_name) {
+        return Ok(run.clone());
     }
-    run.cloned().ok_or_else(|| Failure::refused(format!("{word} has not run yet")))
+    let all = runs_of(cx, &path, run.group)?;
+    let has_failed = |run: &&Execution| matches!(run.state.known(), Some(Ended(Failed | TimedOut)));
+    let run = last_attempts(&all).into_iter().find(has_failed).unwrap_or(run);
+    log::info!("this is {}; for other nodes, see: bellwether runs {}", run.id, run.job_name);
+    Ok(run.clone())
+}
+
+/// The job that `word` names. Of a group, that is one that fails or hangs, if there is one.
+fn job_to_show(cx: &Context<'_>, word: &str) -> Result<String, Failure> {
+    let jobs = cx.client.jobs_named(word)?;
+    let mut job = jobs.first().cloned().unwrap_or_default();
+    if jobs.len() > 1 {
+        let parts = groups::named(cx, word)?.into_iter().flat_map(|group| group.parts);
+        let telling = [JobStateName::Failing, JobStateName::Long].map(JobStateName::as_str);
+        let mut troubled = parts.filter(|part| telling.contains(&part.state.raw()));
+        job = troubled.next().map_or(job, |part| part.first.job_name.to_string());
+        let word = escape_control(word);
+        log::info!(
+            "this is {}; for other hosts, see: bellwether runs {word}",
+            escape_control(&job)
+        );
+    }
+    Ok(job)
 }
 
 #[cfg(test)]

@@ -170,6 +170,12 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             lines += &format!("# last run: {last}, {}\n", cx.marked(&outcome));
         }
         lines += &states;
+        // An older agent does not have this key.
+        let standing =
+            cx.client.get::<Job>(&format!("{}?fields=standing_problems", job_path(&name)));
+        for problem in standing.unwrap_or_default().standing_problems {
+            lines += &format!("# standing problem: {}\n", problem.message);
+        }
         if let Some(silence) = &job.totals.silence {
             lines +=
                 &format!("# silenced{} by {}\n", until(cx, Some(silence.until)), silence.author);
@@ -281,7 +287,8 @@ fn delete_jobs(cx: &Context<'_>, jobs: &[Selected], what: Option<&str>) -> Resul
         }
     })?;
     selection::check_all(cx, &names, request)?;
-    if (names.len() > 1 || cx.line.args.is_empty()) && cx.must_confirm() {
+    let is_named = names.len() == 1 && cx.line.args.contains(&names[0]);
+    if !is_named && cx.must_confirm() {
         cx.confirm_deletion(what.unwrap_or(&named_jobs(&names)))?;
     }
     for name in &names {

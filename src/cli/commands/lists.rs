@@ -1,39 +1,36 @@
-//! The commands that show lists and reasons: `jobs`, `runs`, `upcoming`, `nodes` and `why`.
+//! The commands that show lists: `jobs`, `runs` and `nodes`.
 
-use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use bellwether_api::ErrorCode;
 use bellwether_api::types::{
-    DeletedJob, Execution, ExecutionState, Explanation, Job, JobStateName, Member, Offsets,
-    PauseState, SkippedCount, UpcomingJob,
+    ATTENTION, DeletedJob, Execution, ExecutionState, Job, JobGroup, JobStateName, Member,
+    SkippedCount,
 };
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::cron::{self, Zones};
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{Feature, Status};
+use bellwether_core::run::last_line::SEARCHED_BYTES;
 
-use super::follow::{run_with_id, runs_of};
-use super::selection::user_to_send;
-use super::silence::until;
-use super::states::{CAUSES_MAX, Detail, clauses};
+use super::groups;
+use super::selection::{Selector, user_to_send};
+use super::states::{CAUSES_MAX, Detail, clauses, reason_with_line, word, word_of_run};
 use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::ClientResponse;
-use crate::cli::client::{in_path, job_path, read_json};
+use crate::cli::client::{in_path, read_json};
 use crate::cli::commands;
 use crate::cli::context::Context;
-use crate::cli::format::table::{Format, Rows, copy, each, is_unstarted, names, took};
+use crate::cli::format::table::{Format, Rows, copy, each, names, took};
 
 /// The keys of a job that the list needs, and those that version 0.2 and older don't have.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
                           timezone,zone,command,run_as_user";
 pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run,unit";
-/// Jobs that are due more often come last in the list of what is next. Otherwise, nobody would see
-/// the others.
-const OFTEN: u64 = 24;
 /// Most characters of a schedule in words, so that a row fits a terminal.
 const WORDS_MAX_CHARS: usize = 32;
+/// The state of a job without a problem, in a count.
+const FINE: &str = "fine";
 /// How many runs are listed by default.
 const RUNS: &str = "50";
 /// The states of the runs that count against their job.
@@ -45,11 +42,8 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return deleted_jobs(cx);
     }
     check_words(cx)?;
-    let filter = |word: &String| match word.split_once('=') {
-        Some((key, value)) => match key.strip_prefix("tags.") {
-            Some(tag) => format!("tags[{}]={}&", in_path(tag), in_path(value)),
-            None => format!("metadata[{}]={}&", in_path(key), in_path(value)),
-        },
+    let filter = |word: &String| match Selector::of(word) {
+        Some(selector) => selector.parameter() + "&",
         None => format!("q={}&", in_path(word)),
     };
     let mut filters: String = cx.line.args.iter().map(filter).collect();
@@ -68,12 +62,7 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         filters += &format!("_sort={key}&");
     }
     if let Some(word) = cx.line.option("state") {
-        if JobStateName::from_word(word).is_none() {
-            let words: Vec<_> = JobStateName::WORDS.iter().map(|(_, word)| *word).collect();
-            return Err(Failure::usage(format!("--state must be one of {}", words.join(", "))));
-        }
-        cx.client.require_feature(Feature::Outcomes, "--state")?;
-        filters += &format!("state={}&", in_path(word));
+        filters += &state_filter(cx, word)?;
     }
     let open =
         |fields: &str| cx.client.open(format!("/v1/jobs?{filters}{fields}").trim_end_matches('&'));
@@ -81,18 +70,33 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Format::Json => copy(cx, open("")?)?,
         Format::Name => names(cx, open("fields=name")?, |job: Job| job.name)?,
         Format::Columns | Format::Wide => {
-            let response =
-                match open(&format!("fields={JOB_FIELDS},{STATE_FIELDS},planned_silences")) {
-                    // An older agent refuses a key that it does not have.
-                    Err(failure) if failure.is(ErrorCode::BadQuery) => {
-                        open(&format!("fields={JOB_FIELDS}"))
-                    }
-                    response => response,
-                };
-            job_table(cx, response?)?;
+            let with_states = format!("fields={JOB_FIELDS},{STATE_FIELDS},planned_silences");
+            let mut queries = vec![with_states.clone(), format!("fields={JOB_FIELDS}")];
+            let is_overview = !has_filter(cx) || cx.line.option("state") == Some(ATTENTION);
+            if cx.is_fitted() && cx.line.args.is_empty() && is_overview {
+                queries.insert(0, format!("grouped&{with_states},group"));
+            }
+            let targets = queries.iter().map(|query| format!("/v1/jobs?{filters}{query}"));
+            job_table(cx, cx.client.open_first(targets)?)?;
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The part of a query for a word of `--state`.
+fn state_filter(cx: &Context<'_>, word: &str) -> Result<String, Failure> {
+    if word == "disabled" {
+        return Ok("disabled=true&".into());
+    }
+    if JobStateName::from_word(word).is_none() && word != ATTENTION {
+        let words: Vec<_> = JobStateName::WORDS.iter().map(|(_, word)| *word).collect();
+        let words = words.join(", ");
+        return Err(Failure::usage(format!(
+            "--state must be one of {words}, disabled, {ATTENTION}"
+        )));
+    }
+    cx.client.require_feature(Feature::Outcomes, "--state")?;
+    Ok(format!("state={}&", in_path(word)))
 }
 
 /// Shows the deleted jobs that can be restored.
@@ -171,33 +175,108 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     head.extend(more.iter().map(|(name, _)| name));
     let empty = if cx.line.args.is_empty() && !has_filter(cx) {
         "there are no jobs yet; see: bellwether help add"
+    } else if cx.line.has("failing") {
+        "no such job is failing; for all problems, use --state attention"
     } else {
         "there is no such job"
     };
     let mut rows = Rows::new(cx, &head, empty).optional(&["LAST", "SCHEDULE"]);
-    let mut all = 0;
-    let mut failing = 0;
+    let mut counts = StateCounts::default();
+    let mut has_group = false;
     each(response, &mut |job: Job| {
-        all += 1;
-        if is_failing(&job) {
-            failing += 1;
-        }
-        let detail = if failing <= CAUSES_MAX { Detail::Reason } else { Detail::Known };
+        let detail = if counts.failing_rows < CAUSES_MAX { Detail::Reason } else { Detail::Known };
+        counts.add(&job);
         let mut row = Vec::from(job_row(cx, &job));
+        if let Some(group) = &job.group {
+            has_group = true;
+            return push_group(cx, &mut rows, row, group, detail);
+        }
         let remark = job_remark(cx, &job, detail);
         if cx.is_fitted() {
-            row.insert(0, cx.marked(&worst_state(&job)));
+            let state = worst_state(cx, &job);
+            row.insert(0, cx.marked(&state));
             row.push(outcome_word(&job).replace('_', " "));
-            return rows.push_with_remark(row, remark);
+            return rows
+                .push_with_remark(row, if remark == state { String::new() } else { remark });
         }
         row.push(cx.marked(&remark));
         rows.push(row.into_iter().chain(more.iter().map(|(_, value)| value(&job))))
     })?;
     rows.finish()?;
-    if cx.is_terminal && all > 1 {
-        cx.print(format!("{all} jobs, {failing} failing\n").as_bytes())?;
+    if cx.is_terminal && counts.jobs > 1 {
+        cx.print(cx.wrap(counts.in_words()).as_bytes())?;
+    }
+    if has_group {
+        cx.print(b"For the hosts of a group: bellwether jobs NAME\n")?;
     }
     Ok(())
+}
+
+/// Adds the row of `group`. `first` is the [`job_row`] of one of its jobs.
+fn push_group(
+    cx: &Context<'_>,
+    rows: &mut Rows<'_, '_>,
+    first: Vec<String>,
+    group: &JobGroup,
+    detail: Detail,
+) -> Result<(), Failure> {
+    let worst = group.parts.first().map(|part| part.state.to_string()).unwrap_or_default();
+    let mut row = vec![cx.marked(&worst), group.name.to_string()];
+    // The other jobs have other last runs.
+    row.extend(first.into_iter().skip(1).take(2));
+    let (fine, others): (Vec<_>, Vec<_>) = group.parts.iter().partition(|part| part.state == FINE);
+    let fine: usize = fine.iter().map(|part| part.nodes.len()).sum();
+    row.extend([String::new(), format!("{fine} of {} hosts fine", group.jobs)]);
+    let clauses = Vec::from_iter(others.iter().map(|part| groups::clause(cx, part, detail)));
+    rows.push_with_remark(row, clauses.join("; "))
+}
+
+/// Counts the jobs of a list by their worst problem, or else as disabled or fine.
+#[derive(Default)]
+struct StateCounts {
+    jobs: usize,
+    by_state: Vec<(String, usize)>,
+    /// Each of these takes a request for its output.
+    failing_rows: usize,
+}
+
+impl StateCounts {
+    fn add(&mut self, job: &Job) {
+        if let Some(group) = &job.group {
+            for part in &group.parts {
+                self.count(part.state.to_string(), part.nodes.len());
+            }
+            return;
+        }
+        let problem = job.states.iter().flatten().find(|state| state.needs_attention());
+        let word = match problem {
+            Some(state) => state.state.to_string(),
+            None if is_failing(job) => JobStateName::Failing.as_str().into(),
+            None if job.disabled => "disabled".into(),
+            None => FINE.into(),
+        };
+        self.count(word, 1);
+    }
+
+    fn count(&mut self, word: String, jobs: usize) {
+        self.jobs += jobs;
+        if word == JobStateName::Failing.as_str() {
+            self.failing_rows += 1;
+        }
+        match self.by_state.iter_mut().find(|(known, _)| *known == word) {
+            Some((_, count)) => *count += jobs,
+            None => self.by_state.push((word, jobs)),
+        }
+    }
+
+    /// Such as `12 jobs: 10 fine, 1 missed, 1 disabled`.
+    fn in_words(mut self) -> String {
+        self.by_state.sort_by_key(|(word, _)| {
+            (word != FINE, JobStateName::from_word(word).unwrap_or(JobStateName::Idle))
+        });
+        let counts = self.by_state.iter().map(|(word, count)| format!("{count} {word}"));
+        format!("{} jobs: {}", self.jobs, counts.collect::<Vec<_>>().join(", "))
+    }
 }
 
 /// The name of the zone in which the schedule of `job` is read, unless that names its own.
@@ -212,7 +291,7 @@ pub(super) fn foreign_zone(cx: &Context<'_>, job: &Job) -> Option<String> {
     is_foreign(cx, name).then(|| escape_control(name))
 }
 
-fn is_foreign(cx: &Context<'_>, zone: &str) -> bool {
+pub(super) fn is_foreign(cx: &Context<'_>, zone: &str) -> bool {
     if zone.is_empty() || zone == cx.zone().name() {
         return false;
     }
@@ -278,10 +357,10 @@ fn is_failing(job: &Job) -> bool {
 }
 
 /// Empty if an older agent does not tell.
-fn worst_state(job: &Job) -> String {
+fn worst_state(cx: &Context<'_>, job: &Job) -> String {
     match job.states.as_deref() {
-        Some([worst, ..]) => worst.state.to_string(),
-        Some([]) => JobStateName::Idle.as_str().into(),
+        Some([worst, ..]) => word(cx, worst),
+        Some([]) => FINE.into(),
         None if is_failing(job) => JobStateName::Failing.as_str().into(),
         None => String::new(),
     }
@@ -326,7 +405,9 @@ fn outcome_word(job: &Job) -> String {
 /// Shows the runs of a job, or of all jobs.
 pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     user_to_send(cx)?;
-    let mut target = with_times(cx, "/v1/executions?output_size_limit=0");
+    let quotes_output = cx.is_terminal && matches!(Format::of(cx), Format::Columns | Format::Wide);
+    let output_max = if quotes_output { SEARCHED_BYTES } else { 0 };
+    let mut target = with_times(cx, &format!("/v1/executions?output_size_limit={output_max}"));
     let states = match cx.line.option("state") {
         _ if cx.line.has("failed") => FAILED.join(","),
         Some(words) => words.split(',').map(states_of).collect::<Vec<_>>().join(","),
@@ -337,7 +418,9 @@ pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         target += &format!("&_end={RUNS}");
     }
     if let Some(name) = cx.line.option("job") {
-        target += &format!("&job={}", in_path(&cx.client.full_name(name)?));
+        let jobs = cx.client.jobs_named(name)?;
+        // The agent takes the name of a group.
+        target += &format!("&job={}", in_path(if let [only] = &jobs[..] { only } else { name }));
     }
     let response = cx.client.open(&target)?;
     match Format::of(cx) {
@@ -374,7 +457,7 @@ fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
             took(&run),
             run.node_name.to_string(),
         ];
-        let state = state_of(&run);
+        let state = word_of_run(cx, &run);
         let rest = after_state(cx, &run);
         if cx.is_fitted() {
             row.insert(0, cx.marked(&state.replace('_', " ")));
@@ -391,10 +474,6 @@ fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     rows.finish()
 }
 
-fn state_of(run: &Execution<'_>) -> String {
-    if run.unknown_since.is_some() { "unknown".into() } else { run.state.to_string() }
-}
-
 /// What follows the state of a run in a clause: since when or how often, and the reason.
 fn after_state(cx: &Context<'_>, run: &Execution<'_>) -> String {
     let mut result = run.unknown_since.map_or(String::new(), |at| format!(" {}", cx.since(at)));
@@ -406,7 +485,7 @@ fn after_state(cx: &Context<'_>, run: &Execution<'_>) -> String {
     if run.attempt > 1 {
         result += &format!(" at attempt {}", run.attempt);
     }
-    if run.reason.is_empty() { result } else { format!("{result}: {}", run.reason) }
+    if run.reason.is_empty() { result } else { format!("{result}: {}", reason_with_line(run)) }
 }
 
 /// The states that a word of `--state` stands for.
@@ -419,42 +498,12 @@ fn states_of(word: &str) -> String {
     }
 }
 
-/// Shows when the jobs are due next.
-pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    user_to_send(cx)?;
-    let response = cx.client.open(&with_times(cx, "/v1/upcoming"))?;
-    match Format::of(cx) {
-        Format::Json => return copy(cx, response).map(|()| ExitCode::SUCCESS),
-        Format::Name => {
-            return names(cx, response, |job: UpcomingJob<'static>| job.job_name)
-                .map(|()| ExitCode::SUCCESS);
-        }
-        Format::Columns | Format::Wide => {}
-    }
-    let mut jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
-    jobs.sort_by_key(|job| job.count > OFTEN);
-    let has_offsets = jobs.iter().any(|job| job.offsets.is_some());
-    let headers = &["NEXT", "JOB", "TIMES", "OFFSETS"][..if has_offsets { 4 } else { 3 }];
-    let mut rows = Rows::new(cx, headers, "no job is due until then");
-    for job in jobs {
-        let mut row = vec![cx.time(job.next), job.job_name.to_string(), job.count.to_string()];
-        if has_offsets {
-            row.push(job.offsets.as_ref().map(Offsets::in_words).unwrap_or_default());
-        }
-        rows.push(row)?;
-    }
-    rows.finish()?;
-    let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
-    if pause.paused {
-        log::warn!("no due time runs while the cluster is paused{}", until(cx, pause.until));
-    }
-    Ok(ExitCode::SUCCESS)
-}
-
 /// Shows the nodes of the cluster.
 pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let response = cx.client.open("/v1/members")?;
     let format = Format::of(cx);
+    let is_sorted = cx.is_terminal && format != Format::Json;
+    let response =
+        cx.client.open(if is_sorted { "/v1/members?_sort=Name" } else { "/v1/members" })?;
     match format {
         Format::Json => copy(cx, response)?,
         Format::Name => names(cx, response, |node: Member<'static>| node.name)?,
@@ -470,7 +519,7 @@ pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                     format!("{}:{}", node.address, node.port)
                 };
                 let drained = if node.drained { ", drained" } else { "" };
-                let status = format!("{}{drained}", super::voters::status_of(&node));
+                let status = format!("{}{drained}", super::voters::status_of(cx, &node));
                 let tags = node.tags.iter().map(|(key, value)| format!("{key}={value}"));
                 let tags = tags.collect::<Vec<_>>().join(",");
                 let tracking = node.tracking.map(|method| method.to_string()).unwrap_or_default();
@@ -484,84 +533,4 @@ pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// Says why a job did or did not run.
-pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let subject = cx.line.arg(0);
-    let time = cx.line.args[1..].join(" ");
-    let (name, at) = match run_with_id(cx, subject)? {
-        Some(_) if !time.is_empty() => return Err(Failure::usage("TIME cannot be used with RUN")),
-        Some(run) => (run.job_name.to_string(), run.id.to_string()),
-        None => (subject.to_owned(), time),
-    };
-    let mut query = format!("?timezone={}", in_path(cx.zone().name()));
-    if !at.is_empty() {
-        query += &format!("&at={}", in_path(&at));
-    }
-    let open = |job: &str| cx.client.open(&format!("{}/why{query}", job_path(job)));
-    // A deleted job is known only under its whole name.
-    let response = match open(&name) {
-        Err(failure) if failure.is(ErrorCode::NotFound) => open(&cx.client.full_name(&name)?)?,
-        response => response?,
-    };
-    if Format::of(cx) == Format::Json {
-        copy(cx, response)?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    let why: Explanation<'_> = read_json(response)?;
-    let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
-    for problem in &why.standing_problems {
-        lines += &cx.wrap(format!("  Standing problem: {}", problem.message));
-    }
-    let mut next = cx.time(why.next_run);
-    if cx.is_terminal && why.next_run.is_some() && is_foreign(cx, why.timezone.raw()) {
-        next += &format!(", {}", cx.zone().name());
-    }
-    for (label, value) in [
-        ("Time", if cx.line.args.len() > 1 { understood(cx, &why) } else { String::new() }),
-        ("Hint", why.advice.to_string()),
-        ("Schedule", why.schedule.clone().unwrap_or_default().to_string()),
-        ("Next run", next),
-        ("Offsets", why.offsets.as_ref().map(Offsets::in_words).unwrap_or_default()),
-    ] {
-        if !value.is_empty() {
-            lines += &cx.wrap(format!("  {label}: {value}"));
-        }
-    }
-    for run in started(cx, &why) {
-        lines += &format!("  Output: bellwether output {run}\n");
-    }
-    cx.print(lines.as_bytes())?;
-    Ok(ExitCode::SUCCESS)
-}
-
-/// The time that `why` is about, in the zone in which the agent has read it.
-fn understood(cx: &Context<'_>, why: &Explanation<'_>) -> String {
-    let own = FileZones::system().zone(why.timezone.raw());
-    let zone = own.as_ref().unwrap_or(cx.zone());
-    format!("{} ({})", cron::civil::format_in(why.at.second(), zone), zone.name())
-}
-
-/// The ids of the runs in `why`, without those that are known not to have started. Each of several
-/// has its result in a comment.
-fn started(cx: &Context<'_>, why: &Explanation<'_>) -> Vec<String> {
-    let ids = &why.executions;
-    let groups: BTreeSet<u64> =
-        ids.iter().filter_map(|id| id.raw().split('-').next()?.parse().ok()).collect();
-    let mut runs = Vec::new();
-    for group in groups {
-        runs.extend(runs_of(cx, &job_path(why.job_name.raw()), group).unwrap_or_default());
-    }
-    let mut lines = Vec::new();
-    for id in ids {
-        match runs.iter().find(|run| run.id == *id) {
-            Some(run) if is_unstarted(run) || run.state.is(ExecutionState::Queued) => {}
-            Some(run) if ids.len() > 1 => {
-                lines.push(format!("{id}  # {} on {}", state_of(run), run.node_name));
-            }
-            Some(_) | None => lines.push(id.to_string()),
-        }
-    }
-    lines
 }

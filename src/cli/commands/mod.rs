@@ -13,6 +13,7 @@ pub(super) mod check_config;
 pub(super) mod cluster;
 pub(super) mod edit;
 pub(super) mod follow;
+mod groups;
 pub(super) mod import_timer;
 pub(super) mod jobs;
 pub mod keygen;
@@ -28,9 +29,11 @@ pub(super) mod silence;
 mod states;
 pub(super) mod status;
 pub(super) mod ui;
+pub(super) mod upcoming;
 pub(super) mod versions;
 pub(super) mod voters;
 pub(super) mod whoami;
+pub(super) mod why;
 
 use std::cell::{Cell, OnceCell};
 use std::process::ExitCode;
@@ -38,7 +41,7 @@ use std::process::ExitCode;
 use bellwether_sys::clock;
 
 use super::client::ApiClient;
-use super::client::failure::Failure;
+use super::client::failure::{Alias, Failure};
 use super::command::CommandLine;
 use super::context::Context;
 pub use super::crontab;
@@ -72,7 +75,27 @@ pub(super) fn run<'a>(
         has_colours: is_terminal && color::wants_colours(world),
     };
     let result = handler(&cx);
-    if is_terminal && cx.is_mid_line.get() {
+    let alias = result.as_ref().err().and_then(|failure| failure.alias.as_deref());
+    match alias.and_then(|alias| with_job(line, alias)) {
+        Some(resolved) => run(handler, &resolved, world, cx.out.into_inner()),
+        None => conclude(&cx, result),
+    }
+}
+
+/// `line` with the job in the place of its alias; `None` if no word names a job by that.
+fn with_job(line: &CommandLine, alias: &Alias) -> Option<CommandLine> {
+    let mut resolved = line.clone();
+    let options = resolved.options.iter_mut().filter(|(option, _)| option.name == "job");
+    for word in resolved.args.iter_mut().chain(options.map(|(_, value)| value)) {
+        if *word == alias.word {
+            word.clone_from(&alias.job);
+        }
+    }
+    (resolved != *line).then_some(CommandLine { warnings: Vec::new(), ..resolved })
+}
+
+fn conclude(cx: &Context<'_>, result: Result<ExitCode, Failure>) -> ExitCode {
+    if cx.is_terminal && cx.is_mid_line.get() {
         // Otherwise the prompt would continue the line.
         let _ = cx.print(b"\n");
     }

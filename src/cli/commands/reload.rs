@@ -11,6 +11,7 @@ use log::{error, warn};
 use crate::agent;
 use crate::cli::command::CommandLine;
 use crate::cli::print;
+use crate::config::World;
 
 /// The data directory of the packaged services.
 pub(in crate::cli) const SERVICE_DATA_DIR: &str = "/var/lib/bellwether";
@@ -24,12 +25,18 @@ pub struct ReloadCommand {
     data_dir: PathBuf,
     daemon: Daemon,
     dry_run: bool,
+    has_default_dir: bool,
 }
 
 pub(in crate::cli) fn parse(line: &CommandLine) -> ReloadCommand {
     let data_dir = line.option("data-dir").unwrap_or(SERVICE_DATA_DIR).into();
     let daemon = if line.has("launcher") { Daemon::LAUNCHER } else { AGENT };
-    ReloadCommand { data_dir, daemon, dry_run: line.is_dry_run() }
+    ReloadCommand {
+        data_dir,
+        daemon,
+        dry_run: line.is_dry_run(),
+        has_default_dir: !line.has("data-dir"),
+    }
 }
 
 /// Reloads the daemon, and logs its errors and warnings.
@@ -38,8 +45,14 @@ pub(in crate::cli) fn parse(line: &CommandLine) -> ReloadCommand {
 /// If the reload has failed, or if its result is unknown.
 pub(in crate::cli) fn run(
     command: &ReloadCommand,
+    world: &World,
     out: &mut dyn Write,
 ) -> Result<ExitCode, String> {
+    if command.has_default_dir && world.variable("BELLWETHER_ADDR").is_some() {
+        warn!(
+            "BELLWETHER_ADDR does not apply: reload is for {SERVICE_DATA_DIR}, or for --data-dir"
+        );
+    }
     let daemon = command.daemon;
     let found = reload::find(daemon, &command.data_dir).map_err(|error| error.to_string())?;
     if command.dry_run {

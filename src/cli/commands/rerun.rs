@@ -16,16 +16,28 @@ use bellwether_core::store::FinalState;
 
 use super::follow::{conclude_start, run_with_id, start};
 use super::lists::{foreign_zone, with_times};
+use super::selection;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, REFUSED};
 use crate::cli::client::{Request, in_path, job_path};
 use crate::cli::context::Context;
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
+const MISSED: ExecutionState = ExecutionState::Ended(FinalState::Missed);
+
+/// What a job that is named without a time has to repeat.
+enum Owed {
+    Failure(Box<Execution<'static>>),
+    /// Its missed due times from this one on.
+    Misses(Wall),
+    Nothing,
+}
 
 pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let word = cx.line.arg(0);
     let has_time = cx.line.has("since") || cx.line.has("at");
+    if cx.line.args.is_empty() && !cx.line.has("set") && !cx.line.has("user") {
+        return Err(Failure::usage("rerun needs JOB|RUN... or --set NAME or --user USER"));
+    }
     cx.client.require_upgrade("rerun")?;
     if cx.line.has("all") {
         if !has_time {
@@ -33,13 +45,102 @@ pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
         cx.client.require_feature(Feature::Outcomes, "--all")?;
     }
+    let words = match selection::selected(cx)? {
+        Some(jobs) => selection::names(&jobs),
+        None if cx.line.args.len() == 1 => {
+            let code = rerun_one(cx, cx.line.arg(0))?;
+            return code.map(ExitCode::from).ok_or_else(|| nothing_owed(cx.line.arg(0)));
+        }
+        None => checked_words(cx)?,
+    };
+    // One that cannot be rerun must not hold up the others.
+    let mut code = 0;
+    let mut fine = Vec::new();
+    for word in &words {
+        let last = match rerun_one(cx, word) {
+            Ok(Some(last)) => last,
+            Ok(None) => {
+                fine.push(word.as_str());
+                continue;
+            }
+            Err(failure) => {
+                log::error!("{}", failure.message);
+                failure.code
+            }
+        };
+        code = if code == 0 { last } else { code };
+    }
+    if !fine.is_empty() {
+        let names = escape_control(&listed(&fine));
+        let nothing = format!("no failure and no missed due time to rerun: {names}");
+        cx.report(&nothing, &format!("find {nothing}"))?;
+    }
+    Ok(ExitCode::from(code))
+}
+
+/// The arguments, each once.
+///
+/// # Errors
+/// If one is neither a run nor a job.
+fn checked_words(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
+    let mut words = Vec::new();
+    for word in &cx.line.args {
+        if run_with_id(cx, word)?.is_none() {
+            cx.client.job(word)?;
+        }
+        if !words.contains(word) {
+            words.push(word.clone());
+        }
+    }
+    Ok(words)
+}
+
+/// Reruns what a run or a job has to repeat. Returns the exit code; `None` if there is nothing.
+fn rerun_one(cx: &Context<'_>, word: &str) -> Result<Option<u8>, Failure> {
+    let has_time = cx.line.has("since") || cx.line.has("at");
     let code = match (run_with_id(cx, word)?, has_time) {
         (Some(_), true) => return Err(Failure::usage("--since and --at need a JOB, not a RUN")),
         (Some(run), false) => repeat(cx, &run)?,
         (None, true) => by_time(cx, word)?,
-        (None, false) => repeat(cx, &last_failure(cx, word)?)?,
+        (None, false) => match owed(cx, word)? {
+            Owed::Failure(run) => repeat(cx, &run)?,
+            Owed::Misses(first) => repeat_misses(cx, word, first)?,
+            Owed::Nothing => return Ok(None),
+        },
     };
-    Ok(ExitCode::from(code))
+    Ok(Some(code))
+}
+
+fn nothing_owed(job: &str) -> Failure {
+    let name = escape_control(job);
+    Failure::usage(format!(
+        "no present failure of {name} is known, so rerun needs a RUN, --since or --at; see: \
+         bellwether runs {name}"
+    ))
+}
+
+/// Reruns the due times from `first` on that were missed. Returns the exit code.
+fn repeat_misses(cx: &Context<'_>, name: &str, first: Wall) -> Result<u8, Failure> {
+    warn_of(cx, name);
+    let since = in_path(&civil::format_utc(first));
+    let preview: RerunPreview =
+        cx.client.get(&format!("{}/rerun?since={since}", job_path(name)))?;
+    let missed = preview.plan.due_times.iter().filter(|due| due.state.is(MISSED));
+    let due_times: Vec<_> = missed.map(|due| (due.scheduled_for, due.state.to_string())).collect();
+    warn_of_nodes(&preview);
+    let shown_name = escape_control(name);
+    if due_times.is_empty() {
+        return Err(Failure::refused(format!(
+            "no missed due time of {shown_name} can be rerun now; see: bellwether why {shown_name}"
+        )));
+    }
+    let code = rerun_each(cx, name, &due_times, None)?;
+    if preview.plan.more {
+        log::error!(
+            "{shown_name} has further due times; when these have ended, repeat the command"
+        );
+    }
+    Ok(if code == 0 && preview.plan.more { REFUSED } else { code })
 }
 
 /// Reruns the due time of `run`. Returns the exit code.
@@ -56,22 +157,23 @@ fn repeat(cx: &Context<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
     conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)
 }
 
-/// The failed run that no success has followed. One that is lost or killed must be named: it may
-/// have done its work, or be unwanted.
-fn last_failure(cx: &Context<'_>, name: &str) -> Result<Execution<'static>, Failure> {
+/// The failed run that no success has followed, or else the misses. A run that is lost or killed
+/// must be named: it may have done its work, or be unwanted.
+fn owed(cx: &Context<'_>, name: &str) -> Result<Owed, Failure> {
     let job = match cx.client.get(&format!("{}?fields=states,last_outcome", job_path(name))) {
         // An older agent does not have these keys.
         Err(failure) if failure.is(ErrorCode::BadQuery) => Job::default(),
         job => job.map_err(|failure| cx.client.or_unknown(name, failure))?,
     };
-    let failing = job.states.into_iter().flatten().find(|it| it.state.is(JobStateName::Failing));
+    let state = |name| job.states.iter().flatten().find(|it| it.state.is(name));
     // A disabled job is not failing.
-    let id = failing.map(|it| it.execution_id).or(job.last_outcome.map(|it| it.execution_id));
+    let last = job.last_outcome.as_ref().map(|it| it.execution_id.clone());
+    let id = state(JobStateName::Failing).map(|it| it.execution_id.clone()).or(last);
     if let Some(run) = run_with_id(cx, id.unwrap_or_default().raw())?
         && let Some(ExecutionState::Ended(end)) = run.state.known()
     {
         if matches!(end, FinalState::Failed | FinalState::TimedOut) {
-            return Ok(run);
+            return Ok(Owed::Failure(Box::new(run)));
         }
         if matches!(end, FinalState::Lost | FinalState::Killed) {
             let Execution { id, state, .. } = run;
@@ -80,11 +182,8 @@ fn last_failure(cx: &Context<'_>, name: &str) -> Result<Execution<'static>, Fail
             )));
         }
     }
-    let name = escape_control(name);
-    Err(Failure::usage(format!(
-        "no present failure of {name} is known, so rerun needs a RUN, --since or --at; see: \
-         bellwether runs {name}"
-    )))
+    let first = state(JobStateName::Missed).and_then(|missed| missed.first_scheduled_for);
+    Ok(first.map_or(Owed::Nothing, Owed::Misses))
 }
 
 /// Warns of what may surprise about a rerun of the job `name`.

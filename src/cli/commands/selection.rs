@@ -35,26 +35,91 @@ impl Selected {
     }
 }
 
-/// The jobs to change, each once: those with the given names, those of `--set` and `--user`, or
+/// A word `KEY=VALUE`, which selects jobs by their metadata, or `tags.KEY=VALUE`.
+pub(super) struct Selector<'a> {
+    /// `metadata` or `tags`.
+    object: &'static str,
+    key: &'a str,
+    value: &'a str,
+}
+
+impl<'a> Selector<'a> {
+    /// `None` for other words. No name of a job has `=`.
+    pub(super) fn of(word: &'a str) -> Option<Self> {
+        let (key, value) = word.split_once('=')?;
+        Some(match key.strip_prefix("tags.") {
+            Some(key) => Self { object: "tags", key, value },
+            None => Self { object: "metadata", key, value },
+        })
+    }
+
+    pub(super) fn parameter(&self) -> String {
+        format!("{}[{}]={}", self.object, in_path(self.key), in_path(self.value))
+    }
+}
+
+/// The jobs to change, each once: those with the given names, those that [`selected`] returns, or
 /// `--all`.
 ///
 /// # Errors
 /// When a job does not exist, or when the command line has both names and such an option, or
 /// neither.
 pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
-    match (cx.line.args.as_slice(), selecting_option(cx)) {
-        ([], None) => Err(missing(cx)),
-        ([], Some(_)) => listed(cx),
-        (_, Some("set")) => {
-            Err(Failure::usage("JOB cannot be used with --set, which selects all jobs of the set"))
+    if cx.line.has("all") {
+        if !cx.line.args.is_empty() {
+            return Err(Failure::usage("JOB cannot be used with --all"));
         }
-        (_, Some(option)) => Err(Failure::usage(format!("JOB cannot be used with --{option}"))),
-        (names, None) => {
-            let mut seen = BTreeSet::new();
-            let names = names.iter().filter(|name| seen.insert(*name));
-            names.map(|name| cx.client.job(name).map(Selected::of)).collect()
-        }
+        return listed(cx);
     }
+    if let Some(jobs) = selected(cx)? {
+        return Ok(jobs);
+    }
+    if cx.line.args.is_empty() {
+        return Err(missing(cx));
+    }
+    let mut seen = BTreeSet::new();
+    let names = cx.line.args.iter().filter(|name| seen.insert(*name));
+    names.map(|name| cx.client.job(name).map(Selected::of)).collect()
+}
+
+/// The jobs that match `--set`, `--user` and each [`Selector`]; `None` without any of these. Beside
+/// a selector, a name is that of a group.
+pub(super) fn selected(cx: &Context<'_>) -> Result<Option<Vec<Selected>>, Failure> {
+    let names: Vec<&String> = cx.line.args.iter().filter(|it| Selector::of(it).is_none()).collect();
+    if names.is_empty() || selectors(cx).next().is_some() {
+        if !is_selecting(cx) {
+            return Ok(None);
+        }
+    } else if cx.line.has("set") {
+        return Err(Failure::usage(
+            "JOB cannot be used with --set, which selects all jobs of the set",
+        ));
+    } else if cx.line.has("user") {
+        return Err(Failure::usage("JOB cannot be used with --user"));
+    } else {
+        return Ok(None);
+    }
+    let mut jobs = listed(cx)?;
+    let mut of_groups = BTreeSet::new();
+    for name in &names {
+        let group: BTreeSet<String> =
+            cx.client.group(name)?.into_iter().map(|it| it.name).collect();
+        if !jobs.iter().any(|job| group.contains(&job.name)) {
+            let name = quoted(name);
+            return Err(Failure::refused(format!("no selected job is of a group named {name}")));
+        }
+        of_groups.extend(group);
+    }
+    jobs.retain(|job| names.is_empty() || of_groups.contains(&job.name));
+    Ok(Some(jobs))
+}
+
+fn selectors<'c>(cx: &'c Context<'_>) -> impl Iterator<Item = Selector<'c>> {
+    cx.line.args.iter().filter_map(|word| Selector::of(word))
+}
+
+fn is_selecting(cx: &Context<'_>) -> bool {
+    cx.line.has("set") || cx.line.has("user") || selectors(cx).next().is_some()
 }
 
 /// If `--user` alone selects the jobs: those of that user, which may be none, and the names of its
@@ -75,7 +140,7 @@ pub(super) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failur
 
 /// Whether the command is for many jobs, even if it finds only one.
 pub(super) fn is_for_many(cx: &Context<'_>) -> bool {
-    cx.line.args.len() > 1 || selecting_option(cx).is_some()
+    cx.line.args.len() > 1 || cx.line.has("all") || is_selecting(cx)
 }
 
 /// The name in `--user`, for a request whose response the command does not filter itself.
@@ -90,12 +155,17 @@ pub(super) fn user_to_send<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, F
     Ok(user)
 }
 
-/// The whole names of the jobs to show: those that the arguments begin, and those of `--set` and
+/// The whole names of the jobs to show: those that the arguments name, and those of `--set` and
 /// `--user`.
 pub(super) fn to_read(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
-    let names = cx.line.args.iter().map(|name| cx.client.full_name(name));
-    let mut names = names.collect::<Result<Vec<_>, _>>()?;
-    if selecting_option(cx).is_some() {
+    if selectors(cx).next().is_some() {
+        return Ok(names(&selected(cx)?.unwrap_or_default()));
+    }
+    let mut names = Vec::new();
+    for word in &cx.line.args {
+        names.extend(cx.client.jobs_named(word)?);
+    }
+    if is_selecting(cx) {
         names.extend(listed(cx)?.into_iter().map(|job| job.name));
     }
     let mut seen = BTreeSet::new();
@@ -134,11 +204,6 @@ pub(super) fn check_all(
     Ok(())
 }
 
-/// The first option of the command line that selects jobs.
-fn selecting_option(cx: &Context<'_>) -> Option<&'static str> {
-    ["all", "set", "user"].into_iter().find(|option| cx.line.has(option))
-}
-
 fn user<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
     match cx.line.option("user") {
         Some("") => Err(Failure::usage("--user needs the name of a user")),
@@ -146,7 +211,7 @@ fn user<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
     }
 }
 
-/// The jobs that match `--set` and `--user`.
+/// The jobs that match `--set`, `--user` and the selectors.
 ///
 /// # Errors
 /// When one of these is given, and there is no such job.
@@ -154,7 +219,9 @@ fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     let jobs = matching(cx)?;
     let set = cx.line.option("set").map(|set| format!("belongs to the set {}", quoted(set)));
     let user = user(cx)?.map(|user| format!("runs as {}", quoted(user)));
-    let wanted: Vec<String> = set.into_iter().chain(user).collect();
+    let words = cx.line.args.iter().filter(|word| Selector::of(word).is_some());
+    let labels = words.map(|word| format!("has {}", quoted(word)));
+    let wanted: Vec<String> = set.into_iter().chain(user).chain(labels).collect();
     if jobs.is_empty() && !wanted.is_empty() {
         return Err(Failure::refused(format!("no job {}", wanted.join(" and "))));
     }
@@ -163,7 +230,10 @@ fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
 
 fn matching(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     let user = user(cx)?;
-    let mut target = "/v1/jobs?fields=name,dependent_jobs,run_as_user".to_owned();
+    let mut target = "/v1/jobs?fields=name,dependent_jobs,run_as_user,tags".to_owned();
+    for selector in selectors(cx) {
+        target += &format!("&{}", selector.parameter());
+    }
     if let Some(set) = cx.line.option("set") {
         target += &format!("&metadata[set]={}", in_path(set));
     }
@@ -172,8 +242,13 @@ fn matching(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     }
     let mut jobs = Vec::new();
     each(cx.client.open(&target)?, &mut |job: Job| {
-        // An older agent ignores the user, and lists all jobs.
-        if user.is_none_or(|user| job.run_as_user.raw() == user) {
+        // An older agent ignores the user and the tags, and lists all jobs.
+        let has_tag = |it: Selector<'_>| {
+            job.tags.iter().flatten().any(|(key, value)| *key == it.key && *value == it.value)
+        };
+        if user.is_none_or(|user| job.run_as_user.raw() == user)
+            && selectors(cx).filter(|it| it.object == "tags").all(has_tag)
+        {
             jobs.push(Selected::of(job));
         }
         Ok(())

@@ -1,26 +1,24 @@
 //! Puts the states of a job into words, for `status`, `jobs` and `job show`. The agent has decided
 //! them.
 
-use bellwether_api::types::{Execution, JobState, JobStateName};
-use bellwether_base::text::escape_control;
+use bellwether_api::types::{Execution, ExecutionState, JobState, JobStateName};
+use bellwether_core::run::last_line::{SEARCHED_BYTES, with_last_line};
 
 use crate::cli::client::{in_path, job_path};
 use crate::cli::context::Context;
 
 /// For how many failing jobs of a list the output is read, which takes a request each.
 pub(super) const CAUSES_MAX: usize = 50;
-/// Most characters of the last line of an output.
-const LINE_MAX: usize = 60;
 
 /// How much a clause says about a failure. The output takes a request for each job.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
     /// What the state has.
     Known,
-    /// The reason as far as the output of the run tells it.
+    /// The reason as far as the output of the run tells it, and for people its last line.
     Reason,
-    /// Also the last line of that output, and since when the job has been failing.
-    LastLine,
+    /// Also since when the job has been failing.
+    Since,
 }
 
 /// A [`clause`] for each of the `states` of the job `name`. A cause is given only once.
@@ -32,6 +30,9 @@ pub(super) fn clauses(
 ) -> Vec<String> {
     let mut clauses = Vec::new();
     for (at, state) in states.iter().enumerate() {
+        if state.secondary && cx.is_for_people() {
+            continue;
+        }
         let mut state = state.clone();
         let is_repeated = states[..at].iter().any(|earlier| earlier.reason == state.reason);
         if is_repeated && !state.state.is(JobStateName::Failing) {
@@ -53,9 +54,9 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
         Some(_) | None => String::new(),
     };
     let head = match state.state.known() {
-        Some(JobStateName::Blocked) => return format!("blocked: {reason}. {}", state.advice),
+        Some(JobStateName::Blocked) => return format!("blocked: {reason}{}", advice(state)),
         // A list has the time of the last run in another column.
-        Some(JobStateName::Failing) if detail != Detail::LastLine => {
+        Some(JobStateName::Failing) if detail != Detail::Since => {
             let count = state.count.filter(|count| *count > 1);
             let times = count.map_or(String::new(), |count| format!(", {count} in a row"));
             return format!(
@@ -65,9 +66,9 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
             );
         }
         Some(JobStateName::Failing) => {
-            let times = if state.count.is_some() { times } else { " at least once".into() };
+            let in_a_row = if times.is_empty() { times } else { format!(",{times} in a row") };
             return format!(
-                "failed{times}{since}{}: {}",
+                "failing{since}{}{in_a_row}: {}",
                 place(cx, state),
                 cause(cx, name, state, detail)
             );
@@ -81,21 +82,30 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
         Some(JobStateName::Long) => return format!("running longer than usual{since}{on}"),
         Some(JobStateName::Late) => format!("late{since}"),
         Some(JobStateName::Suspended | JobStateName::Silenced) => match state.until {
-            Some(until) => format!("{}, ends at {}", state.state, cx.time(until)),
-            None => state.state.to_string(),
+            Some(until) => format!("{}, ends at {}", word(cx, state), cx.time(until)),
+            None => word(cx, state),
         },
         _ => match state.count {
             Some(count @ 2..) => format!("{} ({count} runs){since}", state.state),
             Some(_) | None => format!("{}{since}{on}", state.state),
         },
     };
+    let reason = if cx.is_for_people() && !state.kind.is_empty() { &state.note } else { reason };
     if reason.is_empty() { head } else { format!("{head}: {reason}") }
+}
+
+/// What an operator can do about `state`, after a full stop.
+pub(super) fn advice(state: &JobState) -> String {
+    if state.advice.is_empty() { String::new() } else { format!(". {}", state.advice) }
 }
 
 /// Where a job has failed, if it has several nodes, and for which due time, unless it is the last.
 fn place(cx: &Context<'_>, state: &JobState) -> String {
     let JobState { node_name, failed_nodes, nodes, .. } = state;
     let mut place = match (nodes, failed_nodes) {
+        (..=1, _) if state.nodes_in_all > 1 && cx.is_for_people() => {
+            format!(" on {} nodes, last on {node_name}", state.nodes_in_all)
+        }
         (..=1, _) => String::new(),
         (_, ..=1) => format!(" on {node_name} (1 of {nodes} nodes)"),
         _ => format!(" on {node_name} and others ({failed_nodes} of {nodes} nodes)"),
@@ -106,50 +116,48 @@ fn place(cx: &Context<'_>, state: &JobState) -> String {
     place
 }
 
-/// Why the run of `state` has failed. A list is still useful if the request for its output fails.
-fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
-    if detail == Detail::Known || state.execution_id.is_empty() {
+/// Why `state` applies, with what the output of its run says. A list is still useful if the request
+/// for that fails.
+pub(super) fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
+    let has_output = state.state.is(JobStateName::Failing) && !state.execution_id.is_empty();
+    if detail == Detail::Known || !has_output {
         return state.reason.to_string();
     }
     let id = in_path(state.execution_id.raw());
-    let path = format!("{}/executions/{id}?output_size_limit=400", job_path(name));
-    let Ok(run) = cx.client.get::<Execution<'_>>(&path) else { return state.reason.to_string() };
+    let path = format!("{}/executions/{id}?output_size_limit={SEARCHED_BYTES}", job_path(name));
+    match cx.client.get::<Execution<'_>>(&path) {
+        Ok(run) if cx.is_for_people() => reason_with_line(&run),
+        Ok(run) => run.reason.to_string(),
+        Err(_) => state.reason.to_string(),
+    }
+}
+
+/// The reason of `run`, and the last line of its output if it has failed.
+pub(super) fn reason_with_line(run: &Execution<'_>) -> String {
     let reason = run.reason.to_string();
-    let line = last_line(run.output.raw());
-    if detail == Detail::Reason || reason.contains(&line) {
-        return reason;
-    }
-    match line.char_indices().nth(LINE_MAX) {
-        Some((end, _)) => format!("{reason}: \"{}…\"", &line[..end]),
-        None => format!("{reason}: \"{line}\""),
-    }
-}
-
-/// The last line of `output` that has text, without the sequences for colours and the cursor.
-fn last_line(output: &str) -> String {
-    let output = output.replace("\x1b(B", "");
-    let mut pieces = output.split("\x1b[");
-    let mut text = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        text.extend(piece.chars().skip_while(|c| matches!(c, ' '..='?')).skip(1));
-    }
-    let mut lines = text.split(['\n', '\r']).map(str::trim);
-    escape_control(lines.rfind(|line| !line.is_empty()).unwrap_or_default())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::last_line;
-
-    #[test]
-    fn the_last_line_has_text_and_no_escapes() {
-        for (output, wanted) in [
-            ("a\n\x1b[1;31m1 of 6 failed\n\x1b[0m\n", "1 of 6 failed"),
-            ("1%\r\x1b[2K2%\r\n\x1b(B\x1b[m\x1b[?25h", "2%"),
-            ("a\x1b]0;b\x07\x1b[", r"a\x1b]0;b\x07"),
-            ("", ""),
-        ] {
-            assert_eq!(last_line(output), wanted);
+    match run.state.known() {
+        Some(ExecutionState::Ended(end)) if end.may_have_started() && !run.success => {
+            let output = if run.output_bytes > 0 { run.output.raw() } else { "" };
+            with_last_line(&reason, output.as_bytes())
         }
+        Some(_) | None => reason,
+    }
+}
+
+/// The word for `state`: that of the command which has suspended the job, or else its name.
+pub(super) fn word(cx: &Context<'_>, state: &JobState) -> String {
+    if cx.is_for_people() && !state.kind.is_empty() {
+        state.kind.to_string()
+    } else {
+        state.state.to_string()
+    }
+}
+
+/// The word for the state of `run`.
+pub(super) fn word_of_run(cx: &Context<'_>, run: &Execution<'_>) -> String {
+    match &run.activity {
+        _ if run.unknown_since.is_some() => "unknown".into(),
+        Some(activity) if cx.is_for_people() => activity.to_string(),
+        Some(_) | None => run.state.to_string(),
     }
 }

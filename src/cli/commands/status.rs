@@ -1,4 +1,4 @@
-//! `bellwether status`: what needs attention, what runs, what is next, and how the cluster is.
+//! `bellwether status`: how the cluster is, what needs attention, what runs, and what is next.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -6,20 +6,21 @@ use std::time::Duration;
 
 use bellwether_api::host::ProblemKind;
 use bellwether_api::types::{
-    AgentStatus, Execution, ExecutionState, Job, JobProblems, JobStateName, JsonStr, Member,
-    MemberRole, MemberStatus, NodeStatus, PauseState, Readiness, StandingProblemItem, Summary,
-    Suspension, SuspensionKind, UpcomingJob, VoterList,
+    ActivityName, AgentStatus, Execution, ExecutionState, GroupPart, Job, JobGroup, JobProblems,
+    JobState, JobStateName, JsonStr, Keyword, Member, MemberRole, MemberStatus, NodeStatus,
+    PauseState, Readiness, StandingProblemItem, Summary, Suspension, SuspensionKind, UpcomingJob,
+    VoterList,
 };
 use bellwether_api::{ErrorCode, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST, listed};
 use bellwether_base::english::{counted, plural};
-use bellwether_base::text::escape_control;
+use bellwether_base::text::{abridged, escape_control};
 use bellwether_base::time::Wall;
 use bellwether_core::job::UndeliveredNotification;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::store::{Impairment, ProblemCause};
 
 use super::states::{CAUSES_MAX, Detail, clauses};
-use super::voters;
+use super::{groups, voters};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, read_json};
@@ -29,11 +30,19 @@ use crate::cli::terminal::Content;
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How many jobs, runs, impaired nodes and invalid files a part shows without `--all`.
+/// How many items each part shows without `--all`. Those before the jobs must leave room for them.
 const JOBS_SHOWN: usize = 10;
+const STANDING_SHOWN: usize = 3;
+const SUSPENSIONS_SHOWN: usize = 5;
 const RUNS_SHOWN: usize = 10;
-const NODES_SHOWN: usize = 5;
-const FILES_SHOWN: usize = 5;
+const NODES_SHOWN: usize = 3;
+const FILES_SHOWN: usize = 3;
+/// How many causes are shown for a group.
+const CAUSES_SHOWN: usize = 3;
+/// How many jobs a line names.
+const NAMED_MAX: usize = 3;
+/// Most suspensions in one response.
+const SUSPENSIONS_PAGE: usize = 200;
 /// How many of the oldest open runs are sorted into the lines.
 const RUNS_READ: usize = 200;
 
@@ -102,7 +111,7 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         None => needs(cx, cx.client.get("/v1/summary")?),
     };
     let cluster = |cx: &Context<'_>| cluster(cx, &ready, has_files);
-    let parts: [Part<'_>; 6] = [&paused, &needs, &suspended, &running, &next, &cluster];
+    let parts: [Part<'_>; 6] = [&paused, &cluster, &needs, &suspended, &running, &next];
     for (at, part) in parts.into_iter().enumerate() {
         match part(cx) {
             Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,
@@ -201,23 +210,16 @@ fn paused(cx: &Context<'_>) -> Result<String, Failure> {
 
 /// The jobs that need someone, and why.
 fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String, Failure> {
-    let mut jobs = Vec::new();
-    if let Some(mut problems) = summary.problems.take() {
-        if cx.line.has("all") && summary.problem_jobs > problems.len() {
-            problems.extend(further_problems(cx, &problems)?);
-            summary.problem_jobs = problems.len();
-        }
-        for job in problems.iter().take(shown_max(cx, JOBS_SHOWN)) {
-            let detail = if jobs.len() < CAUSES_MAX { Detail::LastLine } else { Detail::Known };
-            jobs.push(problem_line(cx, job, detail));
-        }
-    } else {
-        jobs = named_by_older_agent(&summary);
+    let mut groups = problem_groups(&mut summary);
+    let listed: usize = groups.iter().map(JobGroup::problem_jobs).sum();
+    if cx.line.has("all") && summary.problem_jobs > listed {
+        groups.extend(further_problems(cx, &groups)?);
+        summary.problem_jobs = 0;
     }
     let standing = summary.standing_problems.as_deref().unwrap_or_default();
     let mut lines = standing_lines(cx, standing);
-    if standing.is_empty() || !jobs.is_empty() {
-        lines += &attention_lines(cx, &jobs, summary.problem_jobs.max(jobs.len()));
+    if standing.is_empty() || !groups.is_empty() {
+        lines += &attention_lines(cx, &groups, summary.problem_jobs);
     }
     if has_kind(standing, ProblemCause::RecipientUnreachable) {
         summary.notify_warnings.clear();
@@ -234,51 +236,64 @@ fn standing_lines(cx: &Context<'_>, problems: &[StandingProblemItem]) -> String 
         return String::new();
     }
     let mut lines = format!("{}:\n", counted(problems.len(), "standing problem"));
-    let shown = shown_max(cx, JOBS_SHOWN);
+    let shown = shown_max(cx, STANDING_SHOWN);
     for problem in problems.iter().take(shown) {
         lines += &cx.wrap(format!("  {}", problem.message));
     }
     lines + &rest_line(problems.len(), shown)
 }
 
-/// The jobs with a problem besides the `known` ones, for which the summary has no room.
-fn further_problems(cx: &Context<'_>, known: &[JobProblems]) -> Result<Vec<JobProblems>, Failure> {
-    let mut found = Vec::new();
-    each(cx.client.open("/v1/jobs?fields=name,states,silence")?, &mut |job: Job| {
-        let mut states = job.states.unwrap_or_default();
-        states.retain(|it| it.state.known().is_some_and(JobStateName::is_problem));
-        if !states.is_empty() && known.iter().all(|it| it.job_name != job.name) {
-            let silenced_until = job.totals.silence.map(|silence| silence.until);
-            found.push(JobProblems { job_name: job.name, states, silenced_until });
-        }
-        Ok(())
-    })?;
-    Ok(found)
-}
-
-/// The name of a job, and its problems.
-fn problem_line(cx: &Context<'_>, job: &JobProblems, detail: Detail) -> (String, String) {
-    let mut clauses = clauses(cx, job.job_name.raw(), &job.states, detail);
-    if job.silenced_until.is_some() {
-        clauses.push("silenced".into());
+/// The groups and the single jobs with a problem, also from the summary of an older agent.
+fn problem_groups(summary: &mut Summary<'_>) -> Vec<JobGroup> {
+    if let Some(groups) = summary.problem_groups.take() {
+        return groups;
     }
-    (job.job_name.to_string(), clauses.join("; "))
+    let jobs = summary.problems.take().unwrap_or_else(|| named_by_older_agent(summary));
+    jobs.into_iter().map(JobGroup::from).collect()
 }
 
 /// An agent of version 0.2 or older has no states, but its lists name the jobs.
-fn named_by_older_agent(summary: &Summary<'_>) -> Vec<(String, String)> {
+fn named_by_older_agent(summary: &Summary<'_>) -> Vec<JobProblems> {
     let mut jobs = BTreeMap::new();
     for run in &summary.unstarted.0 {
-        jobs.insert(run.job_name.to_string(), format!("{}: {}", run.state, run.reason));
+        jobs.insert(run.job_name.to_string(), (run.state.to_string(), run.reason.to_string()));
     }
     for job in &summary.attention {
         let what = if job.failing_since.is_some() { "failed" } else { "late or long" };
-        jobs.insert(job.job_name.to_string(), what.into());
+        jobs.insert(job.job_name.to_string(), (what.into(), String::new()));
     }
     for job in &summary.blocked {
-        jobs.insert(job.job_name.to_string(), format!("blocked: {}", job.reason));
+        jobs.insert(job.job_name.to_string(), ("blocked".into(), job.reason.to_string()));
     }
-    jobs.into_iter().collect()
+    let mut problems = Vec::new();
+    for (name, (word, reason)) in jobs {
+        let state = Keyword::Unknown(word.into());
+        let states = vec![JobState { state, reason: reason.into(), ..JobState::default() }];
+        problems.push(JobProblems { job_name: name.into(), states, silenced_until: None });
+    }
+    problems
+}
+
+/// The problems besides the `known` ones, for which the summary has no room.
+fn further_problems(cx: &Context<'_>, known: &[JobGroup]) -> Result<Vec<JobGroup>, Failure> {
+    let plain = "/v1/jobs?fields=name,states,silence";
+    let mut found = Vec::new();
+    each(
+        cx.client.open_first([format!("{plain},group&grouped"), plain.into()])?,
+        &mut |job: Job| {
+            let mut states = job.states.unwrap_or_default();
+            states.retain(JobState::needs_attention);
+            let silenced_until = job.totals.silence.map(|silence| silence.until);
+            let alone = JobProblems { job_name: job.name, states, silenced_until };
+            let group = job.group.unwrap_or_else(|| alone.into());
+            let is_known = known.iter().any(|it| it.name == group.name && it.file == group.file);
+            if group.problem_jobs() > 0 && !is_known {
+                found.push(group);
+            }
+            Ok(())
+        },
+    )?;
+    Ok(found)
 }
 
 /// Warnings about recipients that get no notifications.
@@ -298,62 +313,145 @@ fn notification_lines(
         format!("a notification to {to} about {subject} is undelivered {since}{why}; see {test}")
     };
     let all = warnings.iter().map(ToString::to_string).chain(undelivered.iter().map(about));
-    all.map(|text| cx.wrap(format!("Warning: {text}"))).collect()
+    let shown = shown_max(cx, STANDING_SHOWN);
+    let lines: String = all.take(shown).map(|text| cx.wrap(format!("Warning: {text}"))).collect();
+    lines + &rest_line(warnings.len() + undelivered.len(), shown)
 }
 
-/// The first of `jobs` with their problems. `count` jobs need someone.
-fn attention_lines(cx: &Context<'_>, jobs: &[(String, String)], count: usize) -> String {
-    if jobs.is_empty() {
+/// The first of `groups` with their problems. At least `count` jobs need attention.
+fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], count: usize) -> String {
+    if groups.is_empty() {
         return "No job needs attention.\n".into();
     }
-    let shown = || jobs.iter().take(shown_max(cx, JOBS_SHOWN));
-    let width = shown().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
+    let count = count.max(groups.iter().map(JobGroup::problem_jobs).sum());
+    let shown = &groups[..groups.len().min(shown_max(cx, JOBS_SHOWN))];
+    let width = shown.iter().map(|it| it.name.to_string().chars().count()).max().unwrap_or(0);
     let mut lines = match count {
         1 => "1 job needs attention:\n".to_owned(),
         count => format!("{count} jobs need attention:\n"),
     };
-    for (name, about) in shown() {
-        let line = cx.wrap(format!("  {name:width$}  {}", cx.marked(about)));
-        lines += &cx.painted(line, width + 4);
+    for (at, group) in shown.iter().enumerate() {
+        let detail = if at < CAUSES_MAX { Detail::Since } else { Detail::Known };
+        lines += &problem_lines(cx, group, width, detail);
     }
-    lines += &rest_line(count, shown().count());
-    lines + "  See: bellwether why JOB, bellwether output JOB\n"
+    lines += &rest_line(count, shown.iter().map(JobGroup::problem_jobs).sum());
+    lines += "  See: bellwether why JOB, bellwether output JOB\n";
+    let mut states = shown.iter().flat_map(JobGroup::problems).map(|part| &part.state);
+    if states.any(|state| *state == JobStateName::Missed.as_str()) {
+        lines += "  To repeat missed due times: bellwether rerun JOB...\n";
+    }
+    lines
 }
 
-/// The jobs that are silenced or disabled: since when, by whom, until when and why.
-fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
-    let response = match cx.client.open(&format!("/v1/suspensions?_end={JOBS_SHOWN}")) {
-        // An agent of an older version does not have this list.
-        Err(failure) if failure.is(ErrorCode::NotFound) => return Ok(String::new()),
-        response => response?,
-    };
-    let count = response.total.unwrap_or(0) as usize;
-    let mut list: Vec<Suspension<'_>> = read_json(response)?;
-    while cx.line.has("all") && list.len() < count {
-        let page: Vec<_> =
-            cx.client.get(&format!("/v1/suspensions?_start={}&_end={count}", list.len()))?;
-        if page.is_empty() {
-            break;
+/// The problems of one job; or the state of a group, and a line for each cause.
+fn problem_lines(cx: &Context<'_>, group: &JobGroup, width: usize, detail: Detail) -> String {
+    let name = group.name.to_string();
+    if let [GroupPart { first: job, nodes, .. }] = &group.parts[..]
+        && nodes.is_empty()
+    {
+        let mut clauses = clauses(cx, job.job_name.raw(), &job.states, detail);
+        if job.silenced_until.is_some() {
+            clauses.push("silenced".into());
         }
-        list.extend(page);
+        let line = cx.wrap(format!("  {name:width$}  {}", cx.marked(&clauses.join("; "))));
+        return cx.painted(line, width + 4);
     }
-    let width = list.iter().map(|one| one.job.to_string().chars().count()).max().unwrap_or(0);
+    let mut lines = cx.wrap(format!("  {name:width$}  {}", group.text));
+    let shown = shown_max(cx, CAUSES_SHOWN);
+    for part in group.problems().take(shown) {
+        let line = cx.wrap(format!("    {}", cx.marked(&groups::clause(cx, part, detail))));
+        lines += &cx.painted(line, 4);
+    }
+    if group.problems().count() > shown {
+        lines += &format!("    and other causes; see: bellwether why {name}\n");
+    }
+    lines
+}
+
+/// The jobs that are silenced or disabled: since when, by whom, until when and why. Those without
+/// an end come first, because they are easily forgotten.
+fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
+    let (mut list, count) = read_suspensions(cx)?;
+    list.sort_by_key(|one| one.until.is_some());
+    let mut alike: Vec<Vec<&Suspension<'_>>> = Vec::new();
+    for one in &list {
+        match alike.iter_mut().find(|known| is_alike(known[0], one)) {
+            Some(known) if !cx.line.has("all") => known.push(one),
+            Some(_) | None => alike.push(vec![one]),
+        }
+    }
+    alike.truncate(shown_max(cx, SUSPENSIONS_SHOWN));
     let mut lines = String::new();
-    if !list.is_empty() {
+    if !alike.is_empty() {
         lines += "Silenced or disabled:\n";
     }
-    for Suspension { job, kind, since, until, author, note } in &list {
+    for jobs in &alike {
+        let Suspension { kind, since, until, author, note, .. } = jobs[0];
         let head = match *since {
             Some(start) if kind.is(SuspensionKind::Planned) => {
                 format!("silence planned to begin at {}", cx.time(start))
             }
-            Some(since) => format!("{kind} since {}", cx.time(since)),
+            Some(since) => format!("{kind} {}", cx.since(since)),
             None => kind.to_string(),
         };
-        let about = head + &details(cx, *until, author, note);
-        lines += &cx.wrap(format!("  {:width$}  {about}", job.to_string()));
+        let names = by_group(jobs.iter().map(|one| (&one.job, &one.job_group)));
+        lines += &cx.wrap(format!("  {names}  {head}{}", details(cx, *until, author, note)));
     }
-    Ok(lines + &rest_line(count, list.len()))
+    Ok(lines + &rest_line(count, alike.iter().map(Vec::len).sum()))
+}
+
+/// The suspensions, and their number. Without `--all`, these are the first ones and the last ones,
+/// which are those of the disabled jobs.
+fn read_suspensions(cx: &Context<'_>) -> Result<(Vec<Suspension<'static>>, usize), Failure> {
+    let response = match cx.client.open(&format!("/v1/suspensions?_end={SUSPENSIONS_PAGE}")) {
+        // An agent of an older version does not have this list.
+        Err(failure) if failure.is(ErrorCode::NotFound) => return Ok((Vec::new(), 0)),
+        response => response?,
+    };
+    let count = response.total.unwrap_or(0) as usize;
+    let mut list: Vec<Suspension<'_>> = read_json(response)?;
+    let mut start = list.len();
+    if !cx.line.has("all") {
+        start = start.max(count.saturating_sub(SUSPENSIONS_PAGE));
+    }
+    while start < count {
+        let page: Vec<_> =
+            cx.client.get(&format!("/v1/suspensions?_start={start}&_end={count}"))?;
+        if page.is_empty() {
+            break;
+        }
+        start += page.len();
+        list.extend(page);
+    }
+    Ok((list, count))
+}
+
+/// Whether one command has probably made both. It changes one job after the other.
+fn is_alike(one: &Suspension<'_>, other: &Suspension<'_>) -> bool {
+    let is_near = |one: Option<Wall>, other: Option<Wall>| match one.zip(other) {
+        Some((one, other)) => one.ms_since(other).abs() < 60_000,
+        None => one == other,
+    };
+    (&one.kind, &one.author, &one.note) == (&other.kind, &other.author, &other.note)
+        && is_near(one.since, other.since)
+        && is_near(one.until, other.until)
+}
+
+/// The first names of jobs, each of which comes with that of its group. Several of one group become
+/// one, such as `backup on 12 hosts`.
+fn by_group<'a>(jobs: impl Iterator<Item = (&'a JsonStr<'a>, &'a JsonStr<'a>)>) -> String {
+    let mut rows: Vec<(&JsonStr<'_>, &JsonStr<'_>, usize)> = Vec::new();
+    for (job, group) in jobs {
+        match rows.iter_mut().find(|(_, known, _)| !group.is_empty() && *known == group) {
+            Some((.., count)) => *count += 1,
+            None => rows.push((job, group, 1)),
+        }
+    }
+    let mut names = Vec::new();
+    for (job, group, count) in rows {
+        names.push(if count > 1 { format!("{group} on {count} hosts") } else { job.to_string() });
+    }
+    abridged(&names, NAMED_MAX)
 }
 
 /// Who has suspended something, when that ends, and why.
@@ -375,47 +473,77 @@ fn running(cx: &Context<'_>) -> Result<String, Failure> {
     // An agent of an older version would refuse `fields` with a key that it does not know.
     let response = cx.client.open(&format!("/v1/busy?output_size_limit=0{end}"))?;
     let count = response.total.unwrap_or(0) as usize;
-    let mut running = Vec::new();
-    let mut waiting = Vec::new();
-    let mut unknown = Vec::new();
-    each(response, &mut |run: Execution<'_>| {
-        let Execution { job_name, node_name, state, reason, .. } = &run;
-        let head = format!("{job_name} on {node_name}");
-        let since = cx.since(run.started_at);
-        match (run.unknown_since, state.known()) {
-            (Some(since), _) => unknown.push(format!("{head} {}", cx.since(since))),
-            // Only a leader knows whether a claimed run has started.
-            (_, Some(ExecutionState::Claimed)) if run.reachable.is_none() => unknown.push(head),
-            (_, Some(ExecutionState::Claimed | ExecutionState::Queued)) => {
-                waiting.push(if reason.is_empty() { head } else { format!("{head}: {reason}") });
-            }
-            (_, Some(ExecutionState::Running)) => {
-                running.push(format!("{head} {since}{}", usual(&run)));
-            }
-            _ => running.push(format!("{head} {since} ({state}){}", usual(&run))),
-        }
-        Ok(())
-    })?;
+    let runs: Vec<Execution<'_>> = read_json(response)?;
     let mut lines = String::new();
-    if running.is_empty() && unknown.is_empty() {
+    if runs.iter().all(|run| activity(run) == ActivityName::Queued) {
         lines += "Running: nothing\n";
     }
     let mut shown = 0;
-    for (label, runs) in [("Running", running), ("Waiting", waiting), ("Unknown", unknown)] {
-        for run in runs.iter().take(shown_max(cx, RUNS_SHOWN)) {
-            lines += &cx.wrap(format!("{label}: {run}"));
-            shown += 1;
+    for (label, wanted) in [
+        ("Running", ActivityName::Running),
+        ("Terminating", ActivityName::Terminating),
+        ("Queued", ActivityName::Queued),
+        ("Unknown", ActivityName::Unknown),
+    ] {
+        let mut alike: Vec<Vec<&Execution<'_>>> = Vec::new();
+        for run in runs.iter().filter(|run| activity(run) == wanted) {
+            let is_grouped = !run.job_group.is_empty() && !cx.line.has("all");
+            let is_of_group = |known: &&mut Vec<&Execution<'_>>| {
+                known[0].job_group == run.job_group
+                    && known.iter().all(|it| it.node_name != run.node_name)
+            };
+            match alike.iter_mut().find(is_of_group) {
+                Some(known) if is_grouped => known.push(run),
+                Some(_) | None => alike.push(vec![run]),
+            }
+        }
+        for runs in alike.iter().take(shown_max(cx, RUNS_SHOWN)) {
+            lines += &cx.wrap(format!("{label}: {}", open_runs(cx, runs)));
+            shown += runs.len();
         }
     }
     Ok(lines + &rest_line(count, shown))
+}
+
+/// What the agent says that `run` is doing. An older one says it with other keys.
+fn activity(run: &Execution<'_>) -> ActivityName {
+    if let Some(known) = run.activity.as_ref().and_then(Keyword::known) {
+        return known;
+    }
+    match run.state.known() {
+        _ if run.unknown_since.is_some() => ActivityName::Unknown,
+        Some(ExecutionState::Claimed) if run.reachable.is_none() => ActivityName::Unknown,
+        Some(ExecutionState::Claimed | ExecutionState::Queued) => ActivityName::Queued,
+        Some(_) | None => ActivityName::Running,
+    }
+}
+
+/// One open run, or those of a group that do the same, the oldest first.
+fn open_runs(cx: &Context<'_>, runs: &[&Execution<'_>]) -> String {
+    let run = runs[0];
+    let head = match runs.len() {
+        1 => format!("{} on {}", run.job_name, run.node_name),
+        count => format!("{} on {count} hosts, the first", run.job_group),
+    };
+    let reason = if run.reason.is_empty() { String::new() } else { format!(": {}", run.reason) };
+    match (activity(run), run.unknown_since) {
+        (_, Some(since)) => format!("{head} {}", cx.since(since)),
+        (ActivityName::Running | ActivityName::Terminating, None) => {
+            format!("{head} {}{}{reason}", cx.since(run.started_at), usual(run))
+        }
+        (ActivityName::Queued | ActivityName::Unknown, None) if runs.len() > 1 => {
+            format!("{head} on {}{reason}", run.node_name)
+        }
+        (ActivityName::Queued | ActivityName::Unknown, None) => head + &reason,
+    }
 }
 
 /// How long the job of a run usually takes, if enough of its runs have succeeded.
 fn usual(run: &Execution<'_>) -> String {
     match run.usual_ms {
         None => String::new(),
-        Some(..1_000) => " (usually less than 1s)".into(),
-        Some(usual) => format!(" (usually {})", length(usual / 1_000)),
+        Some(..1_000) => ", usually less than 1s".into(),
+        Some(usual) => format!(", usually {}", length(usual / 1_000)),
     }
 }
 
@@ -432,7 +560,7 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
         };
         return Ok(cx.wrap(format!("Next:    {first}; the schedules are paused")));
     }
-    let response = cx.client.open("/v1/upcoming?_end=1")?;
+    let response = cx.client.open("/v1/upcoming?_end=1&grouped")?;
     let count = response.total.unwrap_or(0);
     let jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
     let Some(job) = jobs.first() else {
@@ -440,8 +568,9 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     };
     let more = counted(count, "job");
     let name = &job.job_name;
+    let hosts = if job.jobs > 1 { format!(" on {} hosts", job.jobs) } else { String::new() };
     let at = cx.time(job.next);
-    Ok(cx.wrap(format!("Next:    {name} at {at}; {more} in the next 24 hours")))
+    Ok(cx.wrap(format!("Next:    {name}{hosts} at {at}; {more} in the next 24 hours")))
 }
 
 /// The servers and workers, which of them do not respond, and how many voters may fail. It names
@@ -494,7 +623,7 @@ fn cluster(cx: &Context<'_>, ready: &Readiness<'_>, lists_files: bool) -> Result
         let command = command.map_or(String::new(), |command| format!("; to add more: {command}"));
         notes.push(format!("{} of {servers} servers {verb}{command}", quorum.voters));
     }
-    let notes: String = notes.iter().map(|note| cx.wrap(format!("         {note}"))).collect();
+    let notes: String = notes.iter().map(|note| cx.wrap(format!("  {note}"))).collect();
     Ok(cx.cut(format!("Cluster: {server_text}, {leader}{workers}")) + "\n" + &notes)
 }
 
@@ -525,7 +654,7 @@ fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     for (node, cause, condition) in others.iter().take(shown_max(cx, NODES_SHOWN)) {
         let name = node.name.to_string();
         let remedy = cause.remedy(&name).unwrap_or_default();
-        let mut note = format!("{name} {} ({})", cause.predicate(), cx.since(condition.since));
+        let mut note = format!("{name} {} {}", cause.lasting(), cx.since(condition.since));
         if let Some(outlook) = cause.outlook(condition.runs_left) {
             note += &format!("; {outlook}");
         }

@@ -87,7 +87,7 @@ pub(in crate::cli) fn rollback(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             let advice = format!("see: bellwether job history {name}");
             return Err(Failure::refused(format!("{name} was changed concurrently; {advice}")));
         }
-        Err(failure) if before.is_none() && wanted.is_none() => {
+        Err(failure) if before.is_none() && (wanted.is_none() || is_of_group(cx, name)) => {
             return Err(cx.client.or_unknown(name, failure));
         }
         response => response?,
@@ -110,6 +110,10 @@ pub(in crate::cli) fn rollback(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         format!("{} was rolled back to {to}; it is now version {}", job.name, job.totals.version);
     cx.report(&done, &format!("roll {} back to {to}", job.name))?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn is_of_group(cx: &Context<'_>, name: &str) -> bool {
+    cx.client.group(name).is_ok_and(|jobs| !jobs.is_empty())
 }
 
 /// Forgets the former versions of a job.

@@ -141,7 +141,7 @@ pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             (false, true) => "when it has the journal",
             (false, false) => "no",
         };
-        rows.push([name, votes.into(), node.role.to_string(), status_of(node)])?;
+        rows.push([name, votes.into(), node.role.to_string(), status_of(cx, node)])?;
     }
     if format != Format::Name {
         rows.finish()?;
@@ -156,8 +156,9 @@ pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// The status of a node, with what is wrong with it if it responds.
-pub(super) fn status_of(node: &Member<'_>) -> String {
+pub(super) fn status_of(cx: &Context<'_>, node: &Member<'_>) -> String {
     match &node.condition {
+        _ if cx.is_terminal && node.status.is(MemberStatus::Failed) => "no response".into(),
         Some(NodeCondition { cause, .. }) if !cause.is(Impairment::NoResponse) => {
             format!("{}, {}", node.status, cause.to_string().replace('_', " "))
         }

@@ -15,12 +15,11 @@ const NONE: &str = "";
 
 /// The mark of each state, its colour, and the states. The last row is for all others, such as
 /// `killed` and `queued`.
-const MARKS: [(char, &str, &[&str]); 6] = [
-    ('●', GREEN, &[Succeeded.name()]),
+const MARKS: [(char, &str, &[&str]); 5] = [
+    ('●', GREEN, &[Succeeded.name(), "fine"]),
     ('✕', RED, &[Failed.name(), TimedOut.name(), "timed out", Lost.name(), "failing"]),
     ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late", "blocked", "unknown"]),
     ('▶', BLUE, &[Starting.name(), Running.name(), Terminating.name(), "long"]),
-    ('○', NONE, &["idle"]),
     ('◔', NONE, &[]),
 ];
 

@@ -26,11 +26,13 @@ use crate::cli::context::{Context, named_jobs};
 pub(in crate::cli) struct Report<'a, 'b> {
     cx: &'a Context<'b>,
     counts: BTreeMap<RestoreResult, usize>,
+    /// The warnings that were printed, each with the further jobs that have it.
+    warnings: BTreeMap<String, Vec<String>>,
 }
 
 impl<'a, 'b> Report<'a, 'b> {
     pub(in crate::cli) fn new(cx: &'a Context<'b>) -> Self {
-        Self { cx, counts: BTreeMap::new() }
+        Self { cx, counts: BTreeMap::new(), warnings: BTreeMap::new() }
     }
 
     /// Prints the result of one job. `place` is its file and line, if it comes from one.
@@ -42,8 +44,13 @@ impl<'a, 'b> Report<'a, 'b> {
         let name = job.name.clone().unwrap_or_default();
         let Some(result) = job.result.known() else { return Ok(()) };
         *self.counts.entry(result).or_default() += 1;
-        for warning in &job.warnings {
-            log::warn!("{name}: {warning}");
+        for warning in job.warnings.iter().map(ToString::to_string) {
+            if let Some(further) = self.warnings.get_mut(&warning) {
+                further.push(name.to_string());
+            } else {
+                log::warn!("{name}: {warning}");
+                self.warnings.insert(warning, Vec::new());
+            }
         }
         if self.is_json() {
             let separator = if self.counts.values().sum::<usize>() == 1 { b"[" } else { b"," };
@@ -92,6 +99,13 @@ impl<'a, 'b> Report<'a, 'b> {
 
     /// Prints the counts. Returns whether anything has changed, or would change.
     pub(in crate::cli) fn finish(self) -> Result<bool, Failure> {
+        for (warning, further) in &self.warnings {
+            match further.as_slice() {
+                [] => {}
+                [name] => log::warn!("{name}: {warning}"),
+                names => log::warn!("also {}: {warning}", named_jobs(names)),
+            }
+        }
         let count = |result| self.counts.get(&result).copied().unwrap_or(0);
         if self.is_json() {
             let end = if self.counts.is_empty() { "[]\n" } else { "]\n" };

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::de::{DeserializeOwned, Deserializer as _, SeqAccess, Visitor};
 
+use super::wrap::{INDENT, wrap};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE};
 use crate::cli::context::Context;
@@ -24,8 +25,6 @@ const WIDTH: usize = 80;
 /// The longest value that widens its column on a terminal, and on one that is too narrow for that.
 const CELL_MAX: usize = 48;
 const NARROW_CELL_MAX: usize = 20;
-/// What a line begins with that continues the one before it.
-const INDENT: &str = "    ";
 
 /// How a list is printed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -245,22 +244,6 @@ fn offset_after(widths: &[usize]) -> usize {
     widths.iter().filter(|width| **width > 0).map(|width| width + 2).sum()
 }
 
-/// `line` broken at spaces into lines of at most `columns` characters, as far as its words allow.
-fn wrap(line: &str, columns: usize) -> String {
-    let mut lines = String::new();
-    let mut width = 0;
-    for word in line.split_inclusive(' ') {
-        if width > INDENT.len() && width + word.trim_end().chars().count() > columns {
-            lines.truncate(lines.trim_end().len());
-            lines.extend(["\n", INDENT]);
-            width = INDENT.len();
-        }
-        lines.push_str(word);
-        width += word.chars().count();
-    }
-    lines + "\n"
-}
-
 /// Calls `take` with each value of a list, as soon as it has arrived.
 pub(in crate::cli) fn each<T: DeserializeOwned>(
     response: ClientResponse,
@@ -330,9 +313,19 @@ impl Context<'_> {
         self.is_terminal && Format::of(self) != Format::Wide
     }
 
+    /// Whether times and words are chosen for people. `status` has no form for programs but JSON.
+    pub(in crate::cli) fn is_for_people(&self) -> bool {
+        self.is_terminal || self.line.command.name == "status"
+    }
+
     /// Most characters in a line.
     fn columns(&self) -> usize {
-        if self.is_fitted() { terminal_columns().unwrap_or(WIDTH) } else { usize::MAX }
+        if self.is_fitted() {
+            return terminal_columns().unwrap_or(WIDTH);
+        }
+        // watch(1) reads from a pipe, but sets this variable.
+        let given = self.world.variable("COLUMNS").and_then(|it| it.parse().ok());
+        given.filter(|_| self.is_for_people() && !self.is_terminal).unwrap_or(usize::MAX)
     }
 
     /// `line` with a newline, and on a terminal broken to its width.
@@ -350,13 +343,9 @@ impl Context<'_> {
         line
     }
 
-    /// Since when something is so: on a terminal how long, such as `for 9h`, elsewhere as it is.
+    /// Since when something is so.
     pub(in crate::cli) fn since(&self, at: Wall) -> String {
-        if self.is_terminal {
-            format!("for {}", length(self.now.ms_since(at).unsigned_abs() / 1_000))
-        } else {
-            format!("since {}", civil::format_utc(at))
-        }
+        format!("since {}", self.time(at))
     }
 
     /// When a run started: on a terminal how long after its due time, elsewhere the time itself.
@@ -373,12 +362,12 @@ impl Context<'_> {
         }
     }
 
-    /// A time: on a terminal with its distance, such as `23:30 (in 9h)`, or with `-o wide` the full
+    /// A time: for people with its distance, such as `23:30 (in 9h)`, or with `-o wide` the full
     /// local time; elsewhere in UTC. Empty for `None` and Go's zero time.
     pub(in crate::cli) fn time(&self, at: impl Into<Option<Wall>>) -> String {
         match at.into().filter(|at| *at > civil::FIRST.wall()) {
             None => String::new(),
-            Some(at) if !self.is_terminal => civil::format_utc(at),
+            Some(at) if !self.is_for_people() => civil::format_utc(at),
             Some(at) if Format::of(self) == Format::Wide => {
                 civil::format_in(at.second(), self.zone())
             }

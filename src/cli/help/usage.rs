@@ -11,6 +11,25 @@ use crate::cli::{help, table};
 const JOB_KEYS: &str = "Each key of bellwether-job(5) is an option, with a value as in a job \
                         file. --user sets run_as_user.";
 
+/// The commands that most people need.
+const COMMON: [&str; 12] = [
+    "status",
+    "jobs",
+    "runs",
+    "output",
+    "why",
+    "run",
+    "rerun",
+    "kill",
+    "silence",
+    "add",
+    "job edit",
+    "job disable",
+];
+
+/// What the states of jobs and runs mean.
+pub(in crate::cli) const STATES: &str = include_str!("states.txt");
+
 /// A part of a description.
 enum Block<'a> {
     /// Sentences, which may be wrapped anywhere.
@@ -32,6 +51,16 @@ pub(in crate::cli) fn text(name: Option<&str>) -> String {
 }
 
 fn overview() -> String {
+    let common = COMMON.iter().filter_map(|name| table::find(name)).map(|row| &row.command);
+    let commands = format!(
+        "{}\nAll commands: bellwether help --all\nThe states:   bellwether help states\n\n",
+        summaries(common)
+    );
+    include_str!("overview.txt").replace("{commands}\n", &commands)
+}
+
+/// The overview with all commands.
+pub(in crate::cli) fn all_commands() -> String {
     let groups = GROUPS.iter().map(|(heading, rows)| {
         format!("{heading}:\n{}\n", summaries(rows.iter().map(|row| &row.command)))
     });

@@ -54,7 +54,7 @@ If another node has taken over the name, this removes the one that has left. NOD
         .aliases(&["voters list", "voters ls"])
         .guesses(&["raft", "leader"])
         .help(
-            "Lists the voters, whether each responds, and how many more may fail:
+            "Lists the voters, whether each responds, and the loss of how many the cluster survives:
   bellwether voters",
         )
         .remote(voters::list),
@@ -337,10 +337,14 @@ of $BELLWETHER_ADDR or of this host responds within 500 ms.",
         .aliases(&["--version", "-V"])
         .help("Prints the version of this program.")
         .local(|_| Ok(Invocation::Version)),
-    reads("help", "print this overview, or the help of a command")
+    reads("help", "print an overview, or the help of a command")
         .args(&[Arg::new("COMMAND", Kind::Command).optional().repeated()])
+        .takes(&[Opt::flag("all").help("Lists all commands.")])
         .aliases(&["--help", "-h"])
         .guesses(&["man", "usage"])
-        .help("Lists all commands, or prints the help of one.")
+        .help(
+            "Lists the common commands, or prints the help of one. help states explains the states
+of jobs and runs.",
+        )
         .local(cli::help_action),
 ];

@@ -5,7 +5,7 @@ use crate::cli::Invocation;
 use crate::cli::command::{Arg, DRY_RUN, Kind, Opt, Values};
 use crate::cli::commands::{
     apply, cluster, edit, follow, jobs, leftovers, lists, locks, rerun, silence, status, ui,
-    versions,
+    upcoming, versions, why,
 };
 use crate::cli::crontab::{self, migrate};
 
@@ -54,15 +54,15 @@ pub(super) const INSPECT: &[Row] = &[
             Opt::flag("quiet")
                 .short('q')
                 .help("Prints nothing if the exit code is 0. For health checks."),
-            Opt::flag("all").help("Shows all problems, suspensions and open runs."),
+            Opt::flag("all").help("Shows all problems, hosts, suspensions and open runs."),
             OUTPUT_JSON.help("json for the response to GET /v1/summary; on a worker, to GET /v1."),
         ])
         .guesses(&["ps", "top", "health", "info"])
         .for_one_job("job show")
         .help(
-            "Shows the problems of this node; a pause; the jobs that fail, are late, hang, are
-blocked by a node that does not respond, or have missed a run within 24 hours; the jobs that are
-silenced or disabled; the open runs; what is due next; and the nodes of the cluster:
+            "Shows the problems of this node; a pause; the state of the cluster; the jobs that need
+attention; the jobs that are disabled or silenced; the open runs; and what is due next. The jobs of
+a group share one entry. The text is for people, and may change:
   bellwether status
   watch -n 5 bellwether status
 
@@ -79,8 +79,8 @@ not complete. It says nothing about runs, and needs no role.",
         .takes(&[
             Opt::flag("failing").help("Only enabled jobs whose last run has failed on some node."),
             Opt::value("state", "STATE").kind(Kind::TextOf(&[Values::JobStates])).help(
-                "Only jobs that are blocked, unknown, failing, lost, missed, late, long, running, \
-                 queued, suspended, silenced or idle.",
+                "Only jobs in this state, or with attention those that have any problem. See: \
+                 bellwether help states",
             ),
             Opt::flag("never-ran")
                 .excludes("failing")
@@ -100,7 +100,9 @@ not complete. It says nothing about runs, and needs no role.",
 those with this label in their metadata, and tags.KEY=VALUE those with this tag:
   bellwether jobs
   bellwether jobs backup team=shop
-  bellwether jobs --failing -o name | xargs -r bellwether run",
+  bellwether jobs --failing -o name | xargs -r bellwether run
+
+At a terminal and without a filter, problems come first, and a group is one row.",
         )
         .remote(lists::jobs),
     reads("runs", "list the runs of a job, or of all jobs")
@@ -130,7 +132,7 @@ those with this label in their metadata, and tags.KEY=VALUE those with this tag:
         .aliases(&["history", "job runs"])
         .guesses(&["ps", "executions"])
         .help(
-            "Lists the runs, newest first:
+            "Lists the runs, newest first. JOB may be a group:
   bellwether runs backup --since 2d
   bellwether runs --state failed,missed,lost
 
@@ -149,7 +151,7 @@ in bellwether(1).",
         .guesses(&["tail"])
         .help(
             "Shows what a run has printed. RUN is its id. JOB means its newest run, or the failed
-one while its retry waits:
+one while its retry waits. Of several nodes, or of a group, it takes one that has failed:
   bellwether output backup --tail 5
   bellwether output 8123-db1-1 -f",
         )
@@ -164,7 +166,8 @@ one while its retry waits:
         .guesses(&["explain"])
         .help(
             "Says what happened at the newest due time without a success, at TIME, or to the run
-with the id RUN. It also knows jobs that were deleted recently:
+with the id RUN. It also knows jobs that were deleted recently. For a group, the hosts with the same
+cause share one explanation:
   bellwether why invoices
   bellwether why invoices '2026-12-17 02:00'
   bellwether why 8123-db1-1
@@ -172,7 +175,7 @@ with the id RUN. It also knows jobs that were deleted recently:
 TIME and the times in the explanation are in the time zone of the job. See TIMES in
 bellwether(1).",
         )
-        .remote(lists::why),
+        .remote(why::why),
     reads("upcoming", "list what is due next")
         .takes(&[
             Opt::value("for", "TIME")
@@ -185,12 +188,15 @@ bellwether(1).",
         ])
         .for_one_job("job show")
         .help(
-            "Lists all jobs that are due soon, the next one first. Jobs that are due more than 24
-times come last:
+            "Lists the coming due times. A group is one row. Jobs that are due more than 12
+times come last, with one row for each of the first five:
   bellwether upcoming
-  bellwether upcoming --for 2h",
+  bellwether upcoming --for 2h
+
+In a pipe and with -o wide, each job has one row, and those that are due more than 24 times come
+last.",
         )
-        .remote(lists::upcoming),
+        .remote(upcoming::upcoming),
     reads("locks", "list the locks that are held")
         .takes(&[OUTPUT_JSON, NO_HEADER])
         .guesses(&["lock"])
@@ -253,8 +259,10 @@ counts; one of skip_codes only if no node has had work. Ctrl-C ends only the com
         )
         .remote(follow::run),
     changes("rerun", "repeat a run with its due time")
-        .args(&[JOB_OR_RUN])
+        .args(&[JOB_OR_RUN.optional().repeated()])
         .takes(&[
+            SET,
+            USER,
             Opt::value("since", "TIME")
                 .sent()
                 .help("Repeats each due time of JOB from TIME on that lacks a success."),
@@ -276,9 +284,11 @@ counts; one of skip_codes only if no node has had work. Ctrl-C ends only the com
         .help(
             "Starts a new run with the due time of RUN in BELLWETHER_SCHEDULED_FOR, and with the
 definition that the job has now. JOB alone stands for the run with which it has last failed, unless
-it has succeeded since:
+it has succeeded since; or else for the due times that make it missed:
   bellwether rerun 8123-db1-1 -f
   bellwether rerun invoices --since 3d --dry-run
+
+It takes several jobs, and selects them as silence does. Those with nothing to repeat are left out.
 
 The reruns of a job run one after another, in the order of their requests. At most 100 may be open;
 if --since finds more due times, it starts the oldest ones and exits with 1. It leaves out due
@@ -350,7 +360,11 @@ job disable.",
             "Sends no notifications about jobs for some time, at most 366 days. The jobs continue to
 run. With --from, the silence is planned for a later time, beside the others of the job.
 A job that still fails when its silence ends is reported:
-  bellwether silence backup --for 2h --reason 'the disk is being replaced'",
+  bellwether silence backup --for 2h --reason 'the disk is being replaced'
+
+In place of JOB, KEY=VALUE and tags.KEY=VALUE select jobs as for the command jobs, such as
+file=backup.conf or tags.node=web1. A name beside them is that of a group. This holds for each
+command that takes several jobs.",
         )
         .remote(silence::silence),
     changes("unsilence", "end the silence of a job")

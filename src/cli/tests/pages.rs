@@ -1,5 +1,8 @@
 //! Help and man pages, as the table of settings makes them.
 
+use bellwether_api::types::JobStateName;
+use bellwether_core::job::fields::value::Word;
+
 use super::super::help;
 use super::*;
 use crate::cli::help::{completion, usage};
@@ -28,13 +31,30 @@ fn help_fits_eighty_columns() {
 
 #[test]
 fn the_summaries_of_all_commands_begin_in_one_column() {
-    let overview = usage::text(None);
+    let overview = usage::all_commands();
     let mut columns = BTreeSet::new();
     for command in commands() {
         let line = overview.lines().find(|line| line.ends_with(command.summary)).unwrap();
         columns.insert(line.len() - command.summary.len());
     }
     assert_eq!(columns.len(), 1, "{overview}");
+}
+
+#[test]
+fn the_first_screen_of_help_has_twelve_commands() {
+    let overview = usage::text(None);
+    let first_screen = Vec::from_iter(overview.lines().take(24));
+    let is_shown = |summary: &str| first_screen.iter().any(|line| line.ends_with(summary));
+    assert_eq!(commands().filter(|command| is_shown(command.summary)).count(), 12, "{overview}");
+    assert!(first_screen.iter().any(|line| line.ends_with("bellwether help --all")), "{overview}");
+}
+
+#[test]
+fn help_explains_each_state_of_a_job() {
+    let words = BTreeSet::from_iter(usage::STATES.split(|c: char| !c.is_alphabetic()));
+    for (_, word) in JobStateName::WORDS {
+        assert!(words.contains(word), "{word}");
+    }
 }
 
 #[test]
@@ -53,7 +73,7 @@ fn help_and_completions_name_every_setting_and_verb() {
             assert_eq!(has(&text, &flag), setting.status == types::Support::Works, "{flag}");
         }
     }
-    for text in shells.iter().chain([&usage::text(None)]) {
+    for text in shells.iter().chain([&usage::all_commands()]) {
         assert!(commands().all(|command| text.contains(command.name)), "{text}");
     }
     for command in commands().filter(|command| command.effect != command::Effect::Serves) {

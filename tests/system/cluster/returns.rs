@@ -85,7 +85,7 @@ fn a_worker_that_returns_catches_up_what_a_single_node_does() {
             check_caught_up(agent, row, first);
         }
         let (code, status) = command(agent, "status");
-        assert!(code == Some(0) && status.starts_with("No job needs attention."), "{status}");
+        assert!(code == Some(0) && status.contains("\nNo job needs attention.\n"), "{status}");
     }
 }
 

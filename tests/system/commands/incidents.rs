@@ -133,9 +133,9 @@ fn all_views_name_the_first_run_after_a_pause_and_why_the_time_that_it_has_read(
     agent.unix().post("/v1/jobs", report).expect(201);
     check(&agent, &["pause", "--for", "3d"], 0, &[], &[]);
     let next = agent.unix().get("/v1/jobs?fields=next_run").json()[0]["next_run"].clone();
-    let line = format!("Next:    report at {}; the schedules", next.as_str().expect("a time"));
-    check(&agent, &["status"], 0, &[&line], &[]);
     let next = next.as_str().expect("a time");
+    let clock = format!(" {} (in ", &next[11..16]);
+    check(&agent, &["status"], 0, &["Next:    report at ", &clock, "d); the schedules"], &[]);
     check(&agent, &["upcoming", "--for", "5d"], 0, &[next], &["the cluster is paused until 20"]);
     let seconds = next.parse::<jiff::Timestamp>().expect("a time").as_second();
     let metric = format!("_job_next_due_timestamp_seconds{{job_name=\"report\"}} {seconds}\n");
@@ -174,7 +174,7 @@ fn a_planned_silence_is_shown_as_planned_after_a_restart() {
     check(&agent, &plan, 0, &["report will be silenced from 20", "22:00:00", "02:00:00"], &[]);
     agent.kill9();
     agent.restart();
-    check(&agent, &["status"], 0, &["report  silence planned to begin at 20", ": disk"], &[]);
+    check(&agent, &["status"], 0, &["report  silence planned to ", " 22:00 (in ", ": disk"], &[]);
     check(&agent, &["jobs"], 0, &["silence planned"], &[]);
     check(&agent, &["job", "show", "report"], 0, &["# silence planned from 20"], &[]);
     check(&agent, &["why", "report"], 0, &["A silence is planned from 20"], &[]);

@@ -156,9 +156,9 @@ fn a_failure_is_shown_whole_and_once_at_a_narrow_terminal() {
     for (words, wanted) in [
         ("run a -f", "3\nbellwether: failed"),
         ("output a", "3\n"),
-        ("runs a", "status 17\n"),
-        ("jobs", "status 17\n"),
-        ("job show a", "status 17\n"),
+        ("runs a", "status 17: \"3\"\n"),
+        ("jobs", "status 17: \"3\"\n"),
+        ("job show a", "status 17: \"3\"\n"),
         ("status", "/no/such/program"),
     ] {
         let (_, text) = at_terminal(&mut line(&agent, words), 80);

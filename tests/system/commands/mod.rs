@@ -84,7 +84,7 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
     check(&agent, &["runs", "--since", "1h"], 0, &["hello", "failed: it exited with"], &[]);
     check(&agent, &["runs", "hello", "--state", "lost"], 0, &[], &[]);
     check(&agent, &["jobs", "--state", "nonsense"], 2, &[], &["failing"]);
-    check(&agent, &["why", "hello"], 0, &["hello: It ran at ", "status 3.\n", "Next run: "], &[]);
+    check(&agent, &["why", "hello"], 0, &["hello: It ran at ", "3: \"hi\".\n", "Next run: "], &[]);
     check(&agent, &["upcoming", "--for", "9000h"], 0, &["  hello  "], &[]);
     check(&agent, &["add", "often", "* * * * *", "--", "true"], 0, &[], &[]);
     let upcoming = String::from_utf8(run(&agent, &["upcoming", "--for", "9000h"]).stdout);
@@ -180,9 +180,8 @@ fn following_a_run_exits_as_the_job_did() {
 #[test]
 fn the_status_names_what_needs_someone_and_why() {
     let agent = Agent::start();
-    let quiet = "No job needs attention.\nRunning: nothing\nNext:    nothing in the next 24 hours\n\
-                 Cluster: 1 server, ";
-    check(&agent, &["status"], 0, &[quiet], &[]);
+    let quiet = " leads\nNo job needs attention.\nRunning: nothing\nNext:    nothing in the next";
+    check(&agent, &["status"], 0, &["Cluster: 1 server, ", quiet], &[]);
     let fails = "echo the disk is full; exit 3";
     check(&agent, &["add", "bad", "@every 1h", "--", fails], 0, &[], &[]);
     check(&agent, &["add", "good", "@every 2h", "--", "true"], 0, &[], &[]);
@@ -194,13 +193,13 @@ fn the_status_names_what_needs_someone_and_why() {
         &agent,
         &["status"],
         0,
-        &["1 job needs attention:\n  bad  failed 2 times since 20", needs],
+        &["1 job needs attention:\n  bad  failing since ", " 2 times in a row: ", needs],
         &[],
     );
-    check(&agent, &["status"], 0, &["Next:    bad at 20", "; 2 jobs in the next"], &[]);
+    check(&agent, &["status"], 0, &["Next:    bad at ", "m); 2 jobs in the next"], &[]);
     check(&agent, &["status", "-o", "json"], 0, &["\"attention\":[{\"job_name\":\"bad\""], &[]);
     check(&agent, &["pause", "the", "disk"], 0, &[], &[]);
-    check(&agent, &["status"], 0, &["paused since 20", "Z by uid ", ": the disk\n"], &[]);
+    check(&agent, &["status"], 0, &["paused since ", " ago) by uid ", ": the disk\n"], &[]);
     check(&agent, &["status", "--quiet"], 0, &[], &[]);
 }
 
@@ -457,7 +456,7 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
     );
     check(&agents[1], &["why", "again"], 0, &["succeeded", "attempt 2"], &[]);
     check(&agents[1], &["runs", "slow", "--failed"], 0, &["timed_out"], &[]);
-    check(&agents[2], &["voters"], 0, &["n3    yes    "], &["one of the voters may fail"]);
+    check(&agents[2], &["voters"], 0, &["n3    yes    "], &["survives the loss of 1 server"]);
     check(&agents[2], &["voters", "remove", "n3"], 0, &["The voters are n1, n2"], &["two voters"]);
     check(&agents[2], &["status"], 0, &["need attention:\n", "Cluster: 3 servers, n"], &[]);
     // One server alone has no leader.

@@ -50,8 +50,8 @@ fn lists_begin_with_the_state_and_have_the_clock_time_with_the_distance() {
         &[
             r"^◔ silenced +night .* 23:30 \(in \w+\)",
             r"silenced, ends at DAY \d\d:\d\d \(in \d+m\): .*disk",
-            r"^✕ failing +tests .*\s+failed, 2 in a row: it exited with status 3$",
-            r"^◔ suspended +slow ",
+            r"^✕ failing +tests .*\s+failed, 2 in a row: it exited with status 3: .1 of 6 failed.$",
+            r"^◔ disabled +slow ",
             r"ends\s+at",
         ],
     );
@@ -103,10 +103,12 @@ fn status_shows_with_all_what_it_otherwise_counts() {
     let short = status_with(&agent, "23 jobs need attention");
     let all = piped(&agent, "status --all");
     for (part, shown, count) in [
-        ("  failed since", 10, 23),
-        ("silenced since", 10, 46),
-        ("Waiting: ", 10, 22),
-        ("more; see: bellwether status --all", 3, 0),
+        ("  failing since", 10, 23),
+        // One command has made all of them.
+        ("silenced since", 1, 46),
+        (" and 43 more  silenced", 1, 0),
+        ("Queued: ", 10, 22),
+        ("more; see: bellwether status --all", 2, 0),
     ] {
         assert_eq!(short.matches(part).count(), shown, "{part}: {short}");
         assert_eq!(all.matches(part).count(), count, "{part}: {all}");
@@ -122,7 +124,7 @@ fn each_view_says_what_a_queued_job_waits_for() {
     let cause = "waits for the lock db";
     let status = status_with(&agent, "Running: first");
     assert!(
-        status.lines().any(|it| it.starts_with("Waiting: second") && it.contains(cause)),
+        status.lines().any(|it| it.starts_with("Queued: second") && it.contains(cause)),
         "{status}"
     );
     succeed(&agent, "job show second", &["# state: queued", cause], &[]);

@@ -93,6 +93,13 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     if shown == 0
+        && let Some(name) = cx.line.option("job")
+        && !cx.client.has_job(name)?
+        && !cx.client.group(name)?.is_empty()
+    {
+        return Err(cx.client.unknown(name));
+    }
+    if shown == 0
         && let Some(name) = cx.line.args.first()
         && !cx.client.has_job(name)?
     {
@@ -200,7 +207,8 @@ fn print_new(
             )));
         }
         if Format::of(cx) != Format::Json {
-            line = text(cx, &entry).into_bytes();
+            let lines: String = text(cx, &entry).lines().map(|it| cx.wrap(it.into())).collect();
+            line = lines.trim_end_matches('\n').into();
         } else if entry.is_gap() {
             log::warn!("{}", gap(&entry));
         }

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use bellwether_api::host::ProblemKind;
 use bellwether_api::types::{Member, Readiness, VoterList};
+use bellwether_base::english::counted;
 use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_sys::clock;
 
@@ -109,16 +110,15 @@ pub(super) fn become_voter(cx: &Context<'_>, node: &LocalNode) -> Result<(), Fai
     })
 }
 
-/// Prints who votes, and how many servers may fail.
+/// Prints who votes, and the loss of how many servers the cluster survives.
 pub(super) fn report_voters(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let (voters, list) = voters(cx)?;
     let mut names: Vec<String> = voters.iter().map(|voter| voter.name.to_string()).collect();
     names.sort_unstable();
     let margin = match list.tolerates {
-        0 if names.len() < 3 => "No server may fail; one may as soon as three vote.".into(),
-        0 => "No further server may fail; see: bellwether voters".into(),
-        1 => "1 server may fail.".into(),
-        count => format!("{count} servers may fail."),
+        0 if names.len() < 3 => "The cluster needs each of them, until three vote.".into(),
+        0 => "The cluster survives no further loss; see: bellwether voters".into(),
+        count => format!("The cluster survives the loss of {}.", counted(count, "server")),
     };
     cx.report(&format!("Voters: {}. {margin}", names.join(", ")), "")?;
     Ok(ExitCode::SUCCESS)

@@ -1,0 +1,200 @@
+//! `bellwether why`: says why a job, or the jobs of a group, did or did not run.
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+
+use bellwether_api::ErrorCode;
+use bellwether_api::types::{ExecutionState, Explanation, JobGroup, JsonStr, Offsets};
+use bellwether_core::cron::{self, Zones};
+use bellwether_core::run::last_line::gist;
+
+use super::follow::{run_with_id, runs_of};
+use super::groups;
+use super::lists::is_foreign;
+use super::states::word_of_run;
+use crate::agent::FileZones;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::{in_path, job_path};
+use crate::cli::context::Context;
+use crate::cli::format::table::{Format, copy, is_unstarted};
+
+/// Most explanations that are shown for one group.
+const SHOWN_MAX: usize = 10;
+
+/// Hosts of a group to which the same has happened.
+struct SharedCause {
+    key: CauseKey,
+    state: JsonStr<'static>,
+    hosts: Vec<JsonStr<'static>>,
+    /// The explanation for the first of them.
+    why: Explanation<'static>,
+}
+
+#[derive(PartialEq, Eq)]
+struct CauseKey {
+    state: String,
+    slug: String,
+    outcome: String,
+    exit: String,
+    last_line: String,
+}
+
+pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let subject = cx.line.arg(0);
+    let time = cx.line.args[1..].join(" ");
+    let (name, at) = match run_with_id(cx, subject)? {
+        Some(_) if !time.is_empty() => return Err(Failure::usage("TIME cannot be used with RUN")),
+        Some(run) => (run.job_name.to_string(), run.id.to_string()),
+        None => (subject.to_owned(), time),
+    };
+    let mut query = format!("?timezone={}", in_path(cx.zone().name()));
+    if !at.is_empty() {
+        query += &format!("&at={}", in_path(&at));
+    }
+    let mut jobs = jobs_meant(cx, &name, &query)?;
+    if jobs.len() > 1 && Format::of(cx) != Format::Json {
+        for group in groups::named(cx, &name)? {
+            cx.print(of_group(cx, &group, &query)?.as_bytes())?;
+            let hosts = group.parts.iter().flat_map(|part| &part.nodes);
+            let shown: BTreeSet<String> = hosts.map(|host| job_on(&group, host)).collect();
+            jobs.retain(|job| !shown.contains(job));
+        }
+    }
+    for job in jobs {
+        if Format::of(cx) == Format::Json {
+            copy(cx, cx.client.open(&path(&job, &query))?)?;
+        } else {
+            cx.print(of_job(cx, &cx.client.get(&path(&job, &query))?).as_bytes())?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn path(job: &str, query: &str) -> String {
+    format!("{}/why{query}", job_path(job))
+}
+
+/// A deleted job is known only under its whole name, and only if no group has that.
+fn jobs_meant(cx: &Context<'_>, name: &str, query: &str) -> Result<Vec<String>, Failure> {
+    if !cx.client.has_job(name)? && cx.client.group(name)?.is_empty() {
+        match cx.client.open(&path(name, query)) {
+            Err(failure) if failure.is(ErrorCode::NotFound) => {}
+            deleted => return deleted.map(|_| vec![name.to_owned()]),
+        }
+    }
+    cx.client.jobs_named(name)
+}
+
+fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
+    let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
+    for problem in &why.standing_problems {
+        lines += &cx.wrap(format!("  Standing problem: {}", problem.message));
+    }
+    let mut next = cx.time(why.next_run);
+    if cx.is_terminal && why.next_run.is_some() && is_foreign(cx, why.timezone.raw()) {
+        next += &format!(", {}", cx.zone().name());
+    }
+    for (label, value) in [
+        ("Time", if cx.line.args.len() > 1 { understood(cx, why) } else { String::new() }),
+        ("Hint", why.advice.to_string()),
+        ("Schedule", why.schedule.clone().unwrap_or_default().to_string()),
+        ("Next run", next),
+        ("Offsets", why.offsets.as_ref().map(Offsets::in_words).unwrap_or_default()),
+    ] {
+        if !value.is_empty() {
+            lines += &cx.wrap(format!("  {label}: {value}"));
+        }
+    }
+    for run in started(cx, why) {
+        lines += &format!("  Output: bellwether output {run}\n");
+    }
+    lines
+}
+
+fn job_on(group: &JobGroup, host: &JsonStr<'_>) -> String {
+    format!("{}.{}", group.name.raw(), host.raw())
+}
+
+/// The state of `group`, and one explanation for the hosts with the same cause.
+fn of_group(cx: &Context<'_>, group: &JobGroup, query: &str) -> Result<String, Failure> {
+    let is_about_present = cx.line.args.len() == 1;
+    let causes = shared_causes(cx, group, query, is_about_present)?;
+    let mut lines = cx.wrap(format!("{} ({}): {}", group.name, group.file, group.text));
+    for SharedCause { state, hosts, why, .. } in causes.iter().take(SHOWN_MAX) {
+        let hosts = groups::hosts(cx, hosts);
+        let head = if is_about_present { cx.marked(&format!("{state} on")) } else { "On".into() };
+        lines += &cx.wrap(format!("  {head} {hosts}"));
+        lines += &cx.wrap(format!("    {}: {}", why.job_name, why.text));
+        for problem in &why.standing_problems {
+            lines += &cx.wrap(format!("    Standing problem: {}", problem.message));
+        }
+        if !why.advice.is_empty() {
+            lines += &cx.wrap(format!("    Hint: {}", why.advice));
+        }
+    }
+    let others: usize = causes.iter().skip(SHOWN_MAX).map(|it| it.hosts.len()).sum();
+    if others > 0 {
+        lines += &format!("  and {others} more; see: bellwether jobs {}\n", group.name);
+    }
+    Ok(lines)
+}
+
+fn shared_causes(
+    cx: &Context<'_>,
+    group: &JobGroup,
+    query: &str,
+    is_about_present: bool,
+) -> Result<Vec<SharedCause>, Failure> {
+    let mut causes: Vec<SharedCause> = Vec::new();
+    for part in &group.parts {
+        for host in &part.nodes {
+            let why: Explanation<'static> = cx.client.get(&path(&job_on(group, host), query))?;
+            let outcome = why.outcome.clone().unwrap_or_default();
+            let key = CauseKey {
+                state: if is_about_present { part.state.to_string() } else { String::new() },
+                slug: why.slug.to_string(),
+                outcome: outcome.outcome.to_string(),
+                exit: outcome.reason.raw().replace(host.raw(), ""),
+                last_line: gist(why.last_line.raw(), host.raw()),
+            };
+            match causes.iter_mut().find(|known| known.key == key) {
+                Some(known) => known.hosts.push(host.clone()),
+                None => {
+                    let hosts = vec![host.clone()];
+                    causes.push(SharedCause { key, state: part.state.clone(), hosts, why });
+                }
+            }
+        }
+    }
+    Ok(causes)
+}
+
+/// The time that `why` is about, in the zone in which the agent has read it.
+fn understood(cx: &Context<'_>, why: &Explanation<'_>) -> String {
+    let own = FileZones::system().zone(why.timezone.raw());
+    let zone = own.as_ref().unwrap_or(cx.zone());
+    format!("{} ({})", cron::civil::format_in(why.at.second(), zone), zone.name())
+}
+
+/// The ids of the runs in `why`, without those that are known not to have started. Each of several
+/// has its result in a comment.
+fn started(cx: &Context<'_>, why: &Explanation<'_>) -> Vec<String> {
+    let ids = &why.executions;
+    let groups: BTreeSet<u64> =
+        ids.iter().filter_map(|id| id.raw().split('-').next()?.parse().ok()).collect();
+    let mut runs = Vec::new();
+    for group in groups {
+        runs.extend(runs_of(cx, &job_path(why.job_name.raw()), group).unwrap_or_default());
+    }
+    let mut lines = Vec::new();
+    for id in ids {
+        match runs.iter().find(|run| run.id == *id) {
+            Some(run) if is_unstarted(run) || run.state.is(ExecutionState::Queued) => {}
+            Some(run) if ids.len() > 1 => {
+                lines.push(format!("{id}  # {} on {}", word_of_run(cx, run), run.node_name));
+            }
+            Some(_) | None => lines.push(id.to_string()),
+        }
+    }
+    lines
+}

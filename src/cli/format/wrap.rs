@@ -1,0 +1,20 @@
+//! Breaks long lines for a terminal.
+
+/// What a line begins with that continues the one before it.
+pub(super) const INDENT: &str = "    ";
+
+/// `line` broken at spaces into lines of at most `columns` characters, as far as its words allow.
+pub(in crate::cli) fn wrap(line: &str, columns: usize) -> String {
+    let mut lines = String::new();
+    let mut width = 0;
+    for word in line.split_inclusive(' ') {
+        if width > INDENT.len() && width + word.trim_end().chars().count() > columns {
+            lines.truncate(lines.trim_end().len());
+            lines.extend(["\n", INDENT]);
+            width = INDENT.len();
+        }
+        lines.push_str(word);
+        width += word.chars().count();
+    }
+    lines + "\n"
+}
