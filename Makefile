@@ -55,7 +55,8 @@ bench:
 
 # The dashboard with 100,000 jobs: the time until its first rows, and what ten tabs cost.
 bench-dashboard: setup
-	$(CARGO) test --locked --release --test system browser::cost:: -- --ignored --nocapture
+	$(CARGO) test --locked --release --test system browser::cost:: -- --ignored --nocapture \
+		--test-threads 1
 
 # The picture of the dashboard in the README. It looks best with Debian's package fonts-inter.
 screenshot: setup build

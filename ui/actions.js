@@ -7,13 +7,15 @@ import { commit, preview } from "./requests.js";
 import { mark } from "./states.js";
 import { count, sentence, withLocalTime } from "./text.js";
 
+/** @typedef {import("./requests.js").Change} Change */
+
 /**
  * @typedef {object} Action
  * @property {string} verb the label of its buttons
  * @property {string} title of its dialog
  * @property {import("./dom.js").Child} [text] what it means, whatever the agent says
  * @property {() => Element[]} [fields]
- * @property {(values: object) => import("./requests.js").Change[]} changes
+ * @property {(values: object) => Change[] | Promise<Change[]>} changes
  * @property {(values: object) => string} command what does the same in a terminal
  * @property {boolean} [isLight] whether a click is enough if the dry run finds no consequence
  * @property {boolean} [isDrastic] whether only its button confirms it, and not Enter in a field
@@ -111,7 +113,7 @@ class Confirmation {
   // Ends when the effect of the newest values is shown.
   tryOut() {
     clearTimeout(this.timer);
-    const trying = preview(this.action.changes(this.values()))
+    const trying = Promise.resolve(this.action.changes(this.values())).then(preview)
       .then((previews) => (this.trying === trying ? this.showEffect(previews) : this.trying));
     this.trying = trying;
     return trying;
@@ -199,12 +201,14 @@ const warningsIn = (body) => (body?.warnings ?? [])
 function report(results) {
   const failed = results.filter(({ failure }) => failure);
   const made = results.filter(({ failure }) => !failure);
+  // A job may have several due times that are rerun.
+  const jobs = new Set(made.map(({ change }) => change.job ?? change));
   const line = ({ change: { done, unchanged = done }, response, body }) =>
     h("div", response.headers.has("X-Unchanged") ? unchanged : done, warningsIn(body));
   return [
     failed.map(({ change, failure }) =>
       h("div", mark("failed", `${change.subject}: ${failure.message}`))),
-    made.length > REPORTED_MAX ? `Done for ${count(made.length, "job")}.` : made.map(line),
+    made.length > REPORTED_MAX ? `Done for ${count(jobs.size, "job")}.` : made.map(line),
   ];
 }
 

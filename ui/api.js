@@ -94,14 +94,23 @@ export const getOptional = (path, read = get) => read(path).catch((error) => {
 });
 
 /**
- * Reads a list of runs with the keys that a leader of 0.2.0 refuses, or else without them.
+ * Reads the first of `paths` that the leader knows. An older one refuses newer keys in `fields`.
+ * @param {string[]} paths
+ * @returns {Promise<any>}
+ */
+export const getFirst = ([path, ...older]) => get(path).catch((error) => {
+  if (error.status === 400 && older.length) return getFirst(older);
+  throw error;
+});
+
+/**
+ * Reads a list of runs, with the keys about open runs that the leader knows.
  * @param {string} path that ends with the parameter `fields`
  * @returns {Promise<object[]>}
  */
-export const getRuns = (path) => get(`${path},unknown_since,still_running`).catch((error) => {
-  if (error.status === 400) return get(path);
-  throw error;
-});
+export const getRuns = (path) => getFirst(
+  [",unknown_since,still_running,activity", ",unknown_since,still_running", ""]
+    .map((keys) => path + keys));
 
 /**
  * Whether the node that serves the page is ready. Null if a proxy answers in its place.

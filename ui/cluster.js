@@ -79,6 +79,7 @@ const nodeTable = (nodes, voters, runs) => table(
   ]));
 
 function stateOfNode({ statusText: status, drained, condition }) {
+  if (status === "failed") return mark(status, "no response");
   if (status !== "alive") return mark(status);
   return condition ? mark("warning", words(condition.cause)) : mark(drained ? "drained" : status);
 }

@@ -38,7 +38,7 @@ export async function readHealth() {
  * @param {object} agent the node that serves the page
  * @param {{alive: number, failed: number}} nodes
  * @param {?{voters: ?object, readiness: ?object}} health null while it is unknown
- * @param {{problem_jobs?: number, standing_problems?: object[]}} [summary]
+ * @param {{problem_jobs?: number, disabled_jobs?: number, standing_problems?: object[]}} [summary]
  * @returns {Element}
  */
 export function healthLine(agent, { alive, failed }, health, summary = {}) {
@@ -48,6 +48,8 @@ export function healthLine(agent, { alive, failed }, health, summary = {}) {
     problemJobs > 0 && mark("failed",
       `${count(problemJobs, "job")} ${problemJobs === 1 ? "needs" : "need"} attention`),
     standing?.length > 0 && mark("failed", count(standing.length, "standing problem")),
+    summary.disabled_jobs > 0
+      && h("a", { href: "#/jobs?disabled=true" }, count(summary.disabled_jobs, "disabled job")),
     verdict(agent, failed, health),
     h("a", { href: "#/nodes" }, failed ? `no response from ${failed} of ${total}` : total),
     agent.leader && h("span", `leader ${agent.leader}`),
@@ -102,6 +104,5 @@ function verdict(agent, failed, health) {
   return mark("alive", "Cluster healthy");
 }
 
-const tolerance = ({ voters, tolerates }) => (tolerates
-  ? `${tolerates} of ${count(voters.length, "voter")} may fail`
-  : `${count(voters.length, "voter")}, none may fail`);
+const tolerance = ({ tolerates }) =>
+  `survives ${tolerates ? `the loss of ${count(tolerates, "server")}` : "no further loss"}`;

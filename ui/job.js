@@ -2,16 +2,19 @@
 
 import { get, getOptional, getRuns, path, query } from "./api.js";
 import { card, facts, form, h, input } from "./dom.js";
-import { deleteButton, disableButton, runButton, silenceButton } from "./job-actions.js";
+import {
+  deleteButton, disableButton, rerunButton, runButton, silenceButton,
+} from "./job-actions.js";
 import { commandOf, jobFacts } from "./job-facts.js";
 import { refresh } from "./page.js";
 import { historyPlot, readHistory } from "./plot.js";
 import {
   causeOf, circumstancesOf, nodeRemedies, readRun, standingProblems, statesUnknown, undelivered,
 } from "./problems.js";
+import { rerunMissesButton } from "./reruns.js";
 import { may, mayDefine } from "./roles.js";
 import { RUN_FIELDS, runTable } from "./run-table.js";
-import { banner, isOpen, outcomeOf } from "./states.js";
+import { banner, isOpen, isProblem, outcomeOf, shownStates } from "./states.js";
 import {
   away, ownZone, runPath, sentence, short, span, stamp, time, withLinks, zoneOf,
 } from "./text.js";
@@ -71,6 +74,7 @@ export function jobView(name, why) {
     tools: ({ job, runs }) => (job ? tools(job, runs) : versions.restoreButton()),
     render: ({ job, runs, dueTimes, history, failure, explanation }) => (job ? [
       job.states ? status(job, failure) : statesUnknown(),
+      job.states?.some(({ state }) => state === "failing") && versions.sinceSuccess(job),
       standingProblems(job),
       job.silence && silenceBanner("Silenced", job.silence),
       job.planned_silences?.map((one) =>
@@ -78,17 +82,20 @@ export function jobView(name, why) {
       job.warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(job),
       explanation && explain(name, explanation),
+      hasProblem(job) && lastRuns(job, runs),
       h("div.columns", { key: "facts" },
         card("Overview", null, facts([["Command", commandOf(job)], ...jobFacts(job)])),
         job.states && nextRuns(job, dueTimes)),
       history.length > 0 && historyPlot(name, history),
       lane.render(),
-      lastRuns(job, runs),
+      !hasProblem(job) && lastRuns(job, runs),
       h("div.columns.even", { key: "definition" },
         versions.render(job), definition(job, isMasked, toggleMask)),
     ] : [banner("disabled", h("b", "This job was deleted.")), versions.render({ name })]),
   };
 }
+
+const hasProblem = ({ states = [] }) => states.some(isProblem);
 
 async function readDetails(name, failedId, why, masked) {
   const own = path("jobs", name);
@@ -123,7 +130,7 @@ const tools = (job, runs) => [
 function status(job, failure) {
   const { name, last_outcome: last } = job;
   // A silence has a banner of its own, with its author.
-  const states = job.states.filter(({ state }) => state !== "silenced");
+  const states = shownStates(job).filter(({ state }) => state !== "silenced");
   const next = job.next_run
     && ` The next run is ${away(job.next_run)} (${short(job.next_run, zoneOf(job))}).`;
   if (!states.length) {
@@ -136,7 +143,15 @@ function status(job, failure) {
     ".", one.state === "failing" && !(one.nodes > 1) && success, at === 0 && next,
     one.reason && h("p.cause", causeOf(one, failure), " ", one.execution_id
       && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run")),
-    at === 0 && nodeRemedies(one, job) && h("div.tools", nodeRemedies(one, job))));
+    remedies(one, job, at === 0)));
+}
+
+function remedies(state, job, isWorst) {
+  const { state: word, execution_id: id } = state;
+  const buttons = (isWorst && nodeRemedies(state, job))
+    || (word === "failing" && id && rerunButton(job, { id }))
+    || (word === "missed" && rerunMissesButton(job, state));
+  return buttons && h("div.tools", buttons);
 }
 
 const silenceBanner = (head, { until, author, note }) => banner("silenced",

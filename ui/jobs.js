@@ -1,37 +1,54 @@
 // The list of jobs, with a search box and filters. The URL has all of them.
 
 import { parameter, remember } from "./address.js";
-import { get, getOptional, path, query } from "./api.js";
+import { get, getFirst, getOptional, path, query } from "./api.js";
 import { choices, h, joined, table, unseen } from "./dom.js";
+import { groupLink, partLine } from "./groups.js";
 import { rollbackButton } from "./job-actions.js";
 import { metadataFilters } from "./metadata.js";
-import { refresh } from "./page.js";
+import { background, refresh } from "./page.js";
 import { pages } from "./pages.js";
+import { causeOf, detailsOfJobs, problemLine, readRun, troubled } from "./problems.js";
 import { SCOPE_KEYS, may } from "./roles.js";
 import { selectBox, selectionBar } from "./selection.js";
-import { mark, outcomeOf, strip } from "./states.js";
+import { isProblem, mark, outcomeOf, shownStates, strip } from "./states.js";
 import { count, jobLink, options, quote, short, time } from "./text.js";
+import { readSummary } from "./title.js";
 import { noJobs } from "./welcome.js";
 
 const PAGE_SIZE = 50;
 const TYPING_MS = 150;
 const FIELDS = `${SCOPE_KEYS},displayname,parent_job,status,states,last_outcome,next_run,recent,`
   + "timezone,zone,schedule_text";
-const STATES = [
-  ["All", {}],
-  ...["Blocked", "Unknown", "Failing", "Lost", "Missed", "Late", "Long", "Running", "Queued",
-    "Suspended", "Silenced"].map((label) => [label, { state: label.toLowerCase() }]),
+const COUNTS_MAX_AGE_MS = 10_000;
+/** For how many failures on a page the last line of the output is read. */
+const OUTPUTS_MAX = 20;
+/** The label of each filter, its parameters, and its count in the summary. */
+const MAIN_FILTERS = [
+  ["All", {}, "jobs"],
+  ["Attention", { state: "attention" }, "problem_jobs"],
+  ["Disabled", { disabled: "true" }, "disabled_jobs"],
+  ["Silenced", { state: "silenced" }, "silenced_jobs"],
+];
+const OTHER_FILTERS = [
+  ...["Blocked", "Unknown", "Failing", "Lost", "Missed", "Late", "Long", "Running", "Queued"]
+    .map((label) => [label, { state: label.toLowerCase() }]),
   ["Never ran", { status: "untriggered" }],
   ["Deleted", { state: "deleted" }],
 ];
+
+// Each filter opens a new view. The counts outlive it, so that the page does not jump.
+const summary = background(readSummary);
 
 /**
  * @param {object} parameters of the address; `labels` are those such as metadata[team]
  * @returns {import("./page.js").View}
  */
-export function jobsView({ q = "", start = 0, sort = "", state, status, disabled, ...others }) {
+export function jobsView(parameters) {
+  const { q = "", start = 0, sort = "", state, status, disabled, group, ...others } = parameters;
+  const outputs = detailsOfJobs(readRun);
   const labels = Object.fromEntries(Object.entries(others).filter(([key]) => key !== "filters"));
-  const filters = { ...labels, state, status, disabled, q, sort };
+  const filters = { ...labels, state, status, disabled, group, q, sort };
   const address = (changed) =>
     `#/jobs${query({ ...filters, filters: parameter("filters"), ...changed })}`;
   const metadata = metadataFilters(labels, address);
@@ -48,8 +65,8 @@ export function jobsView({ q = "", start = 0, sort = "", state, status, disabled
       refresh();
     }, TYPING_MS);
   };
-  const read = (more) => get(`/jobs${query(
-    { ...labels, state, status, disabled, ...parseSearch(filters.q), _sort: sort, ...more })}`);
+  const listPath = (more) =>
+    `/jobs${query({ ...filters, ...parseSearch(filters.q), sort: "", _sort: sort, ...more })}`;
   const deletedPath = (page) => `/deleted-jobs${query({ q: filters.q.trim(), ...page })}`;
   const isFiltered = () => Boolean(query({ ...filters, sort: "" })) || first > 0;
   const stateAddress = (filter) => address({ state: "", status: "", disabled: "", ...filter });
@@ -57,21 +74,28 @@ export function jobsView({ q = "", start = 0, sort = "", state, status, disabled
     h("a", { href: stateAddress({ state: "deleted" }) }, count(deleted.total, "deleted job")),
     filters.q && " with such a name");
   return {
-    title: "Jobs",
+    title: group ?? "Jobs",
+    parents: group && [["Jobs", "#/jobs"]],
     get command() { return commandFor(filters, labels); },
     isLive: () => state === "running",
     async load() {
       const page = { _start: first, _end: first + PAGE_SIZE };
       if (isOfDeleted) return { jobs: await get(deletedPath(page)) };
-      const jobs = await read({ ...page, fields: FIELDS });
+      const isGrouped = !group && (!state || state === "attention") && !status && !disabled;
+      const grouped = listPath({ ...page, grouped: isGrouped, fields: `${FIELDS},group` });
+      const jobs = await getFirst([grouped, listPath({ ...page, fields: FIELDS })]);
       metadata.poll();
+      summary.poll(COUNTS_MAX_AGE_MS);
+      outputs.poll(jobs.flatMap(problemsOfRow)
+        .filter(({ states }) => states[0].state === "failing").slice(0, OUTPUTS_MAX));
       const maySeekDeleted = filters.q || (!jobs.length && !isFiltered());
       return { jobs, deleted: maySeekDeleted && await getOptional(deletedPath({ _end: 1 })) };
     },
-    tools: () => may("write") && h("a.button.main", { href: "#/new" }, "New job"),
+    tools: () => (group ? h("a.button", { href: `#/runs${query({ job: group })}` }, "Runs")
+      : may("write") && h("a.button.main", { href: "#/new" }, "New job")),
     render({ jobs, deleted }) {
       if (!jobs.length && !isFiltered()) return [noJobs(), deletedLink(deleted)];
-      const list = isOfDeleted ? deletedTable(jobs) : jobTable(jobs, sort, address);
+      const list = isOfDeleted ? deletedTable(jobs) : jobTable(jobs, sort, address, outputs.of);
       return [
         h("div.tools", { key: "search" },
           h("input.search", {
@@ -79,17 +103,33 @@ export function jobsView({ q = "", start = 0, sort = "", state, status, disabled
             "aria-label": "Search jobs", placeholder: "Search by name, or team=shop",
             "data-key": "/",
           }),
-          choices("States", STATES.map(([label, filter]) => [label, stateAddress(filter),
-            filter.state === state && filter.status === status && !disabled]))),
-        !isOfDeleted && metadata.render(),
-        !isOfDeleted && selectionBar(jobs, (end) => read({ _end: end, fields: SCOPE_KEYS })),
+          mainFilters(filters, stateAddress)),
+        metadata.render(otherFilters(filters, stateAddress)),
+        !isOfDeleted
+          && selectionBar(jobs, (end) => get(listPath({ _end: end, fields: SCOPE_KEYS }))),
         h("div.card", { key: "list" }, jobs.length ? list : h("p.empty", "No matching jobs.")),
-        pages(jobs.total, first, PAGE_SIZE, "job", address),
+        pages(jobs.total, first, PAGE_SIZE, jobs.some((job) => job.group) ? "row" : "job", address),
         deletedLink(deleted),
       ];
     },
   };
 }
+
+const isChosen = (filter, { state, status, disabled }) =>
+  filter.state === state && filter.status === status && filter.disabled === disabled;
+
+function mainFilters(filters, addressOf) {
+  const withCount = (label, number) =>
+    [label, !filters.group && number >= 0 && [" ", h("small", number.toLocaleString("en"))]];
+  return choices("States", MAIN_FILTERS.map(([label, filter, key]) =>
+    [withCount(label, summary.value?.[key]), addressOf(filter), isChosen(filter, filters)]));
+}
+
+const otherFilters = (filters, addressOf) => OTHER_FILTERS.map(([label, filter]) => h("a.chip", {
+  key: label,
+  href: addressOf(isChosen(filter, filters) ? {} : filter),
+  "aria-current": isChosen(filter, filters) && "true",
+}, label));
 
 /**
  * When a job runs, in words.
@@ -110,34 +150,54 @@ function parseSearch(text) {
   return { q: rest.trim(), ...labels };
 }
 
-function commandFor({ q, state, status, sort }, labels) {
+function commandFor({ q, state, status, disabled, group = "", sort }, labels) {
   const pairs = Object.entries(labels)
     .map(([name, value]) => `${name.replace(/^metadata\[(.*)\]$/, "$1")}=${value}`);
-  const words = [...q.split(/\s+/).filter(Boolean), ...pairs].map(quote);
+  const words = [...(q || group).split(/\s+/).filter(Boolean), ...pairs].map(quote);
   if (state === "deleted") return `bellwether jobs --deleted${q && ` ${quote(q.trim())}`}`;
   if (status === "untriggered") words.push("--never-ran");
-  return ["bellwether jobs", ...words].join(" ") + options({ state, sort });
+  return ["bellwether jobs", ...words].join(" ")
+    + options({ state: disabled === "true" ? "disabled" : state, sort });
 }
 
-function jobTable(jobs, sort, address) {
+function jobTable(jobs, sort, address, runOf) {
   const sorter = (text, key) =>
     h("a.sorter", { href: address({ sort: key }), "aria-current": sort === key && "true" }, text);
   return table(
     ["State", sorter("Name", ""), "Schedule", sorter("Next run", "next"), "Last outcome",
       "Last 10 runs"],
-    jobs.map((job) => [
-      job.name,
-      [selectBox(job), statesOf(job)],
-      [jobLink(job.name), job.displayname && h("small.below", job.displayname)],
-      scheduleOf(job),
-      time(job.next_run, job),
-      lastOutcome(job),
-      strip(job.recent),
-    ]));
+    jobs.map((job) => (job.group ? groupRow(job, runOf) : jobRow(job, runOf))));
 }
 
-const statesOf = ({ states }) =>
-  (states.length ? h("span.states", joined(states.map(withEnd), ", ")) : mark("idle"));
+const jobRow = (job, runOf) => [
+  job.name,
+  [selectBox(job), statesOf(shownStates(job))],
+  [jobLink(job.name), job.displayname && h("small.below", job.displayname)],
+  scheduleOf(job),
+  time(job.next_run, job),
+  [lastOutcome(job),
+    problemsOfRow(job).map((one) => h("p.cause", causeOf(one.states[0], runOf(one))))],
+  strip(job.recent),
+];
+
+const groupRow = ({ group, ...first }, runOf) => [
+  `${group.name}/${group.file}`,
+  [selectBox({ ...first, group }), mark(group.parts[0].state)],
+  [groupLink(group.name), h("small.below", group.file)],
+  scheduleOf(first),
+  time(first.next_run, first),
+  [group.text, group.parts.filter(({ state }) => state !== "fine").map((part) =>
+    (part.states.length ? problemLine(group, part, runOf(part)) : partLine(group, part)))],
+  "",
+];
+
+function problemsOfRow({ name, group, states }) {
+  if (group) return troubled(group);
+  return states.length && isProblem(states[0]) ? [{ job_name: name, states }] : [];
+}
+
+const statesOf = (states) =>
+  (states.length ? h("span.states", joined(states.map(withEnd), ", ")) : mark("fine"));
 
 const withEnd = ({ state, until }) =>
   h("span.whole", mark(state), until && [" ", h("small", `until ${short(until)}`)]);

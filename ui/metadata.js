@@ -1,4 +1,4 @@
-// The filters by set and metadata above the list of jobs. Each shows how many of its jobs fail.
+// The filters by set and metadata above the list of jobs. Each counts its jobs that are not fine.
 
 import { parameter, remember } from "./address.js";
 import { get } from "./api.js";
@@ -18,7 +18,8 @@ const counts = background(() => get("/metadata"));
 /**
  * @param {object} chosen the parameters such as metadata[team] in the address
  * @param {(changed: object) => string} address makes the address with other parameters
- * @returns {{poll: () => void, render: () => Element | false}}
+ * @returns {{poll: () => void, render: (states: Element[]) => Element}} `states` are further
+ *   filters, which are shown on request
  */
 export function metadataFilters(chosen, address) {
   let isUnfolded = parameter("filters") === "all";
@@ -27,14 +28,16 @@ export function metadataFilters(chosen, address) {
     remember({ filters: isUnfolded && "all" });
     draw();
   };
-  const render = () => {
+  const render = (states) => {
     const keys = withChosen(counts.value?.keys ?? [], chosen);
-    const isFoldable = keys.length > FOLDED_KEYS
-      || keys.some(({ values }) => values.length > FOLDED_VALUES);
     const shown = keys.filter((one, at) => isUnfolded || at < FOLDED_KEYS || one.chosen);
-    return keys.length > 0 && h("nav.facets", { key: "facets", "aria-label": "Sets and metadata" },
+    const shownStates = states.filter((link) => isUnfolded || link.ariaCurrent);
+    return h(`nav.facets${isUnfolded ? ".unfolded" : ""}`,
+      { key: "facets", "aria-label": "More filters" },
+      shownStates.length > 0 && h("div.facet", { key: " ", role: "group", "aria-label": "State" },
+        h("span.off", "State"), h("div", shownStates)),
       shown.map((one) => facet(one, address, isUnfolded)),
-      isFoldable && h("button.plain", { onclick: toggle, "aria-expanded": String(isUnfolded) },
+      h("button.plain", { onclick: toggle, "aria-expanded": String(isUnfolded) },
         isUnfolded ? "Fewer filters" : "More filters"));
   };
   return { poll: () => counts.poll(MAX_AGE_MS), render };
@@ -54,12 +57,13 @@ function withChosen(listed, chosen) {
 }
 
 function facet({ key, values, chosen, more_values: hasMore }, address, isUnfolded) {
-  const chip = ({ value, jobs, failing }) => h("a.chip", {
+  const chip = ({ value, jobs, ...counts }) => h("a.chip", {
     key: value,
     href: address({ [`metadata[${key}]`]: value === chosen ? "" : value }),
     "aria-current": value === chosen && "true",
-  }, h("span", value), " ", jobs && h("small", count(jobs, "job")), " ",
-  failing > 0 && mark("failed", `${failing.toLocaleString("en")} failing`));
+  }, h("span", value), " ", jobs && h("small", count(jobs, "job")),
+  ["failing", "missed", "disabled"].map((state) => counts[state] > 0
+    && [" ", mark(state, `${counts[state].toLocaleString("en")} ${state}`)]));
   // An address cannot have an empty filter.
   const shown = values.filter(({ value }, at) =>
     value && (isUnfolded || at < FOLDED_VALUES || value === chosen));

@@ -1,12 +1,13 @@
 // The first view: health, problems, open runs, the timeline, and what is due.
 
 import { card, h } from "./dom.js";
+import { itemLink } from "./groups.js";
 import { healthLine, nodeProblems, readHealth } from "./health.js";
 import { background } from "./page.js";
 import { problemList, standingProblems, undelivered } from "./problems.js";
 import { runTable } from "./run-table.js";
 import { OPEN_STATES, banner } from "./states.js";
-import { count, jobLink, sentence, time } from "./text.js";
+import { count, sentence, time } from "./text.js";
 import { timeline } from "./timeline.js";
 import { readSummary } from "./title.js";
 import { upcomingCard } from "./upcoming.js";
@@ -56,7 +57,7 @@ export function nowView() {
 // Without a leader, nobody knows whether something has failed.
 const allClear = (agent, jobs, next) => agent.leader && banner("succeeded",
   h("b", "No job needs attention."), " ", h("a", { href: "#/jobs" }, count(jobs, "job")), ".",
-  next && [" Next: ", jobLink(next.job_name), " ", time(next.next)]);
+  next && [" Next: ", itemLink(next), " ", time(next.next)]);
 
 const openRuns = ({ open, open_runs: total }) => card("Open runs",
   h("a", { href: `#/runs?state=${OPEN_STATES}` },

@@ -72,8 +72,11 @@ export async function refresh(isByTimer) {
     show(data, agent, isByTimer);
     countProblems();
   } catch (failure) {
-    // Other errors are bugs in the page.
-    if (failure.status === undefined) throw failure;
+    // Other errors are bugs in the page. What it still shows must not look current.
+    if (failure.status === undefined) {
+      showFailure(new Error(`The page has an error: ${failure.message}`));
+      throw failure;
+    }
     needsToken = failure.status === 401;
     if (number === lastRefresh) showFailure(failure);
   } finally {

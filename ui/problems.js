@@ -1,23 +1,28 @@
 // The jobs that need attention, each with its cause and with what can be done about it.
 
+import { button } from "./actions.js";
 import { parameter, remember } from "./address.js";
 import { getOptional, path, query } from "./api.js";
 import { card, h, joined } from "./dom.js";
-import { forgetButton, killButton, rerunButton, runButton, silenceButton } from "./job-actions.js";
+import { groupLink, namesIn, partLine } from "./groups.js";
+import {
+  actionOn, forgetButton, killButton, rerunButton, runButton, silenceButton,
+} from "./job-actions.js";
 import { background, draw } from "./page.js";
-import { SCOPE_KEYS } from "./roles.js";
-import { canRerun } from "./run-table.js";
+import { rerunAction, rerunMissesButton } from "./reruns.js";
+import { SCOPE_KEYS, may } from "./roles.js";
+import { OUTPUT_END_BYTES, lastLine } from "./run-table.js";
 import { banner, colourOf, isOpen, mark } from "./states.js";
-import { plainLines } from "./terminal.js";
 import { count, jobLink, runPath, sentence, short, withLinks, withLocalTime } from "./text.js";
 
 /** How many problems are shown before the list is unfolded. */
 const FOLDED_MAX = 5;
+/** The same for each kind of banner above it, and for the causes of a group. */
+const BANNERS_MAX = 2;
+const CAUSES_MAX = 3;
 /** The summary estimates a higher number of jobs with problems. */
 const COUNTED_MAX = 100;
 const DETAILS_MAX_AGE_MS = 45_000;
-/** How much of the end of an output is read for its last line. */
-const OUTPUT_END_BYTES = 400;
 // The words before the time in `since`, where they are not "since".
 const BEFORE_SINCE = {
   late: "should have succeeded by", long: "should have ended by", lost: "at", missed: "at",
@@ -29,40 +34,73 @@ const BEFORE_SINCE = {
  */
 export function problemList() {
   let isUnfolded = parameter("problems") === "all";
-  // The job and the run of each problem on the page, by the name of the job.
-  let details = new Map();
-  const shownOf = (problems) => (isUnfolded ? problems : problems.slice(0, FOLDED_MAX));
-
-  const poll = ({ problems = [] }) => {
-    details = new Map(shownOf(problems).map(({ job_name: name, states: [worst] }) => {
-      const part = details.get(name) ?? background((id) => readDetails(name, id));
-      part.poll(DETAILS_MAX_AGE_MS, worst.execution_id);
-      return [name, part];
-    }));
-  };
+  const details = detailsOfJobs(readDetails);
+  const shownOf = (groups) => (isUnfolded ? groups : groups.slice(0, FOLDED_MAX));
+  const poll = (summary) => details.poll(
+    shownOf(groupsOf(summary) ?? []).flatMap((group) => troubled(group).slice(0, CAUSES_MAX)));
 
   const render = (summary) => {
-    const { problems, problem_jobs: total } = summary;
-    if (!problems) return statesUnknown();
-    const isCut = total > problems.length;
+    const groups = groupsOf(summary);
+    if (!groups) return statesUnknown();
+    const total = summary.problem_jobs;
+    const listed = groups.flatMap(troubled).flatMap(({ nodes }) => nodes ?? [null]).length;
+    const isCut = total > listed;
     const toggle = () => {
       isUnfolded = !isUnfolded;
       remember({ problems: isUnfolded && "all" });
       poll(summary);
       draw();
     };
-    return problems.length > 0 && card("Needs attention",
-      h("span.off", `${total > COUNTED_MAX ? "about " : ""}${count(total, "job")}`),
-      h("ul.problems.steady", shownOf(problems).map((problem) =>
-        problemItem(problem, details.get(problem.job_name)?.value))),
-      (isCut || problems.length > FOLDED_MAX) && h("div.card-foot",
-        problems.length > FOLDED_MAX && h("button", { onclick: toggle },
-          isUnfolded ? "Show fewer" : `Show ${problems.length - FOLDED_MAX} more`),
-        h("a", { href: "#/jobs?state=failing" }, "All failing jobs"),
+    const item = (group) => (group.jobs > 1 ? groupItem(group, details.of)
+      : problemItem(group.parts[0], details.of(group.parts[0])));
+    return groups.length > 0 && card("Needs attention",
+      h("span.off", `${isCut && total > COUNTED_MAX ? "about " : ""}${count(total, "job")}`),
+      h("ul.problems.steady", shownOf(groups).map(item)),
+      (isCut || groups.length > FOLDED_MAX) && h("div.card-foot",
+        groups.length > FOLDED_MAX && h("button", { onclick: toggle },
+          isUnfolded ? "Show fewer" : `Show ${groups.length - FOLDED_MAX} more`),
+        h("a", { href: "#/jobs?state=attention" }, "All jobs that need attention"),
         h("a", { href: "#/runs?state=missed,skipped" }, "All runs that did not start")));
   };
   return { poll, render };
 }
+
+// A leader of 0.3.0 has no groups.
+const groupsOf = ({ problem_groups: groups, problems }) =>
+  groups ?? problems?.map((job) => ({ jobs: 1, parts: [job] }));
+
+/**
+ * The parts of a group that need attention.
+ * @param {{parts: object[]}} group
+ * @returns {object[]}
+ */
+export const troubled = ({ parts }) => parts.filter(({ states }) => states.length > 0);
+
+/**
+ * Keeps what `read` finds out about each job with a problem, until it has another one.
+ * @param {(name: string, runId?: string) => Promise<any>} read
+ * @returns {{poll: (jobs: object[]) => void, of: (job: {job_name: string}) => any}}
+ */
+export function detailsOfJobs(read) {
+  let known = new Map();
+  return {
+    poll(jobs) {
+      known = new Map(jobs.map(({ job_name: name, states: [worst] }) => {
+        const part = known.get(name) ?? background((id) => read(name, id));
+        part.poll(DETAILS_MAX_AGE_MS, worst.execution_id);
+        return [name, part];
+      }));
+    },
+    of: ({ job_name: name }) => known.get(name)?.value,
+  };
+}
+
+// The first banners, and a line that opens to show the others.
+const folded = (banners, noun) => [
+  ...banners.slice(0, BANNERS_MAX),
+  banners.length > BANNERS_MAX && h("details", { key: noun },
+    h("summary", count(banners.length - BANNERS_MAX, `more ${noun}`)), banners.slice(BANNERS_MAX)),
+];
 
 /**
  * Lists what is certain to make a job fail, not run, run twice or notify nobody.
@@ -73,23 +111,18 @@ export function standingProblems(summaryOrJob) {
   const problems = summaryOrJob?.standing_problems ?? [];
   const item = ({ message, since }) =>
     banner("warning", h("b", `Standing problem since ${short(since)}:`), ` ${message}.`);
-  const rest = problems.slice(FOLDED_MAX);
-  return [
-    ...problems.slice(0, FOLDED_MAX).map(item),
-    rest.length > 0 && h("details",
-      h("summary", count(rest.length, "more standing problem")), rest.map(item)),
-  ];
+  return folded(problems.map(item), "standing problem");
 }
 
 /**
  * Lists the notifications that could not be delivered.
  * @param {{undelivered?: object[]}} summaryOrJob
- * @returns {Element[] | undefined}
+ * @returns {Element[]}
  */
-export const undelivered = ({ undelivered: notifications }) =>
-  notifications?.map(({ to, since, job_name: name, reason }) => banner("warning",
+export const undelivered = ({ undelivered: notifications = [] }) => folded(
+  notifications.map(({ to, since, job_name: name, reason }) => banner("warning",
     `Notification to ${to} about ${name || "a node"} failed; undelivered since ${short(since)}.`,
-    reason && h("p.cause", sentence(reason))));
+    reason && h("p.cause", sentence(reason)))), "undelivered notification");
 
 /**
  * What a view shows in place of the states of jobs if the leader does not tell them.
@@ -108,12 +141,14 @@ export function circumstancesOf(state) {
   const since = word === "missed" ? state.scheduled_for : state.since;
   const before = BEFORE_SINCE[word] ?? "since";
   const counted = word === "failing" ? "times in a row" : before === "at" && "due times in all";
+  const share = nodes > 1 ? ` (${state.failed_nodes} of ${nodes})` : "";
   return [
     since && `${before} ${short(since)}`,
     until && `until ${short(until)}`,
     number > 1 && `${number.toLocaleString("en")}${state.more ? "+" : ""} ${counted || "runs"}`,
-    node && !reason.split(/,? /).includes(node)
-      && `on ${node}${nodes > 1 ? ` (${state.failed_nodes} of ${nodes})` : ""}`,
+    state.nodes_in_all ? `on ${state.nodes_in_all} nodes, last on ${node}`
+      : node && !reason.split(/,? /).includes(node)
+        && `${before === "at" && number > 1 ? "last " : ""}on ${node}${share}`,
   ].filter(Boolean).join(", ");
 }
 
@@ -136,8 +171,7 @@ export function causeOf({ reason, advice, execution_id: id }, run) {
   const isOwn = run && run.id === id;
   // The reason of a run that has ended may quote its output.
   const cause = isOwn && !isOpen(run) ? run.reason : withLocalTime(reason);
-  const line = isOwn && plainLines(run.output).map((line) => line.trim()).findLast(Boolean);
-  return joined([sentence(cause), advice, line && !cause.includes(line) && h("samp", line)], " ");
+  return joined([sentence(cause), advice, isOwn && lastLine(run, cause)], " ");
 }
 
 /**
@@ -175,10 +209,54 @@ function problemItem({ job_name: name, states, silenced_until: silencedUntil }, 
       h("h3", joined([jobLink(name), headline(worst),
         silencedUntil && mark("silenced", `silenced until ${short(silencedUntil)}`)], " ")),
       h("p.cause", causeOf(worst, run)),
-      others.map((other) => h("p", headline(other), ": ", causeOf(other))),
-      job.note && h("p.note", h("b", "Note: "), withLinks(job.note))),
+      others.map((other) =>
+        h("p", headline(other), other.reason !== worst.reason && [": ", causeOf(other)])),
+      noteOf(job)),
     h("div.tools", { role: "group", "aria-label": `Actions for ${name}` },
       remedies(worst, job, run), silenceButton(job, Boolean(silencedUntil))));
+}
+
+const noteOf = ({ note }) => note && h("p.note", h("b", "Note: "), withLinks(note));
+
+/**
+ * The line for a part of a group that needs attention.
+ * @param {object} group
+ * @param {object} part
+ * @param {?object} [run] the one that shows the problem of its first job
+ * @returns {Element}
+ */
+export function problemLine(group, part, run) {
+  const [worst] = part.states;
+  const isOfOne = part.nodes.length === 1;
+  // The advice and the output are those of the first host.
+  const cause = causeOf(isOfOne ? worst : { ...worst, advice: "" }, run);
+  const hasLine = !isOfOne && run && run.id === worst.execution_id && lastLine(run, run.reason);
+  const output = worst.execution_id && worst.state !== "missed"
+    && h("a", { href: runPath({ job_name: part.job_name, id: worst.execution_id }) }, "Output");
+  return partLine(group, part, [cause, hasLine && h("small", ` on ${part.nodes[0]}`)],
+    joined([circumstancesOf({ ...worst, node_name: "" }), !isOfOne && worst.advice, output], ". "));
+}
+
+function groupItem(group, detailsOf) {
+  const parts = troubled(group);
+  const job = detailsOf(parts[0])?.job ?? { name: parts[0].job_name };
+  const loud = parts.filter((part) => !part.silenced_until);
+  const owing = parts.filter(({ states }) =>
+    states.some(({ state }) => ["failing", "missed"].includes(state)));
+  const silence = loud.length ? actionOn("silence", namesIn(group, loud))
+    : actionOn("unsilence", namesIn(group, parts));
+  return h(`li.${loud.length ? colourOf(loud[0].state) : "off"}`,
+    { key: `${group.name}/${group.file}` },
+    h("div.problem-text",
+      h("h3", groupLink(group.name), " ", h("span", group.text)),
+      parts.slice(0, CAUSES_MAX).map((part) => problemLine(group, part, detailsOf(part)?.run)),
+      parts.length > CAUSES_MAX && h("p", h("a", { href: `#/jobs${query({ group: group.name })}` },
+        count(parts.length - CAUSES_MAX, "more cause"))),
+      noteOf(job)),
+    h("div.tools", { role: "group", "aria-label": `Actions for ${group.name}` },
+      h("a.button", { href: `#/runs${query({ job: group.name })}` }, "Runs"),
+      owing.length > 0 && may("run", job) && button(rerunAction(namesIn(group, owing))),
+      may("write", job) && button(silence)));
 }
 
 function remedies(worst, job, run) {
@@ -188,8 +266,7 @@ function remedies(worst, job, run) {
   if (!id || ["missed", "late"].includes(state)) {
     const href = `#${path("jobs", job.name)}${query({ why: dueAt }) || "?why"}`;
     return [h("a.button", { href }, "Explain"),
-      state !== "missed" ? runButton(job)
-        : run && (canRerun(run) ? rerunButton(job, run) : runButton(job))];
+      state === "missed" ? rerunMissesButton(job, worst) : runButton(job)];
   }
   return [
     h("a.button", { href: runPath({ job_name: job.name, id }) }, "Output"),

@@ -9,6 +9,7 @@ import { query, request } from "./api.js";
  * @property {object} [parameters] of the query
  * @property {object} [body]
  * @property {string} [subject] tells it from the other changes of its action
+ * @property {Error} [failure] why it is not even tried
  * @property {string} done the message after a success
  * @property {string} [unchanged] the message if the agent has left all as it was
  * @property {boolean} [needsSameJob] whether it fails if the job has changed since the dry run
@@ -35,6 +36,7 @@ const AT_ONCE = 4;
  * @returns {Promise<Result[]>}
  */
 export const preview = (changes) => inTurns(changes, async (change) => {
+  if (change.failure) return { change, failure: change.failure };
   const result = await exchange(change, { "dry-run": "effect" });
   if (result.failure?.remedy !== "force") return result;
   const forced = await exchange(change, { "dry-run": "effect", force: true });

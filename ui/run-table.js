@@ -3,13 +3,16 @@
 import { now, path, query } from "./api.js";
 import { h, table, unseen } from "./dom.js";
 import { forgetButton, killButton } from "./job-actions.js";
-import { isOpen, mark } from "./states.js";
+import { FAILED_STATES, isOpen, mark } from "./states.js";
+import { plainLines } from "./terminal.js";
 import { away, jobLink, moment, runPath, short, span, time, withLocalTime } from "./text.js";
 
+/** How much of the end of an output is read for its last line. */
+export const OUTPUT_END_BYTES = 400;
 /** The part of a query that asks for what the table shows. */
-export const RUN_FIELDS = "output_size_limit=0&fields=id,job_name,node_name,group,state,trigger,"
-  + "scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,skipped_count,attempt,"
-  + "nothing_to_do";
+export const RUN_FIELDS = `output_size_limit=${OUTPUT_END_BYTES}&fields=id,job_name,node_name,`
+  + "group,state,trigger,scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,"
+  + "skipped_count,attempt,nothing_to_do,output";
 const STATES_WITHOUT_START = ["claimed", "queued", "starting", "missed", "skipped"];
 
 /**
@@ -33,17 +36,29 @@ export const runTable = (runs, job) => table(
     duration(run),
     run.node_name && h("span.whole", run.node_name),
     h("span.whole", run.trigger, run.attempt > 1 && [" ", h("small", `attempt ${run.attempt}`)]),
-    reasonOf(run) && h("span.off", reasonOf(run)),
+    reasonOf(run) && h("span.off.cause", reasonOf(run),
+      FAILED_STATES.split(",").includes(run.state) && [" ", lastLine(run, run.reason)]),
     run.node_name ? isOpen(run) && h("div.tools", killButton(run, job), forgetButton(run, job))
       : explainLink(run),
   ]));
 
 /**
- * The word for the state of a run. Nobody knows that of an open run whose node does not respond.
- * @param {{state: string, unknown_since?: string}} run
+ * The last line of the output of a run, unless its `cause` has that already.
+ * @param {{output?: string}} run
+ * @param {string} cause
+ * @returns {Element | false}
+ */
+export function lastLine({ output = "" }, cause) {
+  const line = plainLines(output).map((line) => line.trim()).findLast(Boolean);
+  return Boolean(line) && !cause.includes(line) && h("samp", line);
+}
+
+/**
+ * The word for the state of a run. A leader of 0.3.0 tells no activity.
+ * @param {{state: string, activity?: string, unknown_since?: string}} run
  * @returns {string}
  */
-export const stateOf = (run) => (run.unknown_since ? "unknown" : run.state);
+export const stateOf = (run) => run.activity ?? (run.unknown_since ? "unknown" : run.state);
 
 /**
  * Whether the `started_at` of a run is that of a process.

@@ -2,8 +2,10 @@
 
 import { button } from "./actions.js";
 import { h } from "./dom.js";
+import { jobsOfRow } from "./groups.js";
 import { JOB_ACTIONS, actionOn } from "./job-actions.js";
 import { draw, notice } from "./page.js";
+import { rerunAction } from "./reruns.js";
 import { may } from "./roles.js";
 import { mark } from "./states.js";
 import { count } from "./text.js";
@@ -14,20 +16,24 @@ const SELECTED_MAX = 500;
 const selected = new Set();
 
 /**
- * The checkbox of a job.
+ * The checkbox of a job, or of the group that it stands for.
  * @param {object} job
  * @returns {Element | false}
  */
-export const selectBox = (job) => may("run", job)
-  && box([job], { name: job.name, "aria-label": `Select ${job.name}` });
+export function selectBox(job) {
+  const { name } = job.group ?? job;
+  return may("run", job) && box(jobsOfRow(job), { name, "aria-label": `Select ${name}` });
+}
 
 /**
  * The line above the list, with the number of selected jobs and what can be done to them.
- * @param {object[]} jobs those on the page, with the `total` of the list
+ * @param {object[]} rows those on the page, with the `total` of the list
  * @param {(end: number) => Promise<object[]>} readList
  * @returns {Element | false}
  */
-export function selectionBar(jobs, readList) {
+export function selectionBar(rows, readList) {
+  const jobs = rows.flatMap(jobsOfRow);
+  const unselect = (name) => selected.delete(name);
   const names = [...selected];
   const hidden = names.filter((name) => !jobs.some((job) => job.name === name)).length;
   const selectList = () => readList(SELECTED_MAX + 1)
@@ -36,15 +42,17 @@ export function selectionBar(jobs, readList) {
     selected.clear();
     draw();
   };
-  const isOnePage = jobs.total <= jobs.length;
+  const isOnePage = rows.total <= rows.length;
   return may("run") && h("div.tools.selected", { key: "selection" },
     jobs.length > 0 && h("label.option", box(jobs), isOnePage ? "Select all" : "Select this page"),
     !isOnePage && h("button.plain", { key: "list", onclick: selectList },
-      `Select all ${count(jobs.total, "job")}`),
+      `Select all ${jobs.length > rows.length ? "pages" : count(rows.total, "job")}`),
     names.length > 0 && [
       h("b", `${count(names.length, "job")} selected${hidden ? `, ${hidden} not shown` : ""}`),
-      Object.entries(JOB_ACTIONS).map(([kind, { right }]) =>
-        may(right) && button(actionOn(kind, names, (name) => selected.delete(name)))),
+      Object.entries(JOB_ACTIONS).map(([kind, { right }]) => may(right) && [
+        button(actionOn(kind, names, unselect)),
+        kind === "run" && button(rerunAction(names, unselect)),
+      ]),
       h("button.plain", { key: "clear", onclick: clear }, "Clear"),
     ]);
 }

@@ -8,7 +8,7 @@ const DIAMOND = "M8 1l7 7l-7 7l-7-7z";
 
 // `name` is the class that gives the colour, and `shape` a path in a square of 16 units.
 const FAMILIES = [
-  { name: "fine", shape: `${RING}M5 8.3l2 2l4-4.3`, states: ["succeeded", "alive"] },
+  { name: "fine", shape: `${RING}M5 8.3l2 2l4-4.3`, states: ["succeeded", "alive", "fine"] },
   {
     name: "broken",
     shape: `${RING}M5.7 5.7l4.6 4.6m0-4.6l-4.6 4.6`,
@@ -47,6 +47,24 @@ export const FAILED_STATES = "failed,timed_out,killed,lost";
 
 const familyOf = (state) =>
   FAMILIES.find(({ states }) => states.includes(state)) ?? FAMILIES.at(-1);
+
+const PROBLEMS = ["blocked", "unknown", "failing", "lost", "missed", "late", "long"];
+
+/**
+ * Whether a state of a job needs attention.
+ * @param {{state: string}} state
+ * @returns {boolean}
+ */
+export const isProblem = ({ state }) => PROBLEMS.includes(state);
+
+/**
+ * The states of a job as people read them: without those that only follow from another one, and
+ * with "disabled" or "paused" for a suspension.
+ * @param {{states: object[]}} job
+ * @returns {object[]}
+ */
+export const shownStates = ({ states }) => states.filter(({ secondary }) => !secondary)
+  .map((one) => (one.kind ? { ...one, state: one.kind, reason: one.note ?? "" } : one));
 
 /**
  * The class that gives a state its colour.

@@ -3,10 +3,11 @@
 import { parameter, remember } from "./address.js";
 import { get, now, query } from "./api.js";
 import { card, h, percent } from "./dom.js";
+import { itemLink } from "./groups.js";
 import { background, draw } from "./page.js";
 import { OUTCOME_LEGEND, banner, colourOf, legend } from "./states.js";
 import {
-  DAY, HOUR, MINUTE, count, jobLink, moment, ownZone, runPath, short, span, words,
+  DAY, HOUR, MINUTE, count, moment, ownZone, runPath, short, span, words,
 } from "./text.js";
 
 // Most of each period is in the past, so that a day has all of last night even in the afternoon.
@@ -58,8 +59,9 @@ export function timeline(name) {
   };
   const periodButton = (one) => h("button",
     { "aria-pressed": String(one === period), onclick: choose(one, unfolded) }, one.label);
-  const folding = ({ lanes, jobs, omitted_jobs: omitted }) => (omitted > 0 || unfolded > 0) && [
-    h("span.off", `${lanes.length} of ${count(jobs, "job")}, failures first`),
+  const folding = ({ jobs, omitted_jobs: omitted }) => (omitted > 0 || unfolded > 0) && [
+    h("span.off", `${(jobs - omitted).toLocaleString("en")} of ${count(jobs, "job")},`,
+      " failures first"),
     omitted > 0 && unfolded + 1 < LANE_COUNTS.length
       && h("button", { key: "more", onclick: choose(period, unfolded + 1) }, "More lanes"),
     unfolded > 0 && h("button", { key: "fewer", onclick: choose(period, 0) }, "Fewer lanes"),
@@ -85,7 +87,8 @@ async function read(job, period, laneCount) {
   const base = Math.floor(readAt / stepMs) * stepMs;
   const [start, end] = [base - period.backMs, base + period.aheadMs];
   const range = { from: isoTime(start), until: isoTime(end) };
-  const lanes = await get(`/timeline/lanes${query({ ...range, job, _end: laneCount })}`);
+  const selection = { job, grouped: !job, _end: laneCount };
+  const lanes = await get(`/timeline/lanes${query({ ...range, ...selection })}`);
   const totals = lanes.omitted_jobs > 0 && !job
     && await get(`/timeline${query({ ...range, step: `${period.step}m`, frequent: "false" })}`);
   return { ...lanes, totals, period, start, end, readAt };
@@ -100,7 +103,9 @@ function chart({ lanes, totals, period, start, end, readAt }, name) {
     row("axis", !name && h("span"), axis(scale)),
     totals && totalsRow(totals, scale),
     h("div.steady", lanes.map((lane) => row(lane.job_name,
-      !name && h("span.lane-name", jobLink(lane.job_name), lane.disabled && h("small", "disabled")),
+      !name && h("span.lane-name", itemLink(lane),
+        lane.jobs && h("small", ` ${count(lane.jobs, "host")}`),
+        lane.disabled && h("small", "disabled")),
       track(lane, scale)))));
 }
 
@@ -148,7 +153,7 @@ function track(lane, scale) {
       h("title", "These runs are no longer kept."),
       h("rect", { y: 3, width: percent(unknown), height: LANE_HEIGHT - 6 }),
       unknown > 0.3 && h("text", { x: 6, y: 16 }, "not kept")),
-    bars.map((one) => bar(one, lane.job_name, scale)));
+    bars.map((one) => bar(one, lane, scale)));
 }
 
 function coalesce(bars, { place }) {
@@ -171,7 +176,7 @@ function kindOf({ state, superseded }) {
 
 const heightOf = (bar) => BAR_HEIGHTS[kindOf(bar)] ?? BAR_HEIGHT;
 
-function bar(one, name, { place }) {
+function bar(one, lane, { place }) {
   const [left, height] = [place(one.start), heightOf(one)];
   const box = {
     x: percent(left),
@@ -180,13 +185,13 @@ function bar(one, name, { place }) {
     width: percent(Math.max(0.0002, place(one.end) - left)),
     height,
   };
-  const open = () => { location.hash = addressOf(one, name); };
+  const open = () => { location.hash = addressOf(one, lane); };
   return h(`rect.bar.${kindOf(one)}`, { ...box, onclick: one.state !== "due" && open },
     h("title", titleOf(one)));
 }
 
-function addressOf({ id, count, start, end }, job) {
-  if (count === 1) return runPath({ job_name: job, id });
+function addressOf({ id, count, start, end }, { job_name: job, jobs }) {
+  if (count === 1 && !jobs) return runPath({ job_name: job, id });
   if (id.endsWith("-skip")) return `#/runs${query({ job, state: "missed,skipped" })}`;
   const range = { since: isoTime(moment(start)), until: isoTime(moment(end) + 1_000) };
   return `#/runs${query({ job, ...range })}`;
@@ -240,9 +245,9 @@ function totalsRow({ steps, frequent_jobs: frequent }, scale) {
         return h(`rect.${kindOf({ state })}`, { x, y, width, height });
       }));
   };
-  const peak = `up to ${largest.toLocaleString("en")} in ${span(stepMs)}`;
-  const title = frequent ? `All but ${count(frequent, "frequent job")}` : "All jobs";
-  return row("totals", h("span.lane-total", h("b", title), h("small", peak)),
-    h("svg", { height: TOTALS_HEIGHT, role: "img", "aria-label": `${title}: runs ${peak}` },
+  const without = frequent ? `without ${count(frequent, "frequent job")}` : "";
+  const peak = `The highest column has ${count(largest, "run")} in ${span(stepMs)}.`;
+  return row("totals", h("span.lane-total", h("b", "Runs of all jobs"), h("small", without)),
+    h("svg", { height: TOTALS_HEIGHT, role: "img", "aria-label": `Runs of all jobs. ${peak}` },
       grid(scale), columns.map(column)));
 }

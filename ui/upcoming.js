@@ -1,11 +1,12 @@
 // What will run in the next 24 hours, in the order of the clock.
 
-import { get, getOptional, query } from "./api.js";
+import { getFirst, query } from "./api.js";
 import { card, h, joined, table } from "./dom.js";
+import { itemLink } from "./groups.js";
 import { background } from "./page.js";
 import { pages } from "./pages.js";
 import { banner } from "./states.js";
-import { away, count, full, jobLink, moment, ownZone, short, span, time } from "./text.js";
+import { away, count, full, moment, ownZone, short, span, time } from "./text.js";
 
 const TITLE = "Next 24 hours";
 /** How many jobs the view reads, which is the limit of the API, and how many the card on Now. */
@@ -34,8 +35,8 @@ export function upcomingView({ start }) {
       h("div.card", dueTable(dueTimes.slice(first, first + PAGE_SIZE), total)),
       pages(dueTimes.length, first, PAGE_SIZE, "due time", (page) => `#/upcoming${query(page)}`),
       frequent.length > 0 && card("Frequent jobs", null, table(["Job", "Next run", "Due times"],
-        frequent.map(({ job_name: name, next, count: number }) =>
-          [name, jobLink(name), time(next), number.toLocaleString("en")]))),
+        frequent.map((job) =>
+          [job.job_name, nameOf(job), time(job.next), job.count.toLocaleString("en")]))),
     ],
   };
 }
@@ -47,8 +48,8 @@ export function upcomingView({ start }) {
 export function upcomingCard() {
   const data = background(() => read(CARD_JOBS));
   const content = ({ dueTimes, frequent, total }) => card(TITLE,
-    total > 0 && h("a", { href: "#/upcoming" }, joined([
-      `All of ${count(total, "job")}`, frequent.length > 0 && "also frequent ones"], ", ")),
+    total > 0 && h("a", { href: "#/upcoming" },
+      frequent.length > 0 ? "Show all, also frequent jobs" : "Show all"),
     dueTable(dueTimes.slice(0, CARD_ROWS), total));
   return {
     poll: () => data.poll(CARD_MAX_AGE_MS),
@@ -59,9 +60,8 @@ export function upcomingCard() {
 
 async function read(jobsMax) {
   const address = `/upcoming?_end=${jobsMax}`;
-  // An older leader refuses the key `later`.
-  const jobs = await getOptional(`${address}&fields=job_name,next,count,offsets,later`)
-    ?? await get(address);
+  const withLater = `${address}&fields=job_name,next,count,offsets,later`;
+  const jobs = await getFirst([`${withLater},jobs,last&grouped`, withLater, address]);
   // After this time, the jobs that were not read would be missing.
   const cutAt = jobs.total > jobsMax && jobs.at(-1).next;
   const isFrequent = (job) => job.count > 1 && !job.later;
@@ -78,12 +78,15 @@ function dueTable(dueTimes, total) {
   if (!dueTimes.length) {
     return h("p.empty", total ? "The next jobs are all frequent ones." : "Nothing will run.");
   }
-  return table(["Time", "Job"], dueTimes.map(({ job_name: name, at, offsets }) => [
-    `${name} ${at}`,
+  return table(["Time", "Job"], dueTimes.map(({ at, offsets, ...job }) => [
+    `${job.job_name} ${at}`,
     h("time", { title: full(at) }, h("b", short(at)), " ", h("small", away(at))),
-    [jobLink(name), offsets && h("small", offsetsOf(offsets))],
+    [nameOf(job), offsets && h("small", offsetsOf(offsets))],
   ]));
 }
+
+const nameOf = (job) => [itemLink(job), job.jobs
+  && h("small", ` on ${count(job.jobs, "host")}${job.last ? ", at different times" : ""}`)];
 
 const offsetsOf = ({ nodes, count: number }) => joined([
   ...nodes.map((node) => `${node.node_name} +${span(node.offset_ms)}`),

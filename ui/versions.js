@@ -6,10 +6,13 @@ import { differences } from "./changes.js";
 import { card, h, joined } from "./dom.js";
 import { rollbackButton } from "./job-actions.js";
 import { background, draw } from "./page.js";
-import { time } from "./text.js";
+import { banner } from "./states.js";
+import { moment, time } from "./text.js";
 
 /** How many versions are shown before the list is unfolded. */
 const FOLDED_MAX = 4;
+/** A change of only these keys cannot make a run fail. */
+const HARMLESS = /^(disabled|source_disabled|note|owner|displayname|metadata|notify)/;
 
 /**
  * The versions of the job `name`. `loadOfDeleted` says whether a job that does not exist has any.
@@ -18,6 +21,7 @@ const FOLDED_MAX = 4;
  *   poll: (job: object) => void,
  *   loadOfDeleted: () => Promise<boolean>,
  *   restoreButton: () => Element | false,
+ *   sinceSuccess: (job: object) => Element | false,
  *   render: (job: object) => Element,
  * }}
  */
@@ -40,16 +44,31 @@ export function versionList(name) {
       const last = versions.value.find(({ deleted }) => !deleted);
       return Boolean(last) && rollbackButton({ name }, last.version);
     },
+    sinceSuccess: (job) => changeSinceSuccess(job, versions.value ?? []),
     render(job) {
       const all = versions.value ?? [];
       const shown = isUnfolded ? all : all.slice(0, FOLDED_MAX);
       return card("Versions", null,
         versions.error && h("p.empty", versions.error.message),
-        h("ol.versions", shown.map((version, at) => versionItem(job, version, all[at + 1]))),
+        h("ol.versions", shown.map((version, at) =>
+          versionItem(job, { ...version, isLast: all[at - 1]?.deleted }, all[at + 1]))),
         all.length > FOLDED_MAX && h("div.card-foot", h("button", { onclick: toggle },
           isUnfolded ? "Show fewer" : `Show ${all.length - FOLDED_MAX} older`)));
     },
   };
+}
+
+// The first such change is the likeliest cause of a failure.
+function changeSinceSuccess(job, all) {
+  const success = moment(job.last_success);
+  const matters = ({ time: at, changes }) =>
+    moment(at) > success && changes?.some(({ key }) => !HARMLESS.test(key));
+  const at = all.findLastIndex(matters);
+  if (!success || at < 0) return false;
+  const { time: changed, author, changes } = all[at];
+  return banner("warning", h("b", "The job was changed since its last success:"), " ",
+    time(changed), author && ` by ${author}`, all.filter(matters).length > 1 && ", and again later",
+    ".", differences(changes), h("div.tools", wayBack(job, all[at], all[at + 1])));
 }
 
 const versionItem = (job, version, before) => h("li", { key: version.version },
@@ -69,10 +88,9 @@ function contentOf({ deleted, changes }, before) {
   return changes.length ? differences(changes) : h("p.off", "No key has changed.");
 }
 
-function wayBack(job, { version, current, deleted }, before) {
+function wayBack(job, { version, current, deleted, isLast }, before) {
   if (deleted) return false;
-  if (!current) {
-    return rollbackButton(job, version, job.version ? "Roll back to this" : "Restore this");
-  }
-  return before && !before.deleted && rollbackButton(job, before.version, "Undo this change");
+  if (!job.version || isLast) return rollbackButton(job, version, "Restore this");
+  if (!before || before.deleted) return false;
+  return rollbackButton(job, before.version, current ? "Undo this change" : "Undo from here on");
 }

@@ -61,7 +61,7 @@ impl Etc {
 }
 
 /// The block of code with this number, from 0, in the section of the manual with this heading.
-fn recipe(heading: &str, number: usize) -> &'static str {
+pub(crate) fn recipe(heading: &str, number: usize) -> &'static str {
     let section = MANUAL.split_once(&format!("## {heading}\n")).expect("the heading").1;
     let block = section.split("```").nth(1 + 2 * number).expect("the block");
     block.split_once('\n').expect("its language").1

@@ -27,7 +27,7 @@ fn axe_finds_no_violation_in_any_view() {
     for (view, text) in [
         ("#/", "Due"),
         ("#/jobs", "1 failing"),
-        ("#/jobs/bad?why", "Roll back"),
+        ("#/jobs/bad?why", "Undo this change"),
         ("#/runs", "failed"),
         ("#/nodes", "slow"),
         ("#/audit", "good"),

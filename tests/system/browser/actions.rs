@@ -65,7 +65,7 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
     assert!(pause()["until"].is_string());
     tab.wait("document.title === '(paused) Cluster · bellwether'");
 
-    tab.go("#/jobs/dump", "Suspended");
+    tab.go("#/jobs/dump", "Paused: since");
     tab.click(".heading", "Run");
     assert_eq!(
         effect(&tab),

@@ -10,7 +10,7 @@ const LEADER: &str = "[...document.querySelectorAll('main tr')]
 
 /// The row of a node that does not answer.
 const FAILED: &str = "[...document.querySelectorAll('main tr')]
-    .find((row) => row.innerText.includes('failed'))";
+    .find((row) => row.innerText.includes('no response'))";
 
 #[test]
 fn a_page_goes_on_with_the_next_leader() {
@@ -35,7 +35,7 @@ fn a_page_goes_on_with_the_next_leader() {
     let heads = "[...document.querySelectorAll('th')].map((head) => head.offsetHeight)";
     assert_eq!(tab.eval(&format!("Math.max(...{heads}) < 40")), true, "no word is broken");
     tab.sees("Cluster healthy");
-    tab.sees("1 of 3 voters may fail");
+    tab.sees("survives the loss of 1 server");
     assert_eq!(tab.texts("td[data-label=Vote]"), ["voter"; 3]);
     assert!(!tab.text().contains("dkron_server"), "automatic tags are folded");
     tab.click("main", "Pause all schedules");
@@ -48,7 +48,7 @@ fn a_page_goes_on_with_the_next_leader() {
     tab.wait(&format!("{FAILED}?.querySelector('time')"));
     tab.sees("Cluster degraded");
     tab.sees(&format!("{old} does not respond. Start the agent there, or remove"));
-    tab.sees("3 voters, none may fail");
+    tab.sees("survives no further loss");
     third.kill9();
     tab.wait(&format!("{TROUBLE}.includes('no leader')"));
     let [a, b] = [number, (number + 1) % 3 + 1];

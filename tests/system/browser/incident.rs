@@ -45,6 +45,7 @@ fn a_bad_edit_is_silenced_and_rolled_back() {
     let follower = cluster.follower();
     let job = || follower.get("/v1/jobs/report").json();
     add_job(follower, "report", json!({"command": "echo sales", "run_on": "any"}));
+    run_to_end(follower, "report");
     follower.patch("/v1/jobs/report", json!({"command": "ehco sales"})).expect(201);
     let failure = run_to_end(follower, "report");
 
@@ -57,9 +58,10 @@ fn a_bad_edit_is_silenced_and_rolled_back() {
     tab.sees("silenced until");
     assert_eq!(job()["silence"]["note"], "looking into it");
     tab.click(".problems", "report");
+    tab.sees("The job was changed since its last success");
     tab.sees("+ command = ehco sales");
     assert_eq!(tab.texts(".versions del"), ["− command = echo sales"]);
-    tab.click(".versions", "Roll back to this");
+    tab.click(".versions", "Undo this change");
     tab.sees("Cancel");
     assert_eq!(job()["command"], "ehco sales", "the button asks first");
     assert_eq!(tab.texts("dialog del"), ["− command = ehco sales"]);
@@ -105,8 +107,9 @@ fn the_cluster_shows_who_holds_a_lock_and_what_is_suspended() {
     tab.write("migration");
     tab.press("Enter");
     tab.sees("1 queued run will still start");
-    tab.sees("It is disabled: migration");
-    assert!(tab.texts(".banner.off")[1].contains(", until "), "{}", tab.text());
+    tab.sees("Migration.");
+    let banner = &tab.texts(".banner.off")[1];
+    assert!(banner.starts_with("Disabled: ") && banner.contains(", until "), "{banner}");
     tab.go("#/nodes", "migration");
     let cells = tab.texts("td:is([data-label=Lock], [data-label='Held by'], [data-label=Waiting])");
     assert_eq!(cells, ["database", "dump", "vacuum"]);
@@ -139,7 +142,7 @@ fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question(
     tab.click(".heading", "Run");
     tab.sees(&format!("It may be missed: there is no response from n{}", victim + 1));
     tab.confirm("Cancel");
-    tab.go(&format!("#/jobs/dump/runs/{id}"), "Unknown. Its node cannot be reached (last seen");
+    tab.go(&format!("#/jobs/dump/runs/{id}"), "Unknown. Its node does not respond (last seen");
     tab.click(".heading", "Kill");
     tab.sees("The run stays open until");
     tab.confirm("Kill");

@@ -80,7 +80,8 @@ const LATE: &str = "const send = window.fetch;
         const states = ['late', 'queued'].map((state) => ({state, since: new Date(), reason}));
         const problems = [{job_name: 'report', states: states.slice(0, 1)}];
         const body = await (await send(url)).json();
-        return Response.json(body[0] ? [{...body[0], states}] : {...body, states, problems});
+        const found = {states, problem_jobs: 1, problem_groups: [{jobs: 1, parts: problems}]};
+        return Response.json(body[0] ? [{...body[0], states}] : {...body, ...found});
     };";
 
 #[test]

@@ -9,6 +9,8 @@ mod cost;
 pub(crate) mod driver;
 mod editor;
 mod failover;
+mod fleet;
+mod groups;
 mod incident;
 mod lists;
 mod local;

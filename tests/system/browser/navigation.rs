@@ -64,7 +64,7 @@ fn the_next_24_hours_are_a_list_in_the_order_of_the_clock() {
     }
     agent.post("/v1/jobs/sync/disable", json!({"for": "8h"})).expect(200);
     let tab = open(&browser, agent, "");
-    tab.click("main", "All of 3 jobs");
+    tab.click("main", "Show all");
     tab.sees("Frequent jobs");
     assert_eq!(tab.texts("td .name"), ["backup", "sync", "backup", "sync", "ping"]);
     let next = &agent.get("/v1/jobs/backup").json()["next"];

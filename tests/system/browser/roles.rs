@@ -51,7 +51,7 @@ fn what_a_role_may_not_do_is_not_on_the_page() {
         tab.go("#/jobs/backup", "Definition");
         assert_eq!(buttons(TOOLS), for_job, "{name}");
         tab.sees("Version ");
-        assert_eq!(tab.text().contains("Roll back"), for_job == EDITS, "{name}");
+        assert_eq!(tab.text().contains("Undo this change"), for_job == EDITS, "{name}");
         tab.go(&run, "Exit code");
         assert_eq!(buttons(TOOLS) == "Rerun", for_problem.contains("Rerun"), "{name}");
         tab.go("#/nodes", "leader");

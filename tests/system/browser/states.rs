@@ -59,9 +59,10 @@ fn a_run_that_waits_is_not_running_and_has_no_start() {
     }
     let tab = open(&browser, agent, "#/jobs");
     tab.sees("running");
+    tab.click(".facets", "More filters");
     for (filter, job) in [("Running", "dump"), ("Queued", "vacuum")] {
         let state = filter.to_lowercase();
-        tab.click(".choices", filter);
+        tab.click(".facets", filter);
         tab.sees(&format!("bellwether jobs --state {state}"));
         assert_eq!(tab.texts("td .name"), [job]);
         assert_eq!(tab.texts("td[data-label=State]"), [state]);
@@ -185,7 +186,8 @@ const OLD_LEADER: &str = "const send = window.fetch;
         if (/fields=(states|.*unknown_since)/.test(url)) return refuse(400);
         if (url.includes('/outcomes')) return refuse(404);
         if (!url.includes('summary')) return send(url, options);
-        const {problems, problem_jobs, ...summary} = await (await send(url)).json();
+        const body = await (await send(url)).json();
+        const {problems, problem_jobs, problem_groups, ...summary} = body;
         return Response.json(summary);
     };";
 

@@ -7,7 +7,7 @@
 mod books;
 mod cluster;
 mod failing;
-mod small_disk;
+pub(crate) mod small_disk;
 
 use crate::commands::run;
 use crate::common::{Agent, DEADLINE, Reply, wait_until};

@@ -19,7 +19,7 @@ type Request = (String, String);
 const OK: &str = "200 OK\r\nContent-Length: 0";
 
 /// Starts a server that accepts every request, and passes it on.
-fn serve() -> (SocketAddr, Receiver<Request>) {
+pub(crate) fn serve() -> (SocketAddr, Receiver<Request>) {
     serve_with(&[])
 }
 

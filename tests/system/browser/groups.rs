@@ -1,0 +1,275 @@
+//! The same job files on twelve hosts, at a terminal of 80 columns and in the browser.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::sync::mpsc::Receiver;
+
+use serde_json::{Value, json};
+
+use super::access::inspect;
+use super::driver::{Browser, Tab};
+use super::fleet::{Fleet, SETTLES_WITHIN, nightly};
+use super::{add_job, open};
+use crate::common::commands::{command, wait_for_text};
+use crate::common::{Agent, at_terminal, program, wait_until};
+use crate::disk_full::small_disk::SmallDisk;
+
+const WORKERS: usize = 12;
+const SECTIONS: [&str; 4] = ["backup", "cert-renew", "logrotate", "updates"];
+const ON_THREE: [&str; 3] = ["logrotate.n5", "logrotate.n6", "logrotate.n7"];
+const DISK_KIB: u64 = 24 * 1024;
+const COLUMNS: u16 = 80;
+const LINES: usize = 24;
+
+/// One job fails everywhere, one on three hosts, and one more. One backup is disabled.
+fn incident(fleet: &mut Fleet, disk: &SmallDisk) {
+    for section in SECTIONS {
+        let keys = format!("{}\nshell = true\ncommand = {}", nightly(), fleet.command());
+        fleet.write_file(&format!("{section}.conf"), &format!("[{section}]\n{keys}\n"));
+    }
+    for _ in 1..WORKERS {
+        fleet.add_worker(Agent::builder());
+    }
+    fleet.add_worker(disk.agent().flag("--ballast", "2MiB"));
+    fleet.wait_for_jobs("", SECTIONS.len() * WORKERS);
+    let keys = json!({"command": fleet.command(), "shell": true, "tags": {"node": "n1"}});
+    add_job(fleet.leader(), "invoices", keys);
+    fleet.break_job("invoices", "the bank refuses the login");
+    for job in fleet.names("group=cert-renew") {
+        fleet.break_job(&job, &format!("rate limit for {job} exceeded"));
+    }
+    for job in ON_THREE {
+        fleet.break_job(job, "no space left on device");
+    }
+    // The oldest problem must not be pushed off by the later ones.
+    let leader = fleet.leader().unix();
+    leader.post("/v1/jobs/invoices/run?wait=20s", "").expect(200);
+    for job in fleet.names("").iter().filter(|job| *job != "invoices") {
+        leader.post(&format!("/v1/jobs/{job}/run?wait=20s"), "").expect(200);
+    }
+    leader.post("/v1/jobs/backup.n4/disable", "").expect(200);
+    fleet.wait_for_jobs("state=failing", WORKERS + ON_THREE.len() + 1);
+}
+
+fn fill(fleet: &Fleet, disk: &SmallDisk) {
+    disk.fill();
+    wait_until(SETTLES_WITHIN, "the worker notices it", || {
+        fleet.leader().post("/v1/jobs/updates.n15/run?wait=1s", "");
+        command(fleet.follower(), "status").1.contains("full disk").then_some(())
+    });
+}
+
+/// What a command shows at a terminal, without colours.
+fn screen(agent: &Agent, words: &str) -> String {
+    let mut command = Command::new(program());
+    command.args(words.split(' ')).env("NO_COLOR", "1").env("PAGER", "");
+    command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+    let text = at_terminal(&mut command, COLUMNS).1;
+    println!("$ bellwether {words}\n{text}");
+    text
+}
+
+/// Checks that the first screen of a command has these texts, in this order. Those after `!` must
+/// be missing.
+#[track_caller]
+fn shows(agent: &Agent, words: &str, texts: &[&str]) {
+    let whole = screen(agent, words);
+    let lines = Vec::from_iter(whole.lines().take(LINES));
+    assert!(lines.iter().all(|line| line.chars().count() <= COLUMNS.into()), "{whole}");
+    let first = Vec::from_iter(lines.iter().flat_map(|line| line.split_whitespace())).join(" ");
+    let mut rest = first.as_str();
+    for text in texts {
+        match text.strip_prefix('!') {
+            Some(unwanted) => assert!(!whole.contains(unwanted), "{unwanted}: {whole}"),
+            None => rest = rest.split_once(text).unwrap_or_else(|| panic!("{text}: {whole}")).1,
+        }
+    }
+}
+
+#[track_caller]
+fn wait_for_alert(alerts: &Receiver<(String, String)>, part: &str) -> String {
+    loop {
+        let (_, body) = alerts.recv_timeout(SETTLES_WITHIN).expect(part);
+        let text = serde_json::from_str::<Value>(&body).expect("JSON")["text"].to_string();
+        println!("alert: {text}");
+        if text.contains(part) {
+            return text;
+        }
+    }
+}
+
+#[test]
+fn at_a_terminal_a_group_is_one_line_and_its_name_works() {
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let (hook, alerts) = crate::notify::serve();
+    let mut fleet = Fleet::new(|server| server.flag("--notify-webhook", &format!("http://{hook}")));
+    incident(&mut fleet, &disk);
+    let server = fleet.follower();
+    let backup = "11 of 12 hosts fine, 1 disabled";
+    let no_space = "no space left on device";
+    for (words, texts) in [
+        ("jobs", &["invoices", "the bank refuses", "49 jobs: 32 fine, 16 failing, 1 disabled"][..]),
+        ("jobs backup", &["backup.n4", "disabled", "12 jobs: 11 fine, 1 disabled"]),
+        (
+            "jobs --state attention",
+            &["cert-renew", "invoices", "logrotate.n5", "16 jobs", "!backup"],
+        ),
+        ("why backup", &[backup, "disabled on n4", "fine on"]),
+        ("why logrotate", &["9 of 12 hosts fine, 3 failing", "failing on n5, n6", no_space]),
+        ("why cert-renew", &["12 of 12 hosts failing", "rate limit", "!cert-renew.n9:"]),
+        ("why invoices", &["exited with status 1", "the bank refuses the login"]),
+        ("runs logrotate --state failed", &["logrotate.n7", no_space, "!logrotate.n8"]),
+        ("output logrotate", &[no_space]),
+        ("upcoming", &["backup", "11 hosts", "cert-renew", "12 hosts", "!backup.n5"]),
+    ] {
+        shows(server, words, texts);
+    }
+    let piped = command(server, "jobs").1;
+    assert_eq!(piped.lines().filter(|line| line.contains("cert-renew.n")).count(), WORKERS);
+    shows(&fleet.workers[0], "jobs", &["a server, such as n", "--addr"]);
+
+    fill(&fleet, &disk);
+    for problem in ["cert-renew", "logrotate", "invoices"] {
+        shows(server, "status", &["Cluster: 3 servers", "n15 has had a", "full disk", problem]);
+    }
+    disk.free();
+    wait_until(SETTLES_WITHIN, "the disk has room", || {
+        (!command(server, "status").1.contains("full disk")).then_some(())
+    });
+
+    let alert = wait_for_alert(&alerts, "the bank refuses the login");
+    assert!(alert.contains("UTC)"), "{alert}");
+    wait_for_alert(&alerts, "cert-renew: 12 of 12 hosts failing");
+    assert_eq!(command(server, "silence file=cert-renew.conf --for 1h").0, Some(0));
+    fleet.wait_for_jobs("state=silenced", WORKERS);
+    assert!(!wait_for_alert(&alerts, "silenced, still failing").contains("resolved"));
+
+    ON_THREE.iter().for_each(|job| fleet.repair(job));
+    for line in crate::files::recipe("Groups", 0).lines() {
+        let words = line.split('#').next().expect("a command").trim_end();
+        let words = words.replace("bellwether ", "").replace("db1", "n4");
+        let words = words.replace("dump", "logrotate").replace("backup", "logrotate");
+        let (code, text) = command(server, &words);
+        assert_eq!(code, Some(0), "{words}: {text}");
+    }
+    fleet.wait_for_jobs("state=silenced", WORKERS + SECTIONS.len() - 1);
+    fleet.wait_for_jobs("group=logrotate&state=failing", 0);
+    for job in fleet.names("group=logrotate") {
+        assert_eq!(fleet.starts(&job).len(), 1 + usize::from(ON_THREE.contains(&&*job)), "{job}");
+    }
+}
+
+/// The headings of the problems that are wholly on the screen.
+fn problems_in_sight(tab: &Tab<'_>) -> BTreeSet<String> {
+    let names = tab.eval(
+        "[...document.querySelectorAll('.problems > li')]
+            .filter((row) => row.getBoundingClientRect().bottom <= innerHeight)
+            .map((row) => row.querySelector('h3 a').innerText)",
+    );
+    serde_json::from_value(names).expect("names")
+}
+
+#[test]
+fn in_the_browser_all_problems_are_on_the_first_screen_and_a_group_has_one_button() {
+    let Some(browser) = Browser::start() else { return };
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let mut fleet = Fleet::new(|server| server);
+    incident(&mut fleet, &disk);
+    fill(&fleet, &disk);
+    let tab = open(&browser, fleet.follower(), "");
+    for text in ["the bank refuses the login", "no space left on device", "rate limit", "full disk"]
+    {
+        tab.sees(text);
+    }
+    inspect(&tab, "groups-now");
+    let in_sight = problems_in_sight(&tab);
+    for name in ["cert-renew", "logrotate", "invoices"] {
+        assert!(in_sight.contains(name), "{in_sight:?}");
+    }
+    let disk_bottom = "document.querySelector('main .banner').getBoundingClientRect().bottom";
+    assert!(tab.texts("main .banner")[0].contains("full disk"));
+    assert_eq!(tab.eval(&format!("{disk_bottom} <= innerHeight")), true);
+    disk.free();
+    tab.wait("!document.body.innerText.includes('full disk')");
+    tab.sees("9 of 12 hosts fine, 3 failing");
+    tab.sees("1 disabled");
+
+    tab.go("#/jobs", "11 of 12 hosts fine, 1 disabled");
+    tab.sees("the bank refuses the login");
+    let rows = tab.texts("td[data-label=Name] a");
+    assert_eq!(rows, ["cert-renew", "invoices", "logrotate", "backup", "updates"]);
+    inspect(&tab, "groups-jobs");
+    tab.click("td", "logrotate");
+    tab.sees("logrotate.n15");
+    inspect(&tab, "groups-one");
+    tab.go("#/runs?job=logrotate", "no space left on device");
+    inspect(&tab, "groups-runs");
+
+    tab.go("#/", "rate limit");
+    let actions = |group: &str| format!("[aria-label=\"Actions for {group}\"]");
+    tab.click(&actions("cert-renew"), "Silence");
+    tab.confirm("Silence");
+    fleet.wait_for_jobs("state=silenced", WORKERS);
+    assert_eq!(fleet.names("state=silenced"), fleet.names("group=cert-renew"));
+    ON_THREE.iter().for_each(|job| fleet.repair(job));
+    tab.click(&actions("logrotate"), "Rerun");
+    tab.sees("Rerun 3 jobs");
+    inspect(&tab, "groups-rerun");
+    tab.confirm("Rerun");
+    fleet.wait_for_jobs("group=logrotate&state=failing", 0);
+    for job in fleet.names("group=logrotate") {
+        assert_eq!(fleet.starts(&job).len(), 1 + usize::from(ON_THREE.contains(&&*job)), "{job}");
+    }
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
+}
+
+#[test]
+fn a_group_whose_problem_has_no_run_is_shown() {
+    let mut fleet = Fleet::new(|server| server);
+    fleet.write_file("feed.conf", "[feed]\nschedule = @manually\ncommand = true\nexpect = 1m\n");
+    fleet.add_worker(Agent::builder());
+    fleet.add_worker(Agent::builder());
+    fleet.wait_for_jobs("state=late", 2);
+    let Some(browser) = Browser::start() else { return };
+    let tab = open(&browser, fleet.follower(), "");
+    tab.sees("late on 2 hosts");
+    tab.go("#/jobs", "2 of 2 hosts late");
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
+}
+
+#[test]
+fn the_due_times_that_a_drained_host_has_missed_are_found_and_rerun_once() {
+    let Some(browser) = Browser::start() else { return };
+    let mut fleet = Fleet::new(|server| server);
+    let keys = format!("schedule = * * * * * *\nshell = true\ncommand = {}", fleet.command());
+    fleet
+        .write_file("beat.conf", &format!("[beat]\n{keys}\nstart_deadline = 1s\ncatchup = skip\n"));
+    fleet.add_worker(Agent::builder());
+    fleet.wait_for_jobs("", 1);
+    let server = fleet.follower();
+    // The only job of a group has its name too.
+    assert!(command(server, "job show beat").1.starts_with("[beat.n4]"));
+    shows(server, "node drain n4 --dry-run", &["bellwether silence tags.node=n4"]);
+    assert_eq!(command(server, "node drain n4").0, Some(0));
+    wait_for_text(server, "runs --node n4 --state missed", "beat.n4");
+    wait_for_text(server, "status", "n4 is drained");
+    assert_eq!(command(server, "node undrain n4").0, Some(0));
+    let before = fleet.starts("beat.n4").len();
+    wait_until(SETTLES_WITHIN, "it runs", || {
+        (fleet.starts("beat.n4").len() > before).then_some(())
+    });
+    let missed = || {
+        let plan = fleet.leader().get("/v1/jobs/beat.n4/rerun?since=1h").expect(200).json();
+        plan["due_times"].as_array().expect("a list").len()
+    };
+    assert!(missed() > 0);
+
+    let tab = open(&browser, server, "");
+    tab.sees("Explain");
+    tab.click_on("document.querySelector('.problems [data-command*=\"--since\"]')");
+    tab.confirm("Rerun");
+    tab.sees("No job needs attention");
+    wait_until(SETTLES_WITHIN, "all are rerun", || (missed() == 0).then_some(()));
+    let starts = fleet.starts("beat.n4");
+    assert_eq!(BTreeSet::from_iter(&starts).len(), starts.len(), "{starts:?}");
+}
