@@ -64,9 +64,7 @@ fn screen(agent: &Agent, words: &str) -> String {
     let mut command = Command::new(program());
     command.args(words.split(' ')).env("NO_COLOR", "1").env("PAGER", "");
     command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
-    let text = at_terminal(&mut command, COLUMNS).1;
-    println!("$ bellwether {words}\n{text}");
-    text
+    at_terminal(&mut command, COLUMNS).1
 }
 
 /// Checks that the first screen of a command has these texts, in this order. Those after `!` must
@@ -91,7 +89,6 @@ fn wait_for_alert(alerts: &Receiver<(String, String)>, part: &str) -> String {
     loop {
         let (_, body) = alerts.recv_timeout(SETTLES_WITHIN).expect(part);
         let text = serde_json::from_str::<Value>(&body).expect("JSON")["text"].to_string();
-        println!("alert: {text}");
         if text.contains(part) {
             return text;
         }
@@ -120,10 +117,16 @@ fn at_a_terminal_a_group_is_one_line_and_its_name_works() {
         ("why invoices", &["exited with status 1", "the bank refuses the login"]),
         ("runs logrotate --state failed", &["logrotate.n7", no_space, "!logrotate.n8"]),
         ("output logrotate", &[no_space]),
+        ("nodes", &["n1 ", "n10 ", "n15 ", "n4 ", "n9 "]),
         ("upcoming", &["backup", "11 hosts", "cert-renew", "12 hosts", "!backup.n5"]),
     ] {
         shows(server, words, texts);
     }
+    let script = "test $BELLWETHER_NODE_NAME != n2 || { echo disk at 97%; exit 1; }; echo ok";
+    add_job(server, "disk-check", json!({"command": script, "shell": true, "run_on": "all"}));
+    fleet.leader().post("/v1/jobs/disk-check/run?wait=20s", "").expect(200);
+    shows(server, "output disk-check", &["disk at 97%"]);
+    fleet.leader().delete("/v1/jobs/disk-check", "").expect(200);
     let piped = command(server, "jobs").1;
     assert_eq!(piped.lines().filter(|line| line.contains("cert-renew.n")).count(), WORKERS);
     shows(&fleet.workers[0], "jobs", &["a server, such as n", "--addr"]);

@@ -229,3 +229,40 @@ fn a_rerun_repeats_each_failure_of_a_child_that_has_several_in_one_second() {
     assert_eq!(String::from_utf8_lossy(&done.stdout).lines().count(), 8, "{done:?}");
     succeed(&agent, "rerun child --since 1h", &["has no failed or missed"], &[]);
 }
+
+#[test]
+fn rerun_takes_several_jobs_and_leaves_out_those_that_are_fine() {
+    let agent = Agent::start();
+    for (name, command) in [("a", "false"), ("b", "true"), ("c", "false")] {
+        add(&agent, name, json!({"command": command}));
+        agent.unix().post(&format!("/v1/jobs/{name}/run?wait=20s"), "").expect(200);
+    }
+    let runs = |name| agent.get(&format!("/v1/jobs/{name}/executions")).json().as_array().cloned();
+    let counts = || ["a", "b", "c"].map(|name| runs(name).expect("a list").len());
+    check_command(&mut line(&agent, "rerun a typo"), 1, &[], &["there is no job"]);
+    assert_eq!(counts(), [1, 1, 1]);
+    succeed(&agent, "rerun a b c a", &["no missed due time to rerun: b\n"], &[]);
+    assert_eq!(counts(), [2, 1, 2]);
+}
+
+#[test]
+fn a_warning_about_many_jobs_is_not_repeated_for_each() {
+    let agent = Agent::start();
+    let job = |name| format!("[{name}]\nschedule = @daily\ncommand = true\ntags.role = none\n");
+    let file = agent.home().join("all.conf");
+    std::fs::write(&file, ["a", "b", "c", "d"].map(job).concat()).expect("room");
+    let done = line(&agent, &format!("job apply -f {}", file.display())).output().expect("it runs");
+    let warnings = String::from_utf8_lossy(&done.stderr);
+    assert_eq!(warnings.lines().count(), 2, "{warnings}");
+    assert!(warnings.contains("also 3 jobs (b, c, d): "), "{warnings}");
+}
+
+#[test]
+fn two_causes_of_a_failed_start_do_not_run_into_each_other() {
+    let agent = Agent::start();
+    let files = json!({"files": {"log_dir": agent.home().join("missing")}});
+    add(&agent, "a", json!({"command": "no-such-program", "shell": false, "processors": files}));
+    let runs = agent.unix().post("/v1/jobs/a/run?wait=20s", "").expect(200).json();
+    let reason = runs[0]["reason"].as_str().expect("a reason");
+    assert!(reason.contains("write its full path; ") && reason.contains("missing"), "{reason}");
+}
