@@ -7,6 +7,8 @@ import { count, jobLink } from "./text.js";
 
 /** A line names so few hosts, and counts more. */
 const NAMED_MAX = 1;
+/** To so many jobs it has a link when it is open. */
+const LINKS_MAX = 24;
 
 /**
  * A link to the list of the jobs of a group.
@@ -53,6 +55,8 @@ export function partLine(group, part, cause, more) {
   return h("details.part", { key: first },
     h("summary", mark(state), ` on ${hosts}`, part.silenced_until && ", silenced",
       cause && [": ", h("span.cause", cause)]),
-    h("p.hosts", joined(namesIn(group, [part]).map(jobLink), " ")),
+    h("p.hosts", joined(namesIn(group, [part]).slice(0, LINKS_MAX).map(jobLink), " "),
+      nodes.length > LINKS_MAX && [` and ${nodes.length - LINKS_MAX} more of `,
+        groupLink(group.name)]),
     more && h("p.off", `${first}: `, more));
 }

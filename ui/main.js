@@ -5,7 +5,7 @@ import { setToken } from "./api.js";
 import { showIdentity } from "./caller.js";
 import { enableShortcuts } from "./keys.js";
 import { $, notice, open } from "./page.js";
-import { countProblems } from "./title.js";
+import { readSummary } from "./title.js";
 
 // The first view does not wait for the modules of the others.
 const MODULES = {
@@ -35,7 +35,12 @@ async function viewOf(hash) {
   if (kind === "upcoming") return (await MODULES.upcoming()).upcomingView(parameters);
   if (kind === "nodes") return (await MODULES.cluster()).clusterView(parameters);
   if (kind === "audit") return (await MODULES.audit()).auditView(parameters);
-  if (kind !== "jobs") return (await MODULES.now()).nowView();
+  if (kind !== "jobs") {
+    // The request overlaps with the loading of modules. The view shows an error.
+    const summary = readSummary();
+    summary.catch(() => {});
+    return (await MODULES.now()).nowView(summary);
+  }
   if (!name) return (await MODULES.jobs()).jobsView(parameters);
   if (part === "edit") return (await MODULES.edit()).editView(name);
   if (id) return (await MODULES.run()).runView(name, id);
@@ -65,8 +70,6 @@ async function route() {
   const { hash } = location;
   // The request overlaps with the loading of modules. `open` shows an error.
   showIdentity().catch(() => {});
-  // Meanwhile, the leader also builds the lists for Now.
-  if (!kind) countProblems();
   const view = await viewOf(hash).catch((error) => {
     notice("A part of the dashboard could not be loaded. Reload the page.", "bellwether status");
     throw error;

@@ -16,24 +16,34 @@ import { noJobs } from "./welcome.js";
 const HEALTH_MAX_AGE_MS = 10_000;
 const OPEN_RUNS_SHOWN = 5;
 
-/** @returns {import("./page.js").View} */
-export function nowView() {
+/**
+ * @param {Promise<object>} firstSummary
+ * @returns {import("./page.js").View}
+ */
+export function nowView(firstSummary) {
+  const unread = [firstSummary];
   const problems = problemList();
   const lanes = timeline();
   const upcoming = upcomingCard();
   const health = background(readHealth);
+  const pollParts = (summary) => {
+    problems.poll(summary);
+    health.poll(HEALTH_MAX_AGE_MS, `${summary.leader} ${summary.nodes_alive}`);
+    if (summary.jobs) {
+      upcoming.poll();
+      lanes.poll(summary.jobs);
+    }
+  };
   return {
     title: "Now",
     command: "bellwether status",
     isLive: (summary) => summary.open_runs > 0,
     async load() {
-      const summary = await readSummary();
-      problems.poll(summary);
-      health.poll(HEALTH_MAX_AGE_MS, `${summary.leader} ${summary.nodes_alive}`);
-      if (summary.jobs) {
-        upcoming.poll();
-        lanes.poll(summary.jobs);
-      }
+      const first = unread.pop();
+      const summary = await (first ?? readSummary());
+      // Many requests would delay the first frame.
+      if (first) requestAnimationFrame(() => setTimeout(pollParts, 0, summary));
+      else pollParts(summary);
       return summary;
     },
     tools: (summary, agent) => healthLine(agent,
