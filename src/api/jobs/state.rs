@@ -282,8 +282,10 @@ fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> Jo
     let unsuccessful = newest.filter(|due| !due.is_done());
     let mut state = JobState { state: name.into(), ..JobState::default() };
     if let Some(giver) = deadline_giver(view.state, job) {
-        let name = if view.scope.contains(giver) { &giver.name } else { "a job" };
-        state.reason = format!("it runs after {name}, which is late").into();
+        let is_visible = view.scope.contains(giver);
+        let name = if is_visible { &giver.name } else { "a job" };
+        let problem = if is_visible && giver.is_failing() { "failing" } else { "late" };
+        state.reason = format!("it runs after {name}, which is {problem}").into();
     } else if replaced_in_a_row(job).is_some() {
         state.reason = "each run is replaced by the next one before it ends".into();
     } else if let Some(cause) = others.iter().find(|it| !it.reason.is_empty()) {

@@ -421,8 +421,9 @@ impl<'a> ApiClient<'a> {
             all @ [first, ..] => {
                 let file = first.keys.source().map(|it| it.file_name().to_owned());
                 let mut hint = format!(", but a group of {}, such as {}", all.len(), first.name);
-                let takes_many = self.line.command.options().any(|option| option.name == "set");
-                if takes_many && !self.line.command.is_named("job edit") {
+                let command = self.line.command;
+                let takes_set = command.options().any(|option| option.name == "set");
+                if command.is_named("run") || (takes_set && !command.is_named("job edit")) {
                     hint +=
                         &format!("; to select them all: {name} file={}", file.unwrap_or_default());
                 }
