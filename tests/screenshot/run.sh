@@ -1,8 +1,8 @@
 #!/bin/sh
 # run.sh PROGRAM PICTURE: takes the picture of the dashboard for the README.
 #
-# Three servers run the jobs in jobs.conf through one night. libfaketime moves their clock in steps,
-# so that this takes about two minutes.
+# Three servers run the jobs in jobs.conf and host.conf through one night. libfaketime moves their
+# clock in steps, so that this takes about two minutes.
 set -eu
 
 program=$1 picture=$2
@@ -40,7 +40,14 @@ ask() {
     BELLWETHER_ADDR=$socket "$program" "$@"
 }
 
+# with_clock FILE: prints a job file whose jobs find `work`, and do not mind the steps of the clock.
+with_clock() {
+    sed "s|^\\[.*|&\\nenv.PATH = $home:/usr/bin:/bin\\nstart_deadline = 1h|" "$here/$1"
+}
+
 set_clock "$time"
+mkdir -m 700 "$home/jobs.d"
+(umask 077 && with_clock host.conf >"$home/jobs.d/logs.conf")
 cp "$here/work" "$home"
 (umask 077 && "$program" keygen >"$home/key")
 library=$(faketime now printenv LD_PRELOAD)
@@ -51,6 +58,7 @@ for number in 1 2 3; do
     start "$number" launcher
     start "$number" agent --own-launcher=false --node-name "cron$number" --timezone UTC \
         --http-addr "$net.$number:8080" --bind-addr "$net.$number:8946" \
+        --jobs-dir "$home/jobs.d" \
         --join "$net.1:8946,$net.2:8946" --bootstrap-expect 3 --encrypt-file "$home/key"
 done
 tries=0
@@ -62,8 +70,7 @@ until [ "$(ask 1 nodes --no-header 2>/dev/null | wc -l)" -eq 3 ]; do
     sleep 1
 done
 
-sed "s|^\\[.*|&\\nenv.PATH = $home:/usr/bin:/bin\\nstart_deadline = 1h|" "$here/jobs.conf" \
-    >"$home/jobs.conf"
+with_clock jobs.conf >"$home/jobs.conf"
 ask 1 job apply -f "$home/jobs.conf"
 while [ "$time" -lt "$end" ]; do
     set_clock $((time += STEP_SECONDS))
@@ -75,6 +82,6 @@ done
 # Root cannot use the sandbox of Chromium.
 TZ=UTC chromium --headless=new --no-sandbox --disable-gpu --user-data-dir="$home/browser" \
     --host-resolver-rules="MAP * ~NOTFOUND, EXCLUDE $net.2" --hide-scrollbars \
-    --window-size=1280,910 --virtual-time-budget=3000 --screenshot="$picture" \
+    --window-size=1280,970 --virtual-time-budget=3000 --screenshot="$picture" \
     "http://$net.2:8080/ui/" 2>"$home/browser.log"
 test -s "$picture"
