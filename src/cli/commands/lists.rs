@@ -224,10 +224,16 @@ fn push_group(
     let mut row = vec![cx.marked(&worst), group.name.to_string()];
     // The other jobs have other last runs.
     row.extend(first.into_iter().skip(1).take(2));
-    let (fine, others): (Vec<_>, Vec<_>) = group.parts.iter().partition(|part| part.state == FINE);
-    let fine: usize = fine.iter().map(|part| part.nodes.len()).sum();
+    let mut fine = 0;
+    let mut clauses = Vec::new();
+    for part in &group.parts {
+        if part.state == FINE {
+            fine += part.nodes.len();
+        } else {
+            clauses.push(groups::clause(cx, part, detail));
+        }
+    }
     row.extend([String::new(), format!("{fine} of {} hosts fine", group.jobs)]);
-    let clauses = Vec::from_iter(others.iter().map(|part| groups::clause(cx, part, detail)));
     rows.push_with_remark(row, clauses.join("; "))
 }
 

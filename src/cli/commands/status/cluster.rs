@@ -1,0 +1,211 @@
+//! The part of `status` about the nodes.
+
+use std::collections::BTreeMap;
+
+use bellwether_api::host::ProblemKind;
+use bellwether_api::listed;
+use bellwether_api::types::{
+    AgentStatus, Member, MemberRole, MemberStatus, NodeStatus, Readiness, VoterList,
+};
+use bellwether_base::english::{counted, plural};
+use bellwether_base::text::escape_control;
+use bellwether_core::store::Impairment;
+
+use super::lines::shown_max;
+use crate::cli::client::failure::Failure;
+use crate::cli::commands::voters;
+use crate::cli::context::Context;
+
+/// How many of each are shown without `--all`.
+const NODES_SHOWN: usize = 3;
+const FILES_SHOWN: usize = 3;
+
+/// The servers and workers, which of them do not respond, and what loss the voters survive. It
+/// names the files with an error, unless the list of standing problems does.
+pub(super) fn cluster(
+    cx: &Context<'_>,
+    ready: &Readiness<'_>,
+    lists_files: bool,
+) -> Result<String, Failure> {
+    let mut members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
+    if members.iter().any(lacks_runs_left) {
+        members = cx.client.get("/v1/members?cluster").unwrap_or(members);
+    }
+    let voters: VoterList<'_> = cx.client.get("/v1/voters")?;
+    let quorum = voters::quorum(&voters, &members);
+    let leader = match members.iter().find(|node| node.role.is(MemberRole::Leader)) {
+        Some(node) => format!("{} leads", node.name),
+        None => "no leader".into(),
+    };
+    let present = || members.iter().filter(|node| !node.status.is(MemberStatus::Left));
+    let count = |is_worker: bool| {
+        let found = present().filter(|node| node.role.is(MemberRole::Worker) == is_worker);
+        let mut all = 0;
+        let mut alive = 0;
+        for node in found {
+            all += 1;
+            if node.status.is(MemberStatus::Alive) {
+                alive += 1;
+            }
+        }
+        let kind = if is_worker { "worker" } else { "server" };
+        let kind = plural(all, kind);
+        if all == alive {
+            (all, format!("{all} {kind}"))
+        } else {
+            (all, format!("{alive} of {all} {kind}"))
+        }
+    };
+    let (servers, server_text) = count(false);
+    let (workers, worker_text) = count(true);
+    let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
+    let mut notes = impaired(cx, &members);
+    if !lists_files {
+        notes.extend(invalid_files(cx, ready, &members)?);
+    }
+    notes.extend(out_of_service(&members));
+    if quorum.working() < quorum.voters && quorum.is_worth_naming() {
+        notes.push(quorum.describe());
+        notes.extend(voters.warnings.iter().map(ToString::to_string));
+    }
+    if quorum.voters < servers {
+        let verb = if quorum.voters == 1 { "votes" } else { "vote" };
+        let command = voters::command_to_add(&voters, &members);
+        let command = command.map_or(String::new(), |command| format!("; to add more: {command}"));
+        notes.push(format!("{} of {servers} servers {verb}{command}", quorum.voters));
+    }
+    let notes: String = notes.iter().map(|note| cx.wrap(format!("  {note}"))).collect();
+    Ok(cx.cut(format!("Cluster: {server_text}, {leader}{workers}")) + "\n" + &notes)
+}
+
+/// Whether only the leader can say how many runs `node` has left.
+fn lacks_runs_left(node: &Member<'_>) -> bool {
+    let condition = node.condition.as_ref();
+    condition.is_some_and(|it| it.cause.is(Impairment::DiskLow) && it.runs_left.is_none())
+}
+
+/// What is wrong with the nodes. The first ones that respond get a remedy.
+fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
+    let mut notes = Vec::new();
+    let mut failed = Vec::new();
+    let mut others = Vec::new();
+    for node in members {
+        match node.impairment() {
+            Some(Impairment::NoResponse) => failed.push(node.name.raw()),
+            _ if node.status.is(MemberStatus::Failed) => failed.push(node.name.raw()),
+            Some(cause) => others.extend(node.condition.as_ref().map(|it| (node, cause, it))),
+            None => {}
+        }
+    }
+    if !failed.is_empty() {
+        failed.sort_unstable();
+        let what = Impairment::NoResponse.said_of(failed.len());
+        notes.push(format!("{} {what}", escape_control(&listed(&failed))));
+    }
+    for (node, cause, condition) in others.iter().take(shown_max(cx, NODES_SHOWN)) {
+        let name = node.name.to_string();
+        let remedy = cause.remedy(&name).unwrap_or_default();
+        let mut note = format!("{name} {} {}", cause.lasting(), cx.since(condition.since));
+        if let Some(outlook) = cause.outlook(condition.runs_left) {
+            note += &format!("; {outlook}");
+        }
+        notes.push(format!("{note}. {remedy}"));
+    }
+    if let more @ 1.. = others.len().saturating_sub(shown_max(cx, NODES_SHOWN)) {
+        notes.push(format!("and {more} more; see: bellwether nodes"));
+    }
+    notes
+}
+
+/// The files with an error, each with its nodes. Those of this node are among its warnings.
+fn invalid_files(
+    cx: &Context<'_>,
+    ready: &Readiness<'_>,
+    members: &[Member<'_>],
+) -> Result<Vec<String>, Failure> {
+    let mut has_warned = None;
+    if ready.warnings.iter().any(|code| *code == ProblemKind::JobFileInvalid.code()) {
+        has_warned = Some(cx.client.get::<NodeStatus<'_>>("/v1")?.agent.name);
+    }
+    let mut nodes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for node in members.iter().filter(|node| Some(&node.name) != has_warned.as_ref()) {
+        for path in &node.invalid_files {
+            nodes.entry(path.to_string()).or_default().push(node.name.raw());
+        }
+    }
+    let more = nodes.len().saturating_sub(shown_max(cx, FILES_SHOWN));
+    let mut notes = Vec::new();
+    for (path, mut names) in nodes.into_iter().take(shown_max(cx, FILES_SHOWN)) {
+        names.sort_unstable();
+        let names = escape_control(&listed(&names));
+        notes.push(format!("{path} has an error on {names}; the log there names it"));
+    }
+    if more > 0 {
+        notes.push(format!("and {} with an error", counted(more, "more file")));
+    }
+    Ok(notes)
+}
+
+/// The nodes that get no runs because somebody wants that.
+fn out_of_service(members: &[Member<'_>]) -> Vec<String> {
+    let has_left = |node: &Member<'_>| node.status.is(MemberStatus::Left);
+    let mut drained = Vec::new();
+    let mut left = Vec::new();
+    for node in members {
+        let is_successor = |other: &Member<'_>| other.name == node.name && !has_left(other);
+        if has_left(node) && !members.iter().any(is_successor) {
+            left.push(node.name.raw());
+        } else if !has_left(node) && node.drained {
+            drained.push(node.name.raw());
+        }
+    }
+    let mut notes = Vec::new();
+    for (mut names, one, several) in
+        [(drained, "is drained", "are drained"), (left, "has left", "have left")]
+    {
+        names.sort_unstable();
+        names.dedup();
+        if !names.is_empty() {
+            let what = if names.len() == 1 { one } else { several };
+            notes.push(format!("{} {what}", escape_control(&listed(&names))));
+        }
+    }
+    notes
+}
+
+/// The state of a worker, which knows neither the jobs nor the other workers.
+pub(super) fn worker(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
+    let AgentStatus { name, drained, leader, processes, remaining_runs, servers, .. } =
+        cx.client.get::<NodeStatus<'_>>("/v1")?.agent;
+    let mut text =
+        format!("{name} is a worker. For the jobs, run bellwether status on a server.\n");
+    // An agent of an older version does not tell more.
+    if processes.is_empty() {
+        return Ok(text);
+    }
+    text += &match processes.raw() {
+        "0" => "Running: nothing on this node\n".to_owned(),
+        "1" => "Running: 1 run on this node\n".to_owned(),
+        _ => format!("Running: {processes} runs on this node\n"),
+    };
+    if drained == "true" {
+        text += &match remaining_runs.raw() {
+            "" => "Drained: it gets no new runs\n".to_owned(),
+            "0" => "Drained: it gets no new runs, and has none left\n".to_owned(),
+            _ => format!("Drained: it gets no new runs, but has {remaining_runs} left to finish\n"),
+        };
+    }
+    let servers = if servers.is_empty() {
+        "none responds".into()
+    } else {
+        servers.to_string().replace(',', ", ")
+    };
+    let leader = if !leader.is_empty() {
+        format!("; {leader} {}", if ready.ready { "leads" } else { "was last known to lead" })
+    } else if ready.reasons.iter().any(|code| *code == ProblemKind::NoMajority.code()) {
+        "; no leader".into()
+    } else {
+        String::new()
+    };
+    Ok(text + &cx.wrap(format!("Servers: {servers}{leader}")))
+}

@@ -1,0 +1,16 @@
+//! Keeps each part of `status` short, unless `--all` is given.
+
+use crate::cli::context::Context;
+
+/// How many items a part shows that has this `limit`.
+pub(super) fn shown_max(cx: &Context<'_>, limit: usize) -> usize {
+    if cx.line.has("all") { usize::MAX } else { limit }
+}
+
+/// The line that ends a part which shows only some of its `count` items.
+pub(super) fn rest_line(count: usize, shown: usize) -> String {
+    match count.saturating_sub(shown) {
+        0 => String::new(),
+        more => format!("  and {more} more; see: bellwether status --all\n"),
+    }
+}

@@ -1,0 +1,168 @@
+//! `bellwether status`: how the cluster is, what needs attention, what runs, and what is next.
+
+mod cluster;
+mod lines;
+mod problems;
+mod runs;
+mod suspensions;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use bellwether_api::host::ProblemKind;
+use bellwether_api::types::{JsonStr, Readiness, Summary};
+use bellwether_api::{ErrorCode, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST};
+use bellwether_base::text::escape_control;
+use bellwether_core::store::ProblemCause;
+
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::REFUSED;
+use crate::cli::client::{Request, read_json};
+use crate::cli::context::Context;
+use crate::cli::format::table::{Format, copy};
+use crate::cli::terminal::Content;
+use cluster::{cluster, worker};
+use problems::{has_kind, needs};
+use runs::{next, running};
+use suspensions::{paused, suspended};
+
+/// How long the agent may say nothing: less than a health check may take.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What the codes of `/ready` mean that come without a message.
+const REASONS: [(&str, &str); 11] = [
+    ("starting", "it does not have the current journal yet"),
+    ("no_leader", "it reaches no leader"),
+    ("not_registered", "it has no connection that a leader has accepted"),
+    ("no_launcher", "the process that starts the jobs is missing"),
+    ("clock", "its clock is wrong"),
+    ("zone_missing", "the system lacks the time zone of a job; see the log"),
+    ("overdue", "jobs are more than five seconds late"),
+    ("disk_full", "the disk of the data directory is full or nearly full"),
+    ("leaving", "the agent is stopping"),
+    ("clock_set_back", "the clock was set back; jobs at fixed times wait until it has caught up"),
+    ("anonymous", "callers without a token have a role; see the setting anonymous"),
+];
+
+/// Gives some lines of the output.
+type Part<'a> = &'a dyn Fn(&Context<'_>) -> Result<String, Failure>;
+
+/// Shows the state of the jobs and the cluster. The exit code is 1 if the node is not ready, or
+/// could not load one of its files.
+pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    cx.client.timeout.set(TIMEOUT);
+    let ready: Readiness<'_> = read_json(cx.client.exchange(Request::get("/ready"))?)?;
+    let is_ready = ready.ready;
+    let faults = [ProblemKind::AuditLog, ProblemKind::JobFilesPending].map(ProblemKind::code);
+    let is_fault = |code: &str| code.ends_with("_invalid") || faults.contains(&code);
+    let is_healthy = is_ready && !ready.warnings.iter().any(|code| is_fault(code.raw()));
+    let code = if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(REFUSED) };
+    if is_healthy && cx.line.has("quiet") {
+        return Ok(code);
+    }
+    if Format::of(cx) == Format::Json {
+        let response = match cx.client.open("/v1/summary") {
+            Err(failure) if failure.is(ErrorCode::NotAServer) => cx.client.open("/v1"),
+            response => response,
+        };
+        copy(cx, response?)?;
+        return Ok(code);
+    }
+    if !is_ready {
+        let reasons = messages(&ready, &ready.reasons).join("; ");
+        cx.print(cx.wrap(format!("This node is not ready: {reasons}")).as_bytes())?;
+    }
+    if cx.line.has("quiet") {
+        print_warnings(cx, &ready, &[])?;
+        return Ok(code);
+    }
+    // An error is reported by the part that needs the summary.
+    let summary = if is_ready { cx.client.get::<Summary<'_>>("/v1/summary").ok() } else { None };
+    let standing = summary.as_ref().and_then(|it| it.standing_problems.as_deref());
+    let has_files = standing.is_some_and(|all| has_kind(all, ProblemCause::FileInvalid));
+    let mut listed = Vec::new();
+    if standing.is_some() {
+        listed.extend([ProblemKind::TimerActive, ProblemKind::Standing]);
+    }
+    // This one decides the exit code, so it must be shown even before it is recorded.
+    if has_files {
+        listed.push(ProblemKind::JobFileInvalid);
+    }
+    print_warnings(cx, &ready, &listed)?;
+    let needs = |cx: &Context<'_>| match summary.clone() {
+        Some(summary) => needs(cx, summary),
+        None => needs(cx, cx.client.get("/v1/summary")?),
+    };
+    let cluster = |cx: &Context<'_>| cluster(cx, &ready, has_files);
+    let parts: [Part<'_>; 6] = [&paused, &cluster, &needs, &suspended, &running, &next];
+    for (at, part) in parts.into_iter().enumerate() {
+        match part(cx) {
+            Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,
+            Err(failure) if at == 0 && is_denied(&failure) => {
+                report_denial(cx, is_ready, &failure)?;
+                break;
+            }
+            Err(failure) if failure.is(ErrorCode::NotAServer) => {
+                cx.print(worker(cx, &ready)?.as_bytes())?;
+                break;
+            }
+            // The rest would fail for the same reason.
+            Err(failure) if failure.code == REFUSED || !is_ready => {
+                log::warn!("{}", failure.message);
+                break;
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(code)
+}
+
+/// Prints the warnings of this node, except those of the kinds in `hidden`.
+fn print_warnings(
+    cx: &Context<'_>,
+    ready: &Readiness<'_>,
+    hidden: &[ProblemKind],
+) -> Result<(), Failure> {
+    let mut codes = ready.warnings.clone();
+    codes.retain(|code| hidden.iter().all(|kind| *code != kind.code()));
+    for warning in messages(ready, &codes) {
+        cx.print(cx.wrap(format!("Warning: {warning}")).as_bytes())?;
+    }
+    Ok(())
+}
+
+fn is_denied(failure: &Failure) -> bool {
+    failure.is(ErrorCode::Forbidden) || failure.is(ErrorCode::Unauthorized)
+}
+
+/// Tells a caller without a role what the exit code does not cover, and how to get a role.
+fn report_denial(cx: &Context<'_>, is_ready: bool, failure: &Failure) -> Result<(), Failure> {
+    let ready = if is_ready { "This node is ready. " } else { "" };
+    cx.print(format!("{ready}No job was checked, because you may not see them.\n").as_bytes())?;
+    log::warn!("{}", failure.message);
+    // The message about a token says how to get one.
+    if failure.is(ErrorCode::Forbidden) {
+        log::info!(
+            "use sudo, or have your account added to a group in socket-role, such as \
+             bellwether with the packages, and log in again"
+        );
+    }
+    Ok(())
+}
+
+/// The messages for some of the `codes` in the response of `/ready`. A pause and the other nodes
+/// have their own lines.
+fn messages(ready: &Readiness<'_>, codes: &[JsonStr<'_>]) -> Vec<String> {
+    let mut messages = Vec::new();
+    let own_lines = ["paused", NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST];
+    for code in codes.iter().map(JsonStr::raw).filter(|code| !own_lines.contains(code)) {
+        let before = messages.len();
+        let sent = ready.problems.iter().filter(|problem| problem.code == code);
+        messages.extend(sent.map(|problem| problem.message.to_string()));
+        if messages.len() == before {
+            let known = REASONS.iter().find(|(known, _)| *known == code);
+            messages.push(escape_control(known.map_or(code, |(_, message)| message)));
+        }
+    }
+    messages
+}

@@ -1,0 +1,185 @@
+//! The part of `status` about what needs attention.
+
+use std::collections::BTreeMap;
+
+use bellwether_api::types::{
+    GroupPart, Job, JobGroup, JobProblems, JobState, JobStateName, JsonStr, Keyword,
+    StandingProblemItem, Summary,
+};
+use bellwether_base::english::counted;
+use bellwether_core::job::UndeliveredNotification;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::store::ProblemCause;
+
+use super::lines::{rest_line, shown_max};
+use crate::cli::client::failure::Failure;
+use crate::cli::commands::groups;
+use crate::cli::commands::states::{CAUSES_MAX, Detail, clauses};
+use crate::cli::context::Context;
+use crate::cli::format::table::each;
+
+/// How many of each are shown without `--all`. Those before the jobs must leave room for them.
+const JOBS_SHOWN: usize = 10;
+const STANDING_SHOWN: usize = 3;
+/// How many causes are shown for a group.
+const CAUSES_SHOWN: usize = 3;
+
+/// The jobs that need someone, and why.
+pub(super) fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String, Failure> {
+    let mut groups = problem_groups(&mut summary);
+    let listed: usize = groups.iter().map(JobGroup::problem_jobs).sum();
+    if cx.line.has("all") && summary.problem_jobs > listed {
+        groups.extend(further_problems(cx, &groups)?);
+        summary.problem_jobs = 0;
+    }
+    let standing = summary.standing_problems.as_deref().unwrap_or_default();
+    let mut lines = standing_lines(cx, standing);
+    if standing.is_empty() || !groups.is_empty() {
+        lines += &attention_lines(cx, &groups, summary.problem_jobs);
+    }
+    if has_kind(standing, ProblemCause::RecipientUnreachable) {
+        summary.notify_warnings.clear();
+    }
+    Ok(notification_lines(cx, &summary.undelivered, &summary.notify_warnings) + &lines)
+}
+
+pub(super) fn has_kind(problems: &[StandingProblemItem], cause: ProblemCause) -> bool {
+    problems.iter().any(|problem| problem.kind == cause.as_str())
+}
+
+fn standing_lines(cx: &Context<'_>, problems: &[StandingProblemItem]) -> String {
+    if problems.is_empty() {
+        return String::new();
+    }
+    let mut lines = format!("{}:\n", counted(problems.len(), "standing problem"));
+    let shown = shown_max(cx, STANDING_SHOWN);
+    for problem in problems.iter().take(shown) {
+        lines += &cx.wrap(format!("  {}", problem.message));
+    }
+    lines + &rest_line(problems.len(), shown)
+}
+
+/// The groups and the single jobs with a problem, also from the summary of an older agent.
+fn problem_groups(summary: &mut Summary<'_>) -> Vec<JobGroup> {
+    if let Some(groups) = summary.problem_groups.take() {
+        return groups;
+    }
+    let jobs = summary.problems.take().unwrap_or_else(|| named_by_older_agent(summary));
+    jobs.into_iter().map(JobGroup::from).collect()
+}
+
+/// An agent of version 0.2 or older has no states, but its lists name the jobs.
+fn named_by_older_agent(summary: &Summary<'_>) -> Vec<JobProblems> {
+    let mut jobs = BTreeMap::new();
+    for run in &summary.unstarted.0 {
+        jobs.insert(run.job_name.to_string(), (run.state.to_string(), run.reason.to_string()));
+    }
+    for job in &summary.attention {
+        let what = if job.failing_since.is_some() { "failed" } else { "late or long" };
+        jobs.insert(job.job_name.to_string(), (what.into(), String::new()));
+    }
+    for job in &summary.blocked {
+        jobs.insert(job.job_name.to_string(), ("blocked".into(), job.reason.to_string()));
+    }
+    let mut problems = Vec::new();
+    for (name, (word, reason)) in jobs {
+        let state = Keyword::Unknown(word.into());
+        let states = vec![JobState { state, reason: reason.into(), ..JobState::default() }];
+        problems.push(JobProblems { job_name: name.into(), states, silenced_until: None });
+    }
+    problems
+}
+
+/// The problems besides the `known` ones, for which the summary has no room.
+fn further_problems(cx: &Context<'_>, known: &[JobGroup]) -> Result<Vec<JobGroup>, Failure> {
+    let plain = "/v1/jobs?fields=name,states,silence";
+    let mut found = Vec::new();
+    each(
+        cx.client.open_first([format!("{plain},group&grouped"), plain.into()])?,
+        &mut |job: Job| {
+            let mut states = job.states.unwrap_or_default();
+            states.retain(JobState::needs_attention);
+            let silenced_until = job.totals.silence.map(|silence| silence.until);
+            let alone = JobProblems { job_name: job.name, states, silenced_until };
+            let group = job.group.unwrap_or_else(|| alone.into());
+            let is_known = known.iter().any(|it| it.name == group.name && it.file == group.file);
+            if group.problem_jobs() > 0 && !is_known {
+                found.push(group);
+            }
+            Ok(())
+        },
+    )?;
+    Ok(found)
+}
+
+/// Warnings about recipients that get no notifications.
+fn notification_lines(
+    cx: &Context<'_>,
+    undelivered: &[UndeliveredNotification],
+    warnings: &[JsonStr<'_>],
+) -> String {
+    let about = |UndeliveredNotification { job_name, to, since, reason }: &_| {
+        let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
+        let (subject, test) = if job_name.is_empty() {
+            ("a node".to_owned(), "the log of the leader".to_owned())
+        } else {
+            (job_name.to_string(), format!("bellwether job notify-test {job_name}"))
+        };
+        let since = cx.since(*since);
+        format!("a notification to {to} about {subject} is undelivered {since}{why}; see {test}")
+    };
+    let all = warnings.iter().map(ToString::to_string).chain(undelivered.iter().map(about));
+    let shown = shown_max(cx, STANDING_SHOWN);
+    let lines: String = all.take(shown).map(|text| cx.wrap(format!("Warning: {text}"))).collect();
+    lines + &rest_line(warnings.len() + undelivered.len(), shown)
+}
+
+/// The first of `groups` with their problems. At least `count` jobs need attention.
+fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], count: usize) -> String {
+    if groups.is_empty() {
+        return "No job needs attention.\n".into();
+    }
+    let count = count.max(groups.iter().map(JobGroup::problem_jobs).sum());
+    let shown = &groups[..groups.len().min(shown_max(cx, JOBS_SHOWN))];
+    let width = shown.iter().map(|it| it.name.to_string().chars().count()).max().unwrap_or(0);
+    let mut lines = match count {
+        1 => "1 job needs attention:\n".to_owned(),
+        count => format!("{count} jobs need attention:\n"),
+    };
+    for (at, group) in shown.iter().enumerate() {
+        let detail = if at < CAUSES_MAX { Detail::Since } else { Detail::Known };
+        lines += &problem_lines(cx, group, width, detail);
+    }
+    lines += &rest_line(count, shown.iter().map(JobGroup::problem_jobs).sum());
+    lines += "  See: bellwether why JOB, bellwether output JOB\n";
+    let mut states = shown.iter().flat_map(JobGroup::problems).map(|part| &part.state);
+    if states.any(|state| *state == JobStateName::Missed.as_str()) {
+        lines += "  To repeat missed due times: bellwether rerun JOB...\n";
+    }
+    lines
+}
+
+/// The problems of one job; or the state of a group, and a line for each cause.
+fn problem_lines(cx: &Context<'_>, group: &JobGroup, width: usize, detail: Detail) -> String {
+    let name = group.name.to_string();
+    if let [GroupPart { first: job, nodes, .. }] = &group.parts[..]
+        && nodes.is_empty()
+    {
+        let mut clauses = clauses(cx, job.job_name.raw(), &job.states, detail);
+        if job.silenced_until.is_some() {
+            clauses.push("silenced".into());
+        }
+        let line = cx.wrap(format!("  {name:width$}  {}", cx.marked(&clauses.join("; "))));
+        return cx.painted(line, width + 4);
+    }
+    let mut lines = cx.wrap(format!("  {name:width$}  {}", group.text));
+    let shown = shown_max(cx, CAUSES_SHOWN);
+    for part in group.problems().take(shown) {
+        let line = cx.wrap(format!("    {}", cx.marked(&groups::clause(cx, part, detail))));
+        lines += &cx.painted(line, 4);
+    }
+    if group.problems().count() > shown {
+        lines += &format!("    and other causes; see: bellwether why {name}\n");
+    }
+    lines
+}

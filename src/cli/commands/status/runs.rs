@@ -1,0 +1,123 @@
+//! The parts of `status` about the open runs, and about the next due time.
+
+use bellwether_api::types::{
+    ActivityName, Execution, ExecutionState, Keyword, PauseState, Summary, UpcomingJob,
+};
+use bellwether_base::english::counted;
+
+use super::lines::{rest_line, shown_max};
+use crate::cli::client::failure::Failure;
+use crate::cli::client::read_json;
+use crate::cli::context::Context;
+use crate::cli::format::table::length;
+
+/// How many lines each activity has without `--all`.
+const RUNS_SHOWN: usize = 10;
+/// How many of the oldest open runs are sorted into the lines.
+const RUNS_READ: usize = 200;
+
+/// The open runs: those with a process, and the time that each usually takes; then the others.
+pub(super) fn running(cx: &Context<'_>) -> Result<String, Failure> {
+    let end = if cx.line.has("all") { String::new() } else { format!("&_end={RUNS_READ}") };
+    // An agent of an older version would refuse `fields` with a key that it does not know.
+    let response = cx.client.open(&format!("/v1/busy?output_size_limit=0{end}"))?;
+    let count = response.total.unwrap_or(0) as usize;
+    let runs: Vec<Execution<'_>> = read_json(response)?;
+    let mut lines = String::new();
+    if runs.iter().all(|run| activity(run) == ActivityName::Queued) {
+        lines += "Running: nothing\n";
+    }
+    let mut shown = 0;
+    for (label, wanted) in [
+        ("Running", ActivityName::Running),
+        ("Terminating", ActivityName::Terminating),
+        ("Queued", ActivityName::Queued),
+        ("Unknown", ActivityName::Unknown),
+    ] {
+        let mut alike: Vec<Vec<&Execution<'_>>> = Vec::new();
+        for run in runs.iter().filter(|run| activity(run) == wanted) {
+            let is_grouped = !run.job_group.is_empty() && !cx.line.has("all");
+            let is_of_group = |known: &&mut Vec<&Execution<'_>>| {
+                known[0].job_group == run.job_group
+                    && known.iter().all(|it| it.node_name != run.node_name)
+            };
+            match alike.iter_mut().find(is_of_group) {
+                Some(known) if is_grouped => known.push(run),
+                Some(_) | None => alike.push(vec![run]),
+            }
+        }
+        for runs in alike.iter().take(shown_max(cx, RUNS_SHOWN)) {
+            lines += &cx.wrap(format!("{label}: {}", open_runs(cx, runs)));
+            shown += runs.len();
+        }
+    }
+    Ok(lines + &rest_line(count, shown))
+}
+
+/// What the agent says that `run` is doing. An older one says it with other keys.
+fn activity(run: &Execution<'_>) -> ActivityName {
+    if let Some(known) = run.activity.as_ref().and_then(Keyword::known) {
+        return known;
+    }
+    match run.state.known() {
+        _ if run.unknown_since.is_some() => ActivityName::Unknown,
+        Some(ExecutionState::Claimed) if run.reachable.is_none() => ActivityName::Unknown,
+        Some(ExecutionState::Claimed | ExecutionState::Queued) => ActivityName::Queued,
+        Some(_) | None => ActivityName::Running,
+    }
+}
+
+/// One open run, or those of a group that do the same, the oldest first.
+fn open_runs(cx: &Context<'_>, runs: &[&Execution<'_>]) -> String {
+    let run = runs[0];
+    let head = match runs.len() {
+        1 => format!("{} on {}", run.job_name, run.node_name),
+        count => format!("{} on {count} hosts, the first", run.job_group),
+    };
+    let reason = if run.reason.is_empty() { String::new() } else { format!(": {}", run.reason) };
+    match (activity(run), run.unknown_since) {
+        (_, Some(since)) => format!("{head} {}", cx.since(since)),
+        (ActivityName::Running | ActivityName::Terminating, None) => {
+            format!("{head} {}{}{reason}", cx.since(run.started_at), usual(run))
+        }
+        (ActivityName::Queued | ActivityName::Unknown, None) if runs.len() > 1 => {
+            format!("{head} on {}{reason}", run.node_name)
+        }
+        (ActivityName::Queued | ActivityName::Unknown, None) => head + &reason,
+    }
+}
+
+/// How long the job of a run usually takes, if enough of its runs have succeeded.
+fn usual(run: &Execution<'_>) -> String {
+    match run.usual_ms {
+        None => String::new(),
+        Some(..1_000) => ", usually less than 1s".into(),
+        Some(usual) => format!(", usually {}", length(usual / 1_000)),
+    }
+}
+
+/// The next due time, or why there is none.
+pub(super) fn next(cx: &Context<'_>) -> Result<String, Failure> {
+    let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
+    if pause.paused {
+        let first = match cx.client.get::<Summary<'_>>("/v1/summary")?.next {
+            // An older agent names a due time that the pause covers.
+            Some(job) if pause.until.is_some_and(|until| until <= job.next) => {
+                format!("{} at {}", job.job_name, cx.time(job.next))
+            }
+            Some(_) | None => "nothing".into(),
+        };
+        return Ok(cx.wrap(format!("Next:    {first}; the schedules are paused")));
+    }
+    let response = cx.client.open("/v1/upcoming?_end=1&grouped")?;
+    let count = response.total.unwrap_or(0);
+    let jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
+    let Some(job) = jobs.first() else {
+        return Ok("Next:    nothing in the next 24 hours\n".into());
+    };
+    let more = counted(count, "job");
+    let name = &job.job_name;
+    let hosts = if job.jobs > 1 { format!(" on {} hosts", job.jobs) } else { String::new() };
+    let at = cx.time(job.next);
+    Ok(cx.wrap(format!("Next:    {name}{hosts} at {at}; {more} in the next 24 hours")))
+}
