@@ -590,6 +590,8 @@ mod tests {
         let (reader, writer) = pipe().unwrap();
         assert!(!is_closed(writer.as_fd()));
         drop(reader);
+        // A child that another test has just forked has the reader too, until it executes.
+        poll(writer.as_fd(), PollFlags::empty(), Duration::from_secs(20)).unwrap();
         assert!(is_closed(writer.as_fd()));
     }
 
