@@ -650,7 +650,7 @@ fn a_thousand_lost_nodes_are_one_mail_and_leave_room_for_jobs() {
     let mails: Vec<Sent> = office.sent.extract_if(.., |sent| sent.to != "tell").collect();
     let [mail] = &mails[..] else { panic!("one mail is wanted") };
     let text = mail.text.replace("=\n", "");
-    assert!(text.contains("\n\n100 nodes unreachable since "), "{text}");
+    assert!(text.contains("\n\n100 nodes not responding since "), "{text}");
     assert!(text.contains("w4 and 95 more. In all, 1000 nodes do not respond.\n"), "{text}");
     assert_eq!(office.told(), ["node_failure "; notification::NODE_ALERTS_MAX]);
     let alerts = office.node.state().notifications().node_alerts().count();

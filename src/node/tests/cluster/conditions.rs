@@ -252,7 +252,7 @@ fn a_run_that_is_bound_to_a_full_disk_is_missed_at_its_deadline() {
     world.pass(5 * SECOND);
     assert_eq!(world.watch.oracle.ending(run).map(|it| it.end), Some(FinalState::Missed));
     let (_, why) = read(&mut world, leader, "/v1/jobs/a/why");
-    assert!(why.to_string().contains("did not start: its node had a full disk"), "{why}");
+    assert!(why.to_string().contains("not start on n4: its node had a full disk"), "{why}");
     world.heal();
 }
 
