@@ -74,23 +74,7 @@ pub use {bellwether_node as node, bellwether_notification as notification};
 // What may run as root.
 pub use {bellwether_launcher as launcher, bellwether_sys as sys};
 
-// TLS for the API and the command line.
-pub mod tls;
-
-// Reads crontabs.
-pub mod crontab;
-
-// Checks the files that define jobs.
-pub mod job_files;
-
-// Turns timers of systemd into jobs.
-pub mod timers;
-
-// Connects a node to sockets, disks and the launcher.
-pub mod agent;
-
-// Reads flags, variables and the configuration file.
-pub mod config;
-
-// The command line.
-pub mod cli;
+// The rest of the program `bellwether`.
+pub use {bellwether_agent as agent, bellwether_cli as cli, bellwether_config as config};
+pub use {bellwether_crontab as crontab, bellwether_job_files as job_files};
+pub use {bellwether_timers as timers, bellwether_tls as tls};

@@ -12,7 +12,7 @@ use bellwether_core::cron::civil::format_utc;
 use bellwether_sys::file::read_limited;
 
 use super::secrets::{self, Reader};
-use crate::tls::{self, Identity, Lifetime, Pem, Server, Validity};
+use bellwether_tls::{self as tls, Identity, Lifetime, Pem, Server, Validity};
 
 /// Maximum size of a file with certificates, in bytes. The trust store of a system fits.
 const FILE_MAX_BYTES: u64 = 4 << 20;
@@ -118,7 +118,7 @@ fn warn_from(Validity { from, until }: Validity) -> Wall {
 ///
 /// # Errors
 /// A message that describes what is wrong with a file and how to correct it.
-pub(crate) fn read_identity(chain: &Path, key: &Path, reader: Reader) -> Result<Identity, String> {
+pub fn read_identity(chain: &Path, key: &Path, reader: Reader) -> Result<Identity, String> {
     let chain = read_public(chain)?;
     let bytes = secrets::read_private_bytes(key, reader)?;
     Ok(Identity { chain, key: Pem { name: shown(key), bytes } })
@@ -128,7 +128,7 @@ pub(crate) fn read_identity(chain: &Path, key: &Path, reader: Reader) -> Result<
 ///
 /// # Errors
 /// A message that describes what is wrong with the file.
-pub(crate) fn read_public(path: &Path) -> Result<Pem, String> {
+pub fn read_public(path: &Path) -> Result<Pem, String> {
     let name = shown(path);
     let failed = |error| secrets::unreadable(path, &error);
     // Opening a FIFO would block forever.
@@ -145,7 +145,7 @@ pub(crate) fn read_public(path: &Path) -> Result<Pem, String> {
 ///
 /// # Errors
 /// If the directory has more than a trust store can have.
-pub(crate) fn read_directory(path: &Path) -> Result<(Vec<Pem>, Vec<String>), String> {
+pub fn read_directory(path: &Path) -> Result<(Vec<Pem>, Vec<String>), String> {
     let name = shown(path);
     let entries = match fs::read_dir(path) {
         Ok(entries) => entries.flatten().take(DIRECTORY_FILES_MAX + 1),

@@ -22,11 +22,11 @@ use super::disk::storage::SEGMENTS_DIR;
 use super::net::peers::Port;
 use super::secrets::{self, Reader};
 use super::{AgentSettings, FileZones, certificates, startup};
-use crate::job_files::directories::JobDirs;
-use crate::job_files::local_context;
+use bellwether_job_files::directories::JobDirs;
+use bellwether_job_files::local_context;
 
 /// The errors in the files that `settings` name, for `reader`.
-pub(crate) fn files(settings: &AgentSettings, reader: Reader) -> Vec<String> {
+pub fn files(settings: &AgentSettings, reader: Reader) -> Vec<String> {
     let mut errors = Vec::new();
     if let Some(peers) = &settings.peers {
         errors.extend(secrets::read(&peers.keys, reader).err());
@@ -53,7 +53,7 @@ pub(crate) fn files(settings: &AgentSettings, reader: Reader) -> Vec<String> {
 }
 
 /// Why this process could not use the directories, the addresses and the time zone of `settings`.
-pub(crate) fn host(settings: &AgentSettings) -> Vec<String> {
+pub fn host(settings: &AgentSettings) -> Vec<String> {
     let values = &settings.values;
     let mut errors = Vec::new();
     let is_running = data_directory(settings).unwrap_or_else(|error| {

@@ -15,7 +15,7 @@ use mio::Waker;
 
 use super::certificates::{ExpiryTimer, TlsFiles};
 use super::secrets::Reader;
-use crate::tls::Identity;
+use bellwether_tls::Identity;
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Stack size of the thread, in bytes.

@@ -64,7 +64,7 @@ impl fmt::Debug for Secret {
 
 /// The user for whom a file must be private, and readable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Reader {
+pub enum Reader {
     /// The user of this process.
     Myself,
     /// An agent with this user id and group id.
@@ -115,22 +115,22 @@ pub(crate) fn read(files: &KeyFiles, reader: Reader) -> Result<Keyring, String> 
 ///
 /// # Errors
 /// A message that describes what is wrong with the file and how to correct it.
-pub(crate) fn read_file(path: &Path, purpose: KeyPurpose, reader: Reader) -> Result<Keys, String> {
+pub fn read_file(path: &Path, purpose: KeyPurpose, reader: Reader) -> Result<Keys, String> {
     let text = read_private(path, reader)?;
     Keys::parse(&text, purpose).map_err(|error| format!("{}: {error}", shown(path)))
 }
 
 /// The content of a token file.
 #[derive(Debug)]
-pub(crate) struct TokenFile {
+pub struct TokenFile {
     /// The valid lines. If there are errors, they must grant nothing new.
     pub(crate) tokens: Vec<ApiToken>,
     /// What is wrong with the file, in which line, and how to correct it.
-    pub(crate) errors: Vec<String>,
+    pub errors: Vec<String>,
 }
 
 /// Reads the tokens in one file, which must be private.
-pub(crate) fn read_token_file(path: &Path, reader: Reader) -> TokenFile {
+pub fn read_token_file(path: &Path, reader: Reader) -> TokenFile {
     let (bytes, error) = read_bytes(path, reader).unwrap_or_else(|error| (Vec::new(), Some(error)));
     if let Some(format) = other_format(&bytes) {
         let errors = error.into_iter().chain([format!("{}: {format}", shown(path))]);
@@ -157,7 +157,7 @@ fn shown(path: &Path) -> String {
 ///
 /// # Errors
 /// A message that describes what is wrong with the file and how to correct it.
-pub(crate) fn read_private(path: &Path, reader: Reader) -> Result<String, String> {
+pub fn read_private(path: &Path, reader: Reader) -> Result<String, String> {
     text_of(&read_private_bytes(path, reader)?).map_err(|why| format!("{}: {why}", shown(path)))
 }
 
@@ -171,7 +171,7 @@ pub(super) fn read_private_bytes(path: &Path, reader: Reader) -> Result<Vec<u8>,
 ///
 /// # Errors
 /// A clause that says what it is instead, and shows none of its bytes.
-pub(crate) fn text_of(bytes: &[u8]) -> Result<String, &'static str> {
+pub fn text_of(bytes: &[u8]) -> Result<String, &'static str> {
     if let Some(format) = other_format(bytes) {
         return Err(format);
     }

@@ -32,7 +32,7 @@ use super::timezone::system::system_zone;
 use super::{AgentSettings, KeyFiles, NodeAddress, Peers, StartupError, secrets};
 
 /// The API's Unix socket, in the data directory.
-pub(crate) const API_SOCKET: &str = "api.sock";
+pub const API_SOCKET: &str = "api.sock";
 /// How many connections may wait at each listener until they are accepted.
 const WAITING_MAX: i32 = 4_096;
 /// How long the start waits for the name of the agent's user.

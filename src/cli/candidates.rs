@@ -19,7 +19,7 @@ use super::client::{ApiClient, NAMES_MAX, in_path, job_path};
 use super::command::{CommandLine, Kind, Values};
 use super::lexer::{self, Token};
 use super::parser::{self, Named};
-use crate::config::World;
+use bellwether_config::World;
 
 /// Whoever presses the tab key does not wait for an agent that is slow or away.
 const TIMEOUT: Duration = Duration::from_millis(500);

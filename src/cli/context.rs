@@ -12,8 +12,8 @@ use super::client::ApiClient;
 use super::client::failure::Failure;
 use super::command::CommandLine;
 use super::terminal::{Content, Stream};
-use crate::agent::{FileZones, system_zone};
-use crate::config::World;
+use bellwether_agent::{FileZones, system_zone};
+use bellwether_config::World;
 
 /// Most names in a message or a question.
 const NAMED_MAX: usize = 10;

@@ -71,8 +71,8 @@ mod tests {
     fn only_the_debug_records_of_the_client_are_shown() {
         for (target, level, is_shown) in [
             (CLIENT, Level::Debug, true),
-            ("bellwether::cli", Level::Info, true),
-            ("bellwether::agent", Level::Debug, false),
+            ("bellwether_cli", Level::Info, true),
+            ("bellwether_agent", Level::Debug, false),
             ("rustls::client::hs", Level::Debug, false),
             ("mio::poll", Level::Trace, false),
         ] {

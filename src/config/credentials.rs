@@ -5,9 +5,9 @@ use super::World;
 use super::given::GivenSetting;
 
 /// The unit of the packaged agent.
-pub(crate) const AGENT_UNIT: &str = "bellwether.service";
+pub const AGENT_UNIT: &str = "bellwether.service";
 /// The beginning of the name of a copy. After a `-`, drop-ins for other units would apply to it.
-pub(crate) const CHECK_UNIT_PREFIX: &str = "bellwether_check_";
+pub const CHECK_UNIT_PREFIX: &str = "bellwether_check_";
 
 const DIRECTORY: &str = "/run/credentials";
 

@@ -10,7 +10,7 @@ use super::dkron;
 use super::given::{GivenSetting, SettingError, SettingSource};
 
 /// The settings in the file `name`, which contains `bytes`, and all errors in it.
-pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {
+pub fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {
     let (mut entries, mut errors) = key_value::parse(name, bytes, setting);
     let content = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
     if is_of_dkron(bytes, content)

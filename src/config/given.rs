@@ -28,11 +28,11 @@ pub enum SettingSource {
 
 /// An error in the settings.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct SettingError {
+pub struct SettingError {
     /// Where it was given.
-    pub(crate) place: SettingSource,
+    pub place: SettingSource,
     /// The whole message.
-    pub(crate) text: String,
+    pub text: String,
 }
 
 /// The errors in the settings, and the warnings.

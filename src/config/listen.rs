@@ -7,7 +7,7 @@ use bellwether_api::{Role, SocketRole};
 
 use super::given::{Findings, GivenSetting};
 use super::value::{Address, Value, Values};
-use crate::agent::{Account, Guests, TlsFiles};
+use bellwether_agent::{Account, Guests, TlsFiles};
 
 /// The default: loopback, and the port of Dkron.
 const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);

@@ -24,8 +24,8 @@ use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::notify_value::split_headers;
 use super::value::{Value, Values};
 use super::{World, credentials, dkron, file, pass_env, value};
-use crate::agent;
-use crate::agent::AgentSettings;
+use bellwether_agent as agent;
+use bellwether_agent::AgentSettings;
 
 /// Environment variables that have the prefix but are not settings: those that a run gets, the one
 /// that tests use to find their processes, and those of clients.
@@ -61,7 +61,7 @@ pub fn load(given: Vec<GivenSetting>, world: &World) -> Result<AgentSettings, Ve
 }
 
 /// Like [`load`], with the path of the configuration file, which need not exist.
-pub(crate) fn load_with_path(
+pub fn load_with_path(
     given: Vec<GivenSetting>,
     world: &World,
 ) -> Result<(AgentSettings, PathBuf), Vec<String>> {
@@ -74,7 +74,7 @@ pub(crate) fn load_with_path(
 ///
 /// # Errors
 /// Those of [`load`].
-pub(crate) fn run_agent(given: &[GivenSetting], world: &World) -> Result<ExitCode, Vec<String>> {
+pub fn run_agent(given: &[GivenSetting], world: &World) -> Result<ExitCode, Vec<String>> {
     let sum = Sum::gather(given.to_vec(), world);
     let file = sum.file.clone();
     let (settings, at_start) = sum.settle(world)?;
@@ -89,18 +89,14 @@ pub(crate) fn run_agent(given: &[GivenSetting], world: &World) -> Result<ExitCod
 }
 
 /// The settings that result from the file at `path` alone.
-pub(crate) fn load_file(path: &Path, world: &World) -> Result<AgentSettings, Vec<String>> {
+pub fn load_file(path: &Path, world: &World) -> Result<AgentSettings, Vec<String>> {
     let mut sum = Sum::default();
     sum.add_file(path, world, true);
     sum.settle(world).map(|(settings, _)| settings)
 }
 
 /// The settings that would result if the file at `path` contained `bytes`.
-pub(crate) fn load_text(
-    path: &Path,
-    bytes: &[u8],
-    world: &World,
-) -> Result<AgentSettings, Vec<String>> {
+pub fn load_text(path: &Path, bytes: &[u8], world: &World) -> Result<AgentSettings, Vec<String>> {
     let mut sum = Sum::default();
     (sum.given, sum.found.errors) = file::parse(&escape_control(&path.to_string_lossy()), bytes);
     sum.settle(world).map(|(settings, _)| settings)

@@ -32,7 +32,7 @@ pub(crate) fn read(kind: NotificationValue, text: &str) -> Result<String, String
 }
 
 /// A value for the example of a configuration file.
-pub(crate) fn example(kind: NotificationValue) -> &'static str {
+pub fn example(kind: NotificationValue) -> &'static str {
     match kind {
         NotificationValue::Addresses => "ops@example.com",
         NotificationValue::Sender => "Cron <cron@example.com>",

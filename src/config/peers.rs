@@ -10,7 +10,7 @@ use bellwether_core::settings::PEERS_PORT;
 use super::given::{Findings, GivenSetting, SettingSource};
 use super::listen::is_loopback;
 use super::value::{Address, Value, Values};
-use crate::agent::{KeyFiles, KeySource, NodeAddress, Peers, Secret};
+use bellwether_agent::{KeyFiles, KeySource, NodeAddress, Peers, Secret};
 
 /// The settings that enable communication with other nodes, whatever their value is.
 const ENABLING: [&str; 8] = [

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use super::given::Findings;
 use super::value::Values;
-use crate::agent::TlsFiles;
-use crate::tls;
+use bellwether_agent::TlsFiles;
+use bellwether_tls as tls;
 
 /// Each setting, and one that it is of no use without.
 const NEEDS: [(&str, &str); 3] =

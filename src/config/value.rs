@@ -16,7 +16,7 @@ use bellwether_core::settings::types::{Fallback, Setting, ValueKind};
 use bellwether_core::{cron, settings};
 
 use super::given::{GivenSetting, SettingSource};
-use crate::agent::Account;
+use bellwether_agent::Account;
 
 /// Longest name of a host, in bytes, from RFC 1035.
 const HOST_MAX_BYTES: usize = 253;

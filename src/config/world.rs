@@ -7,7 +7,7 @@ use std::path::Path;
 
 use bellwether_core::cron::Zones;
 
-use crate::agent::{Account, FileZones};
+use bellwether_agent::{Account, FileZones};
 
 /// Everything that determines the settings, apart from the flags.
 pub struct World {
@@ -43,7 +43,7 @@ impl World {
     }
 
     /// The value of an environment variable, if it is UTF-8.
-    pub(crate) fn variable(&self, name: &str) -> Option<String> {
+    pub fn variable(&self, name: &str) -> Option<String> {
         let found = self.variables.iter().find(|(known, _)| known == name);
         found.and_then(|(_, value)| value.to_str()).map(str::to_owned)
     }

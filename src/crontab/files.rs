@@ -16,7 +16,7 @@ use super::types::{CrontabKind, Dialect, ImportRules};
 
 impl Dialect {
     /// The cron of the system below `root`; without one, that of its distribution.
-    pub(crate) fn installed(root: &Path) -> Self {
+    pub fn installed(root: &Path) -> Self {
         let has = |path: &str| root.join(path).exists();
         let is_cronie = has("usr/sbin/crond") || has("usr/bin/crond") || !has("etc/debian_version");
         if is_cronie { Self::Cronie } else { Self::Debian }
@@ -24,19 +24,19 @@ impl Dialect {
 }
 
 /// The directory with the crontabs of users below `root`.
-pub(crate) fn spool_dir(root: &Path, dialect: Dialect) -> PathBuf {
+pub fn spool_dir(root: &Path, dialect: Dialect) -> PathBuf {
     let top = root.join("var/spool/cron");
     let usual = if dialect == Dialect::Debian { top.join("crontabs") } else { top.clone() };
     inner_spool(&top).unwrap_or(usual)
 }
 
 /// The directory of crontabs that Debian and SUSE have in `/var/spool/cron`.
-pub(crate) fn inner_spool(dir: &Path) -> Option<PathBuf> {
+pub fn inner_spool(dir: &Path) -> Option<PathBuf> {
     ["crontabs", "tabs"].map(|name| dir.join(name)).into_iter().find(|inner| inner.is_dir())
 }
 
 /// What the files in the directory `dir` are, going by its absolute path.
-pub(crate) fn kind_of_dir(dir: &Path) -> Option<CrontabKind> {
+pub fn kind_of_dir(dir: &Path) -> Option<CrontabKind> {
     let is_spool = ["cron/crontabs", "cron/tabs", "spool/cron"].iter().any(|it| dir.ends_with(it));
     if dir.ends_with("cron.d") {
         Some(CrontabKind::System)
@@ -48,7 +48,7 @@ pub(crate) fn kind_of_dir(dir: &Path) -> Option<CrontabKind> {
 }
 
 /// Why cron does not read the file at `path`, as a clause; `None` if it does.
-pub(crate) fn ignored_by_cron(path: &Path, kind: CrontabKind, dialect: Dialect) -> Option<String> {
+pub fn ignored_by_cron(path: &Path, kind: CrontabKind, dialect: Dialect) -> Option<String> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     if let Some(why) = ignored_name(&name, kind, dialect) {
         return Some(why.into());
@@ -79,11 +79,7 @@ pub(super) fn is_read_by_cron(path: &Path, dialect: Dialect) -> bool {
 }
 
 /// Why cron skips a file with this name in a directory.
-pub(crate) fn ignored_name(
-    name: &str,
-    kind: CrontabKind,
-    dialect: Dialect,
-) -> Option<&'static str> {
+pub fn ignored_name(name: &str, kind: CrontabKind, dialect: Dialect) -> Option<&'static str> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
     let is_backup = ["~", ".rpmsave", ".rpmorig", ".rpmnew"].iter().any(|end| name.ends_with(end));
     match (dialect, kind) {
@@ -160,12 +156,12 @@ fn unknown_user(path: &Path) -> Option<String> {
 }
 
 /// The account of this host with the name `name`.
-pub(crate) fn account(name: &str) -> io::Result<Option<User>> {
+pub fn account(name: &str) -> io::Result<Option<User>> {
     CString::new(name).map_or(Ok(None), |name| user::look_up_name(&name))
 }
 
 /// The package that has installed the file with the absolute path `path`.
-pub(crate) fn package_of(path: &Path) -> Option<String> {
+pub fn package_of(path: &Path) -> Option<String> {
     query_package("dpkg-query", &["--search"], path)
         .or_else(|| query_package("rpm", &["-qf", "--queryformat", "%{NAME}\n"], path))
 }

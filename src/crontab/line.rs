@@ -7,7 +7,7 @@ use super::types::{Dialect, ImportRules};
 
 /// Longest command that Debian's cron accepts, and the length to which it cuts a line that sets a
 /// variable, in bytes.
-pub(crate) const DEBIAN_TEXT_MAX_BYTES: usize = 998;
+pub const DEBIAN_TEXT_MAX_BYTES: usize = 998;
 
 const BLANKS: [char; 2] = [' ', '\t'];
 /// What isspace(3) accepts.

@@ -43,7 +43,7 @@ pub(super) enum Naming {
 
 /// The names of the imported jobs.
 #[derive(Debug, Default)]
-pub(crate) struct JobNames {
+pub struct JobNames {
     used: BTreeSet<String>,
     /// The last number that was appended to each name.
     suffixes: BTreeMap<String, usize>,
@@ -51,7 +51,7 @@ pub(crate) struct JobNames {
 
 impl JobNames {
     /// Reserves the first unused name of `base`, `base-2`, `base-3` and so on.
-    pub(crate) fn reserve(&mut self, base: &str) -> String {
+    pub fn reserve(&mut self, base: &str) -> String {
         let suffix = self.suffixes.entry(base.to_owned()).or_insert(1);
         let mut name = base.to_owned();
         while !self.used.insert(name.clone()) {
@@ -62,7 +62,7 @@ impl JobNames {
     }
 
     /// The part of a name that stands for a file.
-    pub(crate) fn part_for_file(file_name: &str) -> String {
+    pub fn part_for_file(file_name: &str) -> String {
         let part = slug(file_name, OWNER_MAX_CHARS);
         if part == file_name { part } else { format!("{part}-{}", short_hash(file_name)) }
     }
@@ -70,7 +70,7 @@ impl JobNames {
 
 impl ImportedJob {
     /// The job with the name that version 0.3.0 gave it.
-    pub(crate) fn with_former_name(&self) -> Self {
+    pub fn with_former_name(&self) -> Self {
         let mut job = self.clone();
         if !self.is_named {
             job.name = name_of(self.get("command").unwrap_or_default(), Naming::Former);
@@ -80,7 +80,7 @@ impl ImportedJob {
 
     /// A name that depends neither on the schedule, nor on the variables or the other lines. If a
     /// comment has given it, it does not depend on the command either.
-    pub(crate) fn lasting_name(&self) -> String {
+    pub fn lasting_name(&self) -> String {
         let short = slug(&self.name, LASTING_MAX_CHARS);
         if !self.is_named {
             let parts = [Some(&*self.user), self.get("command"), self.get("payload")];
@@ -94,7 +94,7 @@ impl ImportedJob {
 
     /// The name with user, host and a hash of what runs when. Separate imports know nothing of each
     /// other, so only the hash keeps a line from replacing the job of a similar one.
-    pub(crate) fn full_name(&self, host: &str) -> String {
+    pub fn full_name(&self, host: &str) -> String {
         let mut identity = format!("{host}\0{}", self.user);
         for (key, value) in &self.keys {
             if !["note", "disabled"].contains(&key.as_str()) && !key.starts_with("notify") {
@@ -111,7 +111,7 @@ impl ImportedJob {
 }
 
 /// Six digits that stand for `text` in a name.
-pub(crate) fn short_hash(text: &str) -> String {
+pub fn short_hash(text: &str) -> String {
     format!("{:06x}", stable_hash(text.as_bytes()) & 0xff_ffff)
 }
 

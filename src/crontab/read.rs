@@ -23,16 +23,16 @@ use super::types::{Crontab, Dialect, ImportRules, ImportedJob};
 use super::variables::{Keys, Variables};
 
 /// Largest crontab that is read, in bytes.
-pub(crate) const FILE_MAX_BYTES: u64 = 16 << 20;
+pub const FILE_MAX_BYTES: u64 = 16 << 20;
 /// Most lines in a crontab that is read.
-pub(crate) const LINES_MAX: usize = 1_000_000;
+pub const LINES_MAX: usize = 1_000_000;
 /// Most memory for the jobs of one crontab, each of which has a copy of the variables, in bytes.
-pub(crate) const JOBS_MAX_BYTES: usize = file::FILE_MAX_BYTES;
+pub const JOBS_MAX_BYTES: usize = file::FILE_MAX_BYTES;
 
 /// The last line that may be more than a comment for Debian's cron.
-pub(crate) const DEBIAN_LINES_MAX: usize = 10_003;
+pub const DEBIAN_LINES_MAX: usize = 10_003;
 /// cronie's limits for the crontab of a user: entries, variables, and bytes of comments in a row.
-pub(crate) const CRONIE_MAX: [usize; 3] = [10_000, 1_000, 32_768];
+pub const CRONIE_MAX: [usize; 3] = [10_000, 1_000, 32_768];
 
 /// How the comments begin that programs write, such as crontab(1). They are no notes.
 const BOILERPLATE: [&str; 9] = [
@@ -77,7 +77,7 @@ pub(super) fn users(bytes: &[u8], rules: &ImportRules) -> Vec<(usize, String)> {
 }
 
 /// Which limit on the size of a crontab `bytes` exceed.
-pub(crate) fn beyond_limits(bytes: &[u8]) -> Option<String> {
+pub fn beyond_limits(bytes: &[u8]) -> Option<String> {
     if bytes.len() as u64 > FILE_MAX_BYTES {
         return Some(format!("the file is larger than {FILE_MAX_BYTES} bytes"));
     }
@@ -126,7 +126,7 @@ fn lines(bytes: &[u8]) -> impl Iterator<Item = RawLine<'_>> {
 const NO_LINE_END: &str = "it has no line end";
 
 /// The line for which cron ignores the whole file, and what is wrong there.
-pub(crate) fn why_ignored(bytes: &[u8], rules: &ImportRules) -> Option<(usize, String)> {
+pub fn why_ignored(bytes: &[u8], rules: &ImportRules) -> Option<(usize, String)> {
     let mut counts = [0; 3];
     lines(bytes).find_map(|raw| {
         let line = line::parse(&raw.text, rules);

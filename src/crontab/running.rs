@@ -22,7 +22,7 @@ const FILES_MAX: usize = 500;
 ///
 /// A file that only root may read counts as equal to the one in `copies` that has its name and
 /// size.
-pub(crate) fn running_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, String)> {
+pub fn running_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, String)> {
     let mut lines = Vec::new();
     if !is_running(root) {
         return lines;

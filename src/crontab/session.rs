@@ -24,7 +24,7 @@ const SERVICE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/s
 
 /// The variables that cron's jobs get from the system below `root`, sorted by name. `PATH` is among
 /// them only if cron does not set its own.
-pub(crate) fn session_env(root: &Path, dialect: Dialect) -> Vec<(String, String)> {
+pub fn session_env(root: &Path, dialect: Dialect) -> Vec<(String, String)> {
     let mut variables = Session::read(root, dialect).variables;
     let path = variables.remove("PATH");
     let path = if dialect == Dialect::Debian { path } else { None };
@@ -51,12 +51,12 @@ fn inherits_path(root: &Path, dialect: Dialect) -> bool {
 
 /// The configuration of PAM for cron.
 #[derive(Debug, Default)]
-pub(crate) struct Session {
+pub struct Session {
     variables: BTreeMap<String, String>,
     /// The variables whose values depend on the user, and which jobs therefore do not get.
-    pub(crate) personal: BTreeSet<String>,
+    pub personal: BTreeSet<String>,
     /// The entries of limits.conf: for whom, and which limit.
-    pub(crate) limits: Vec<(String, String)>,
+    pub limits: Vec<(String, String)>,
     /// The umask, if PAM sets one.
     umask: Option<u32>,
     /// Whether a user's own group gets the rights of the owner.
@@ -67,7 +67,7 @@ pub(crate) struct Session {
 
 impl Session {
     /// Reads the files below `root`. Those that cannot be read count as empty.
-    pub(crate) fn read(root: &Path, dialect: Dialect) -> Self {
+    pub fn read(root: &Path, dialect: Dialect) -> Self {
         let mut session = Self::default();
         for module in modules(root, dialect) {
             let option = |name: &str| module.split(' ').find_map(|word| word.strip_prefix(name));
@@ -115,7 +115,7 @@ impl Session {
 
     /// The umask under cron, if jobs have another. `has_own_group` says that the user is not root,
     /// and that the primary group has the same name.
-    pub(crate) fn other_umask(&self, has_own_group: bool) -> Option<u32> {
+    pub fn other_umask(&self, has_own_group: bool) -> Option<u32> {
         let mut mask = self.umask?;
         if self.has_user_groups && has_own_group {
             mask = mask & !0o070 | (mask & 0o700) >> 3;
@@ -124,7 +124,7 @@ impl Session {
     }
 
     /// Why PAM refuses to run the lines of `user` on the day `today`, counted from 1970.
-    pub(crate) fn refusal(&self, user: &str, today: i64) -> Option<&'static str> {
+    pub fn refusal(&self, user: &str, today: i64) -> Option<&'static str> {
         let fields = self.shadow.get(user)?;
         let day = |at| fields.split(':').nth(at)?.parse::<i64>().ok().filter(|day| *day >= 0);
         let changed = day(0);

@@ -16,7 +16,7 @@ pub enum Dialect {
 
 /// Where cron has a crontab.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum CrontabKind {
+pub enum CrontabKind {
     /// `/etc/crontab` or a file in `/etc/cron.d`. Each line names its user.
     System,
     /// A file below `/var/spool/cron`, which has the name of its user.
@@ -94,7 +94,7 @@ pub struct ImportedJob {
 
 impl ImportedJob {
     /// Appends the job as the section `name` of a job file.
-    pub(crate) fn write(&self, name: &str, out: &mut String) {
+    pub fn write(&self, name: &str, out: &mut String) {
         out.push_str(&format!("[{name}]\n"));
         for (key, value) in &self.keys {
             let value = match self.umask {
@@ -106,7 +106,7 @@ impl ImportedJob {
     }
 
     /// The value of `key`.
-    pub(crate) fn get(&self, key: &str) -> Option<&str> {
+    pub fn get(&self, key: &str) -> Option<&str> {
         self.keys.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 }
@@ -126,13 +126,13 @@ pub struct Remark {
 
 impl Crontab {
     /// Adds a remark on a line.
-    pub(crate) fn remark(&mut self, line: usize, text: &str) {
+    pub fn remark(&mut self, line: usize, text: &str) {
         let text = escape_control(text);
         self.remarks.push(Remark { line, text, is_left_out: false, is_comment: false });
     }
 
     /// Says why a line has no job.
-    pub(crate) fn leave_out(&mut self, line: usize, why: &str) {
+    pub fn leave_out(&mut self, line: usize, why: &str) {
         let text = escape_control(why);
         self.remarks.push(Remark { line, text, is_left_out: true, is_comment: false });
     }

@@ -191,7 +191,7 @@ fn recipients(mailto: &str) -> Result<String, String> {
 }
 
 /// Whether cron asks PAM before it runs a line of `user`.
-pub(crate) fn has_session(rules: &ImportRules, user: &str) -> bool {
+pub fn has_session(rules: &ImportRules, user: &str) -> bool {
     !(rules.dialect == Dialect::Cronie && rules.is_system && user == "root")
 }
 

@@ -8,12 +8,12 @@ use serde_json::Map;
 use bellwether_core::job::format::file::{FileJob, add};
 
 use super::CheckedFile;
-use crate::crontab::names::{JobNames, short_hash};
-use crate::crontab::session::session_env;
-use crate::crontab::{Dialect, ImportRules, ImportedJob, Remark, read_crontab};
+use bellwether_crontab::names::{JobNames, short_hash};
+use bellwether_crontab::session::session_env;
+use bellwether_crontab::{Dialect, ImportRules, ImportedJob, Remark, read_crontab};
 
 /// How the cron of this host would read such a file.
-pub(crate) fn rules_of_host() -> ImportRules {
+pub fn rules_of_host() -> ImportRules {
     let root = Path::new("/");
     let dialect = Dialect::installed(root);
     ImportRules { session_env: session_env(root, dialect), ..rules_of(dialect) }
@@ -30,7 +30,7 @@ pub(super) fn rules_of(dialect: Dialect) -> ImportRules {
 }
 
 /// Whether `bytes` have a line that begins with a schedule, and none that begins a section.
-pub(crate) fn is_crontab(bytes: &[u8]) -> bool {
+pub fn is_crontab(bytes: &[u8]) -> bool {
     let starts = || bytes.split(|byte| *byte == b'\n').filter_map(|it| it.trim_ascii().first());
     let is_schedule = |start: &u8| start.is_ascii_digit() || b"*@~".contains(start);
     starts().any(is_schedule) && starts().all(|start| *start != b'[')

@@ -29,13 +29,13 @@ use bellwether_sys::user;
 use super::misnamed::{has_jobs, is_set_aside};
 use super::watch::Fingerprint;
 use super::{CheckedFile, FileKind, check, located, rules_of_host};
-use crate::crontab::CrontabKind;
-use crate::crontab::files::ignored_name;
+use bellwether_crontab::CrontabKind;
+use bellwether_crontab::files::ignored_name;
 
 /// Largest file, in bytes.
-pub(crate) const FILE_MAX_BYTES: u64 = 1 << 20;
+pub const FILE_MAX_BYTES: u64 = 1 << 20;
 /// Why a FIFO or a device in a directory is not read.
-pub(crate) const NOT_REGULAR: &str = "it is not a regular file";
+pub const NOT_REGULAR: &str = "it is not a regular file";
 /// Most entries in a directory.
 pub(super) const ENTRIES_MAX: usize = 4_096;
 /// The same for `job apply`, where each job of a cluster may have a file of its own.
@@ -43,50 +43,57 @@ const APPLIED_ENTRIES_MAX: usize = JOBS_MAX;
 
 /// The directories of an agent.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct JobDirs {
+pub struct JobDirs {
     pub(super) jobs: Option<PathBuf>,
-    pub(crate) cron: Option<PathBuf>,
+    /// The `cron-dir`.
+    pub cron: Option<PathBuf>,
 }
 
 /// What was found in them.
 #[derive(Debug, Default)]
-pub(crate) struct Reading {
+pub struct Reading {
     /// What the leader gets.
-    pub(crate) files: NodeFiles,
+    pub files: NodeFiles,
     /// The jobs of each of these files.
     jobs: Vec<Vec<(FileJob, Spec)>>,
     /// The hashes of the job files that were taken although their last line has no end.
     unterminated: BTreeSet<u64>,
     /// The only such files that may be taken; `None` if all may.
     confirmed: Option<BTreeSet<u64>>,
-    pub(crate) errors: Vec<FileProblem>,
+    /// Why files or jobs were not taken.
+    pub errors: Vec<FileProblem>,
     /// The files that are passed over because of their names.
-    pub(crate) ignored: Vec<FileProblem>,
+    pub ignored: Vec<FileProblem>,
     /// Those of them that have jobs, and do not look like a backup.
-    pub(crate) misnamed: Vec<FileProblem>,
+    pub misnamed: Vec<FileProblem>,
     /// What is valid, but probably not meant.
-    pub(crate) warnings: Vec<FileProblem>,
+    pub warnings: Vec<FileProblem>,
     /// What is valid, but certainly not meant, each with its job if it is a redirection.
-    pub(crate) traps: Vec<(FileProblem, Option<String>)>,
+    pub traps: Vec<(FileProblem, Option<String>)>,
 }
 
 /// What is wrong with a file or a directory. It is displayed as `PATH:LINE: MESSAGE`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct FileProblem {
-    pub(crate) path: String,
-    pub(crate) line: Option<usize>,
+pub struct FileProblem {
+    /// The path, with control characters escaped.
+    pub path: String,
+    /// The line, from 1, if the problem has one.
+    pub line: Option<usize>,
     pub(crate) message: String,
 }
 
 /// The files in a directory, in the order of their names.
 #[derive(Debug, Default)]
-pub(crate) struct Listing {
-    pub(crate) files: Vec<PathBuf>,
-    pub(crate) ignored: Vec<FileProblem>,
+pub struct Listing {
+    /// Those that are read.
+    pub files: Vec<PathBuf>,
+    /// Those that are passed over because of their names.
+    pub ignored: Vec<FileProblem>,
 }
 
 impl JobDirs {
-    pub(crate) fn of(settings: &Settings) -> Self {
+    /// The directories that `settings` name.
+    pub fn of(settings: &Settings) -> Self {
         // A job keeps the path of its file, so each directory must have one spelling.
         let whole = |dir: &PathBuf| -> PathBuf {
             std::path::absolute(dir).unwrap_or_else(|_| dir.clone()).components().collect()
@@ -97,12 +104,13 @@ impl JobDirs {
         }
     }
 
-    pub(crate) fn has_any(&self) -> bool {
+    /// Whether a directory is set.
+    pub fn has_any(&self) -> bool {
         self.jobs.is_some() || self.cron.is_some()
     }
 
     /// What the files are like now. It reads none of them.
-    pub(crate) fn fingerprint(&self) -> Fingerprint {
+    pub fn fingerprint(&self) -> Fingerprint {
         let mut hasher = DefaultHasher::new();
         for dir in [&self.jobs, &self.cron].into_iter().flatten() {
             fs::metadata(dir).ok().map(|found| (found.mode(), found.uid())).hash(&mut hasher);
@@ -122,12 +130,7 @@ impl JobDirs {
     /// Reads all files, for the node with the name `node`. If nobody has said that they are
     /// complete, `former` is the last reading: a job file that has changed since then must end with
     /// a line end, as a file of cron must.
-    pub(crate) fn read(
-        &self,
-        node: &str,
-        former: Option<&Reading>,
-        context: &Context<'_>,
-    ) -> Reading {
+    pub fn read(&self, node: &str, former: Option<&Reading>, context: &Context<'_>) -> Reading {
         let confirmed = former.map(|former| former.unterminated.clone());
         let mut reading = Reading { confirmed, ..Reading::default() };
         if let Some(dir) = &self.jobs {
@@ -149,7 +152,7 @@ impl JobDirs {
 
 impl Reading {
     /// The error for a fault that the leader has found in these files.
-    pub(crate) fn locate(&self, fault: FileFault) -> FileProblem {
+    pub fn locate(&self, fault: FileFault) -> FileProblem {
         let FileFault { place, field, detail } = fault;
         let error = DefinitionError { field, detail: escape_control(&detail), column: None };
         let found = place.and_then(|(file, job)| {
@@ -163,7 +166,7 @@ impl Reading {
     }
 
     /// The files that have other jobs than in `other`, or an error in only one of the two.
-    pub(crate) fn differences(&self, other: &Self) -> BTreeSet<String> {
+    pub fn differences(&self, other: &Self) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
         for (one, other) in [(self, other), (other, self)] {
             let changed = one.files.files.iter().filter(|file| !other.files.files.contains(file));
@@ -177,7 +180,7 @@ impl Reading {
     }
 
     /// Each job with the path of its file and its line.
-    pub(crate) fn jobs(&self) -> impl Iterator<Item = (&str, usize, &Spec)> {
+    pub fn jobs(&self) -> impl Iterator<Item = (&str, usize, &Spec)> {
         self.jobs.iter().flatten().map(|(job, spec)| (&*spec.source_file, job.line, spec))
     }
 
@@ -266,11 +269,13 @@ impl Reading {
 }
 
 impl FileProblem {
-    pub(crate) fn new(path: &Path, message: String) -> Self {
+    /// A problem of the whole file.
+    pub fn new(path: &Path, message: String) -> Self {
         Self { path: escape_control(&path.to_string_lossy()), line: None, message }
     }
 
-    pub(crate) fn at(path: &Path, (line, message): FileError) -> Self {
+    /// A problem in one line of the file.
+    pub fn at(path: &Path, (line, message): FileError) -> Self {
         Self { line: Some(line), ..Self::new(path, message) }
     }
 }
@@ -288,7 +293,7 @@ impl fmt::Display for FileProblem {
 ///
 /// # Errors
 /// If the list may not be complete.
-pub(crate) fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
+pub fn list(dir: &Path, kind: FileKind<'_>) -> io::Result<Listing> {
     let entries_max = if kind == FileKind::Applied { APPLIED_ENTRIES_MAX } else { ENTRIES_MAX };
     let mut listing = Listing::default();
     for path in entries(dir, entries_max)? {

@@ -5,7 +5,7 @@ use std::path::Path;
 use bellwether_core::job::format::file::{FileJob, parse_partly};
 
 use super::cron::rules_of;
-use crate::crontab::{Dialect, read_crontab};
+use bellwether_crontab::{Dialect, read_crontab};
 
 /// Words with which people, editors and packages set a file or a directory aside.
 const SET_ASIDE: [&str; 22] = [

@@ -7,7 +7,7 @@ use bellwether_core::job::testing::context;
 
 use super::directories::{ENTRIES_MAX, JobDirs, Reading};
 use super::*;
-use crate::crontab::Dialect;
+use bellwether_crontab::Dialect;
 
 fn debian() -> ImportRules {
     cron::rules_of(Dialect::Debian)

@@ -12,11 +12,11 @@ const RESTLESS_LOOKS: u32 = 12;
 
 /// A number that changes with the names, the contents, the owners and the modes of all files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Fingerprint(pub(super) u64);
+pub struct Fingerprint(pub(super) u64);
 
 /// What a look has found.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Look {
+pub enum Look {
     /// The files are as before, or may still be being written.
     Nothing,
     /// They have changed, and are complete.
@@ -27,7 +27,7 @@ pub(crate) enum Look {
 
 /// The files as they were last seen.
 #[derive(Debug)]
-pub(crate) struct FileWatch {
+pub struct FileWatch {
     seen: Fingerprint,
     /// How many looks in a row have found a change.
     changes: u32,
@@ -36,16 +36,17 @@ pub(crate) struct FileWatch {
 
 impl FileWatch {
     /// For files that are about to be read.
-    pub(crate) fn new(seen: Fingerprint, now: Mono) -> Self {
+    pub fn new(seen: Fingerprint, now: Mono) -> Self {
         Self { seen, changes: 0, next_look: now + LOOK_EVERY }
     }
 
-    pub(crate) fn next_look(&self) -> Mono {
+    /// When the files are to be checked again.
+    pub fn next_look(&self) -> Mono {
         self.next_look
     }
 
     /// Notes what the files are like `now`.
-    pub(crate) fn look(&mut self, found: Fingerprint, now: Mono) -> Look {
+    pub fn look(&mut self, found: Fingerprint, now: Mono) -> Look {
         if found == self.seen {
             let look = if self.changes > 0 { Look::Changed } else { Look::Nothing };
             *self = Self::new(found, now);

@@ -13,6 +13,8 @@ pub mod clock;
 mod direct;
 pub mod file;
 pub mod limits;
+#[cfg(any(test, feature = "testing"))]
+pub mod log_capture;
 pub mod logger;
 pub mod path;
 pub mod process;

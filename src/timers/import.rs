@@ -18,7 +18,7 @@ use super::schedule::{self, Times};
 use super::span;
 use super::timer::{Rhythm, Timer, check_service};
 use super::unit::Unit;
-use crate::job_files::{FileKind, check};
+use bellwether_job_files::{FileKind, check};
 
 /// Most jobs for one timer.
 const JOBS_MAX: usize = 8;

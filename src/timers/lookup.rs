@@ -13,7 +13,7 @@ use bellwether_sys::file::read_limited;
 
 use super::name::UnitName;
 use super::unit::Unit;
-use crate::job_files::directories::NOT_REGULAR;
+use bellwether_job_files::directories::NOT_REGULAR;
 
 /// Largest unit file or drop-in, in bytes.
 const FILE_MAX_BYTES: u64 = 256 << 10;
@@ -43,12 +43,12 @@ const SYSTEM_DIRS: [&str; 13] = [
 ];
 
 /// Directories with units.
-pub(crate) struct UnitPath(pub(crate) Vec<PathBuf>);
+pub struct UnitPath(pub Vec<PathBuf>);
 
 impl UnitPath {
     /// That of systemd. `variable` is `SYSTEMD_UNIT_PATH`, which replaces the usual directories
     /// unless it ends in a colon.
-    pub(crate) fn system(variable: Option<&str>) -> Self {
+    pub fn system(variable: Option<&str>) -> Self {
         let given = variable.unwrap_or(":");
         let mut dirs: Vec<&str> = given.split(':').filter(|dir| !dir.is_empty()).collect();
         if given.ends_with(':') {
@@ -61,7 +61,7 @@ impl UnitPath {
     ///
     /// # Errors
     /// If one of its files cannot be read, or a limit is exceeded.
-    pub(crate) fn load(&self, name: &UnitName) -> Result<Option<Unit>, String> {
+    pub fn load(&self, name: &UnitName) -> Result<Option<Unit>, String> {
         let mut names = Vec::new();
         let mut name = name.clone();
         let path = loop {
@@ -96,7 +96,7 @@ impl UnitPath {
     ///
     /// # Errors
     /// If a directory cannot be read.
-    pub(crate) fn enabled_timers(&self) -> Result<BTreeSet<String>, String> {
+    pub fn enabled_timers(&self) -> Result<BTreeSet<String>, String> {
         let mut names = BTreeSet::new();
         for dir in &self.0 {
             let links = dir.join("timers.target.wants");
@@ -109,7 +109,7 @@ impl UnitPath {
     ///
     /// # Errors
     /// If a directory cannot be read.
-    pub(crate) fn services(&self, patterns: &[String]) -> io::Result<UnitFiles> {
+    pub fn services(&self, patterns: &[String]) -> io::Result<UnitFiles> {
         let mut services = UnitFiles::default();
         for dir in self.0.iter().rev() {
             for name in names_in(dir, ".service")? {

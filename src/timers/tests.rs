@@ -1,14 +1,24 @@
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
-use bellwether_core::cron::Zones;
+use bellwether_core::cron::Zone;
 
 use super::*;
-use crate::agent::FileZones;
-use crate::job_files::local_context;
+use bellwether_job_files::local_context;
 
 /// 2027-01-15.
 const NOW: Wall = Wall(1_800_000_000_000);
+
+/// The zones that the tests name, with the rules of this system.
+fn system_zones() -> BTreeMap<String, Zone> {
+    let mut zones = BTreeMap::new();
+    for name in ["America/Havana", "Asia/Tokyo", "Europe/Paris", "UTC"] {
+        let bytes = std::fs::read(format!("/usr/share/zoneinfo/{name}")).unwrap();
+        zones.insert(name.to_owned(), Zone::from_tzif(name, &bytes).unwrap());
+    }
+    zones
+}
 
 /// The output and the remarks for the timer `name` on a host in Paris.
 fn import(name: &str, timer: &str, service: &str) -> (String, String) {
@@ -17,8 +27,8 @@ fn import(name: &str, timer: &str, service: &str) -> (String, String) {
 
 /// The same for a timer in the file `path`.
 fn import_from(path: &str, name: &str, timer: &str, service: &str) -> (String, String) {
-    let zones = FileZones::system();
-    let zone = zones.zone("Europe/Paris").unwrap();
+    let zones = system_zones();
+    let zone = zones["Europe/Paris"].clone();
     let mut import =
         Import::new(Host { context: local_context(&zones, NOW), zone: &zone, node: None });
     let mut unit = Unit::new(UnitName::parse(name).unwrap());

@@ -5,10 +5,9 @@ use crate::source::{Source, Token, crate_root, paths, tokens};
 use crate::{Complaint, complain};
 
 /// The modules of the crates that have several layers. A module uses only those before it.
-const ORDERS: [&[&str]; 3] = [
+const ORDERS: [&[&str]; 2] = [
     &["journal", "cluster", "mesh"],
     &["cron", "json", "job", "store", "audit", "schedule", "run", "metrics", "settings"],
-    &["tls", "crontab", "job_files", "timers", "agent", "config", "cli"],
 ];
 
 /// Nouns that must not appear in the names of a module.
@@ -80,7 +79,6 @@ fn order_of(source: &Source) -> Option<&'static [&'static str]> {
     match crate_root(&source.modules()) {
         ["consensus"] => Some(ORDERS[0]),
         ["core"] => Some(ORDERS[1]),
-        [] => Some(ORDERS[2]),
         _ => None,
     }
 }
@@ -183,7 +181,6 @@ mod tests {
             ("src/core/schedule.rs", "use crate::job::Job; use crate::cron::Spec;", 0),
             ("src/core/schedule.rs", "use super::run::Run;", 1),
             ("src/consensus/journal/mod.rs", "use crate::{cluster, mesh};", 2),
-            ("src/agent/mod.rs", "use crate::{cli, config::World, tls};", 2),
             ("src/main.rs", "use bellwether::cli;", 0),
         ] {
             check(directions, path, text, complaints);
@@ -210,7 +207,7 @@ mod tests {
             ("src/http/response.rs", "use httparse::Status;", 1),
             ("src/core/job/mod.rs", "let x = jiff::Zoned::now();", 1),
             ("src/core/cron/zones.rs", "use jiff::tz::TimeZone;", 0),
-            ("src/agent/mod.rs", "use mio::Poll; let ring = 1; use ::jiff::Zoned;", 1),
+            ("src/agent/lib.rs", "use mio::Poll; let ring = 1; use ::jiff::Zoned;", 1),
             ("src/sys/clock.rs", "use libc::c_int; use mio::Poll;", 1),
             ("tests/system/common/mod.rs", "use libc::c_int;", 0),
         ] {
@@ -228,7 +225,7 @@ mod tests {
             ("src/core/store/mod.rs", "#[cfg(test)]\nmod tests { use std::env; }", 0),
             ("src/base/time.rs", "use std::env;", 1),
             ("src/sys/lib.rs", "use std::fs;", 0),
-            ("src/agent/mod.rs", "use std::thread;", 0),
+            ("src/agent/lib.rs", "use std::thread;", 0),
         ] {
             check(purity, path, text, complaints);
         }

@@ -199,7 +199,7 @@ mod tests {
         check(sleeps, "tests/system/common/mod.rs", helper, 0);
         check(sleeps, "tests/other.rs", helper, 1);
         check(sleeps, "tests/system/common/mod.rs", "fn f() { sleep(x) } // sleep(y)", 1);
-        check(sleeps, "src/agent/mod.rs", "#[cfg(test)]\nmod t { fn f() { sleep(x) } }", 1);
+        check(sleeps, "src/agent/lib.rs", "#[cfg(test)]\nmod t { fn f() { sleep(x) } }", 1);
         check(sleeps, "tests/other.rs", "let s = \"sleep(1)\"; let sleep = 2;", 0);
     }
 

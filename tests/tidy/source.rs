@@ -1,9 +1,25 @@
 //! A Rust file as the rules see it: its text, its code without comments and literals, and its code
 //! without tests. Not a parser: it knows as much of the language as the rules need.
 
-/// The directories below `src` that are crates of their own.
-pub(crate) const CRATES: [&str; 9] =
-    ["api", "base", "consensus", "core", "http", "launcher", "node", "notification", "sys"];
+/// The crates, each of which is a directory below `src`.
+pub(crate) const CRATES: [&str; 16] = [
+    "agent",
+    "api",
+    "base",
+    "cli",
+    "config",
+    "consensus",
+    "core",
+    "crontab",
+    "http",
+    "job_files",
+    "launcher",
+    "node",
+    "notification",
+    "sys",
+    "timers",
+    "tls",
+];
 
 /// The part of [`Source::modules`] that leads to the root of the crate.
 pub(crate) fn crate_root<'a, 'b>(modules: &'b [&'a str]) -> &'b [&'a str] {

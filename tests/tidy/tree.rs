@@ -51,6 +51,21 @@ pub(crate) fn reachable(files: Vec<Source>) -> (Vec<Source>, Vec<Complaint>) {
 }
 
 #[test]
+fn each_directory_of_src_is_a_crate() {
+    let mut directories = BTreeSet::new();
+    for entry in std::fs::read_dir(crate::root().join("src")).expect("src can be read") {
+        let entry = entry.expect("src can be read");
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if ["bin", "lib.rs", "main.rs"].contains(&name.as_str()) {
+            continue;
+        }
+        assert!(entry.path().join("Cargo.toml").exists(), "src/{name} is no crate");
+        directories.insert(name);
+    }
+    assert_eq!(Vec::from_iter(directories), CRATES);
+}
+
+#[test]
 fn the_program_is_built_from_known_crates() {
     let crates = crates_of("bellwether");
     assert!(crates.contains("mio"), "{crates:?}");

@@ -27,7 +27,7 @@ use super::audit_copy::JournaldCopy;
 use super::storage::FileStorage;
 
 /// The directory of the audit log in a data directory.
-pub(crate) const AUDIT: &str = "audit";
+pub const AUDIT: &str = "audit";
 /// The file in it with the ID of the data directory whose journal has numbered the entries.
 const OWNER: &str = "store";
 
@@ -46,7 +46,7 @@ const EXPIRE_EVERY: Duration = Duration::from_secs(3_600);
 
 /// The event loop's side of the thread.
 #[derive(Debug)]
-pub(in crate::agent) struct AuditWriter {
+pub(crate) struct AuditWriter {
     queue: Queue,
     /// Has a message if the thread has taken tasks since the last one was received.
     taken: Receiver<()>,
@@ -58,7 +58,7 @@ pub(in crate::agent) struct AuditWriter {
 
 /// A way to ask whether the entries so far are durable.
 #[derive(Clone, Debug)]
-pub(in crate::agent) struct Queue {
+pub(crate) struct Queue {
     work: Sender<Work>,
     /// The thread waits for this channel, so that an entry need not wake it.
     wake: Sender<()>,
@@ -88,7 +88,7 @@ struct Worker {
 impl AuditWriter {
     /// Starts the thread for the data directory `dir` with the ID `store`. It wakes the event loop
     /// through `waker` when it has events.
-    pub(in crate::agent) fn start(
+    pub(crate) fn start(
         (dir, store): (Dir, StoreId),
         mut archive: Archive,
         copy: Option<JournaldCopy>,
@@ -122,7 +122,7 @@ impl AuditWriter {
     }
 
     /// Queues a task, and waits for that while the queue is full.
-    pub(in crate::agent) fn push(&self, task: AuditTask) {
+    pub(crate) fn push(&self, task: AuditTask) {
         let Queue { work, wake } = &self.queue;
         while work.len() >= QUEUE_MAX && self.taken.recv().is_ok() {}
         let can_wait = matches!(task, AuditTask::Append(_) | AuditTask::Refuse(_));
@@ -133,12 +133,12 @@ impl AuditWriter {
     }
 
     /// The handle for the disk thread.
-    pub(in crate::agent) fn queue(&self) -> Queue {
+    pub(crate) fn queue(&self) -> Queue {
         self.queue.clone()
     }
 
     /// The events that are there by now.
-    pub(in crate::agent) fn take(&self) -> Vec<ArchiveEvent> {
+    pub(crate) fn take(&self) -> Vec<ArchiveEvent> {
         self.events.try_iter().collect()
     }
 }
@@ -294,7 +294,7 @@ fn marker(log: LogName) -> String {
 ///
 /// # Errors
 /// If the log cannot be read or changed.
-pub(crate) fn hand_over_audit_log(dir: &Dir) -> Result<AuditCounts, Box<dyn std::error::Error>> {
+pub fn hand_over_audit_log(dir: &Dir) -> Result<AuditCounts, Box<dyn std::error::Error>> {
     let audit = match dir.open_dir(AUDIT) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(AuditCounts::default()),
         audit => audit?,

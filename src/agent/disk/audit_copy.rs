@@ -13,7 +13,7 @@ use bellwether_base::time::Mono;
 use bellwether_core::audit::LogEntry;
 use bellwether_core::json::object::ToJson;
 
-use crate::agent::journald::{ENTRY_MAX_BYTES, Journald};
+use crate::journald::{ENTRY_MAX_BYTES, Journald};
 
 /// How long nothing is sent after an error.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
@@ -25,7 +25,7 @@ const AUTHPRIV: &str = "10";
 
 /// The way of the entries to journald.
 #[derive(Debug)]
-pub(in crate::agent) struct JournaldCopy {
+pub(crate) struct JournaldCopy {
     socket: PathBuf,
     retry_at: Option<Mono>,
     /// The entries that were not sent since the last warning.
@@ -33,7 +33,7 @@ pub(in crate::agent) struct JournaldCopy {
 }
 
 impl JournaldCopy {
-    pub(in crate::agent) fn new(socket: PathBuf) -> Self {
+    pub(crate) fn new(socket: PathBuf) -> Self {
         Self { socket, retry_at: None, missed: 0 }
     }
 

@@ -24,11 +24,11 @@ pub(super) struct WriteGroup {
 }
 
 impl WriteGroup {
-    pub(in crate::agent) fn new(batches: Vec<Batch>) -> Self {
+    pub(crate) fn new(batches: Vec<Batch>) -> Self {
         Self { batches, promises: 0, cuts: 0, records: 0, runs: 0 }
     }
 
-    pub(in crate::agent) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.batches.is_empty()
     }
 
@@ -161,7 +161,7 @@ mod tests {
     use bellwether_core::run::runs_log::RunsRecord;
 
     use super::*;
-    use crate::agent::disk::datadir;
+    use crate::disk::datadir;
 
     /// A full disk may interrupt a group after any of its records.
     #[test]

@@ -14,11 +14,11 @@ use bellwether_node::{CHUNK_BYTES, PART_BYTES, SnapshotPart};
 use bellwether_sys::process::ProcessEnd;
 
 use super::storage::FileStorage;
-use crate::agent::processes::spool;
+use crate::processes::spool;
 
 /// A request to read durable data.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::agent) enum Read {
+pub(crate) enum Read {
     /// The output of runs that these records hold.
     Outputs(StreamId, Vec<Index>),
     /// Records from this index on.
@@ -54,7 +54,7 @@ pub(super) fn output_of<'a>(record: &RawRecord<&'a [u8]>) -> Option<&'a [u8]> {
 
 /// The part of an output that `question` asks for. Unreadable output is logged and treated as
 /// missing.
-pub(in crate::agent) fn spool(storage: &FileStorage, question: &OutputQuestion) -> OutputPart {
+pub(crate) fn spool(storage: &FileStorage, question: &OutputQuestion) -> OutputPart {
     let OutputQuestion { run, offset, looks_around, .. } = *question;
     spool::read_output(storage.top(), run, offset, looks_around).unwrap_or_else(|error| {
         warn!(run:%, why:% = error; "the output of a run cannot be read");
@@ -106,7 +106,7 @@ struct PartReader {
 impl SnapshotParts {
     /// Part number `part` of the snapshot at `index`. If the current snapshot has another index,
     /// returns its first part instead. Returns `None` if the part does not exist or cannot be read.
-    pub(in crate::agent) fn read(
+    pub(crate) fn read(
         &mut self,
         storage: &FileStorage,
         journal: &Journal,

@@ -12,7 +12,7 @@ use bellwether_consensus::journal::storage::{Blocks, Storage, StorageError, Stor
 use bellwether_sys::file::{Access, Dir, Metadata, allocate, is_open_once};
 
 /// The directory of segments in a data directory.
-pub(in crate::agent) const SEGMENTS_DIR: &str = "journal";
+pub(crate) const SEGMENTS_DIR: &str = "journal";
 /// Size of one write, in bytes, on file systems where only writing reserves space.
 const WRITE_BYTES: usize = 64 * 1024;
 /// How many bytes of a replaced file are freed in one step, which takes a disk a few milliseconds.
@@ -28,7 +28,7 @@ const COPY_ON_WRITE: [u64; 4] = [0x9123_683e, 0x2fc1_2fc1, 0xca45_1a4e, 0x3434];
 
 /// One data directory.
 #[derive(Debug)]
-pub(crate) struct FileStorage {
+pub struct FileStorage {
     top: Dir,
     segments: Dir,
     /// Files that are written to, kept open so that an append needs few system calls.
@@ -42,7 +42,7 @@ pub(crate) struct FileStorage {
 
 impl FileStorage {
     /// The storage in the directory `top`. Creates the directory of segments if it does not exist.
-    pub(crate) fn open(top: Dir) -> io::Result<Self> {
+    pub fn open(top: Dir) -> io::Result<Self> {
         match top.make_dir(SEGMENTS_DIR) {
             Ok(()) => top.sync()?,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
@@ -285,7 +285,7 @@ fn write_out(file: &File, bytes: u64) -> io::Result<()> {
 /// The last file stays open, so that it is read to its end even if it is replaced or removed
 /// meanwhile.
 #[derive(Debug)]
-pub(crate) struct ReadStorage {
+pub struct ReadStorage {
     top: Dir,
     segments: Option<Dir>,
     kept: RefCell<Option<(String, File)>>,
@@ -296,7 +296,7 @@ impl ReadStorage {
     ///
     /// # Errors
     /// When the directory of segments exists but cannot be opened.
-    pub(crate) fn open(top: Dir) -> io::Result<Self> {
+    pub fn open(top: Dir) -> io::Result<Self> {
         let segments = match top.open_dir(SEGMENTS_DIR) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             segments => Some(segments?),

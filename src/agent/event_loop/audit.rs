@@ -3,12 +3,12 @@
 use bellwether_core::audit::{AccessRule, AccessSource, AuditTask, NodeAction, NodeEvent};
 
 use super::Agent;
-use crate::agent::AgentSettings;
-use crate::tls::Server;
+use crate::AgentSettings;
+use bellwether_tls::Server;
 
 impl Agent<'_> {
     /// Logs the start of this process, and the access that its `settings` give.
-    pub(in crate::agent) fn audit_start(&self, settings: &AgentSettings) {
+    pub(crate) fn audit_start(&self, settings: &AgentSettings) {
         let version = concat!("version ", env!("CARGO_PKG_VERSION"));
         self.note(NodeEvent::own(NodeAction::Start, version));
         self.note(NodeEvent::Access(AccessSource::Settings, settings.access_rules.clone()));

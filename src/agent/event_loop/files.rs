@@ -16,10 +16,10 @@ use bellwether_node::{FileDelay, FileProgress, Input};
 
 use super::super::RELOAD_SOCKET;
 use super::Agent;
-use crate::agent::AgentSettings;
-use crate::job_files::directories::{FileProblem, JobDirs, Reading};
-use crate::job_files::local_context;
-use crate::job_files::watch::{FileWatch, Look};
+use crate::AgentSettings;
+use bellwether_job_files::directories::{FileProblem, JobDirs, Reading};
+use bellwether_job_files::local_context;
+use bellwether_job_files::watch::{FileWatch, Look};
 
 /// Most errors in files that `/ready` shows.
 pub(super) const SHOWN_MAX: usize = 16;

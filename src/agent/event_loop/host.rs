@@ -17,9 +17,9 @@ use bellwether_node::Input;
 use bellwether_sys::watch::DirWatch;
 
 use super::{Agent, HOST};
-use crate::agent::{Account, AgentSettings};
-use crate::crontab::running::running_lines;
-use crate::timers::lookup::UnitPath;
+use crate::{Account, AgentSettings};
+use bellwether_crontab::running::running_lines;
+use bellwether_timers::lookup::UnitPath;
 
 /// It exists if systemd has started the system: sd_booted(3).
 const SYSTEMD_DIR: &str = "/run/systemd/system";

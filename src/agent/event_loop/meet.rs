@@ -9,7 +9,7 @@ use bellwether_consensus::mesh::{Lane, MeshAction, MeshLogEvent, ProvenRole};
 use bellwether_node::{Input, PeerMessage};
 
 use super::Agent;
-use crate::agent::disk::{DiskTask, datadir};
+use crate::disk::{DiskTask, datadir};
 
 impl Agent<'_> {
     /// Carries out all pending actions of the mesh.

@@ -9,7 +9,7 @@ use bellwether_node::Input;
 
 use super::Agent;
 use super::files::Occasion;
-use crate::agent::{secrets, startup};
+use crate::{secrets, startup};
 
 impl Agent<'_> {
     /// Handles SIGHUP.

@@ -28,25 +28,25 @@ use super::files::JobFiles;
 use super::host::HostWatch;
 use super::signals::Stop;
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
-use crate::agent::disk::audit::AuditWriter;
-use crate::agent::disk::audit_copy::JournaldCopy;
-use crate::agent::disk::datadir::{Files, OpenDirectory};
-use crate::agent::disk::space::Room;
-use crate::agent::metrics::Meter;
-use crate::agent::net::access::ApiAccess;
-use crate::agent::net::accounts::SocketAccounts;
-use crate::agent::net::dns::NameLookup;
-use crate::agent::net::local_users::LocalUsers;
-use crate::agent::net::pool::Conns;
-use crate::agent::processes::launcher_client::LauncherLink;
-use crate::agent::processes::orphans::Watches;
-use crate::agent::processes::output_log::Publisher;
-use crate::agent::renewal::CertificateWatch;
-use crate::agent::secrets::Reader;
-use crate::agent::systemd::ServiceManager;
-use crate::agent::timezone::FileZones;
-use crate::agent::{journald, programs, startup};
-use crate::tls::Server;
+use crate::disk::audit::AuditWriter;
+use crate::disk::audit_copy::JournaldCopy;
+use crate::disk::datadir::{Files, OpenDirectory};
+use crate::disk::space::Room;
+use crate::metrics::Meter;
+use crate::net::access::ApiAccess;
+use crate::net::accounts::SocketAccounts;
+use crate::net::dns::NameLookup;
+use crate::net::local_users::LocalUsers;
+use crate::net::pool::Conns;
+use crate::processes::launcher_client::LauncherLink;
+use crate::processes::orphans::Watches;
+use crate::processes::output_log::Publisher;
+use crate::renewal::CertificateWatch;
+use crate::secrets::Reader;
+use crate::systemd::ServiceManager;
+use crate::timezone::FileZones;
+use crate::{journald, programs, startup};
+use bellwether_tls::Server;
 
 /// Number of descriptors that are reserved for everything except API connections.
 const DESCRIPTORS_KEPT: u64 = 64;
@@ -56,7 +56,7 @@ type WatchedServer = (Rc<dyn Server>, CertificateWatch);
 impl<'a> Agent<'a> {
     /// Opens everything that an agent needs, including the data directory if it is not `opened`
     /// yet. Writes ports that the system has chosen into `settings`.
-    pub(in crate::agent) fn start(
+    pub(crate) fn start(
         settings: &mut AgentSettings,
         opened: Option<OpenDirectory>,
         ports: Vec<TcpListener>,

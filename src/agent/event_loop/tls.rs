@@ -7,10 +7,10 @@ use bellwether_core::cron::civil::format_utc;
 use bellwether_launcher::ReloadReport;
 
 use super::Agent;
-use crate::agent::certificates::{self, ExpiryTimer};
-use crate::agent::renewal::{Renewal, Stamps};
-use crate::agent::secrets::Reader;
-use crate::tls::Server;
+use crate::certificates::{self, ExpiryTimer};
+use crate::renewal::{Renewal, Stamps};
+use crate::secrets::Reader;
+use bellwether_tls::Server;
 
 impl Agent<'_> {
     /// Reads the certificate, its key and the CAs of clients again, and adds the result to

@@ -16,10 +16,10 @@ use bellwether_sys::user;
 
 use super::local_users::LocalUsers;
 use super::user_ids::is_distinct;
-use crate::tls::Server;
+use bellwether_tls::Server;
 
 /// Who may call the API besides root and the user of the agent. The settings name each account as
-/// an [`Account`](crate::agent::Account), which a lookup turns into a [`SocketUser`].
+/// an [`Account`](crate::Account), which a lookup turns into a [`SocketUser`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Guests<A = SocketUser> {
     /// The role of everyone who reaches a TCP address.
@@ -50,14 +50,14 @@ pub enum SocketUser {
 
 /// Who may call the API, and whose pages.
 #[derive(Debug)]
-pub(in crate::agent) struct ApiAccess {
-    pub(in crate::agent) users: LocalUsers,
-    pub(in crate::agent) guests: Guests,
+pub(crate) struct ApiAccess {
+    pub(crate) users: LocalUsers,
+    pub(crate) guests: Guests,
     /// The tokens that clients over TCP must send; `None` if they need none.
-    pub(in crate::agent) tokens: Option<TokenCheck>,
-    pub(in crate::agent) hosts: HostRule,
+    pub(crate) tokens: Option<TokenCheck>,
+    pub(crate) hosts: HostRule,
     /// The certificate of the TCP addresses; `None` if they serve plain HTTP.
-    pub(in crate::agent) tls: Option<Rc<dyn Server>>,
+    pub(crate) tls: Option<Rc<dyn Server>>,
 }
 
 /// What the kernel says of a client.

@@ -78,7 +78,7 @@ impl fmt::Display for Account {
 
 /// The accounts that have a role at the Unix sockets. Their threads end when this is dropped.
 #[derive(Debug)]
-pub(in crate::agent) struct SocketAccounts(Vec<WatchedAccount>);
+pub(crate) struct SocketAccounts(Vec<WatchedAccount>);
 
 #[derive(Debug)]
 struct WatchedAccount {
@@ -94,10 +94,7 @@ impl SocketAccounts {
     ///
     /// # Errors
     /// If a thread cannot be started.
-    pub(in crate::agent) fn start(
-        roles: &[(Account, SocketRole)],
-        waker: &Arc<Waker>,
-    ) -> io::Result<Self> {
+    pub(crate) fn start(roles: &[(Account, SocketRole)], waker: &Arc<Waker>) -> io::Result<Self> {
         let mut accounts = Vec::new();
         for (account, role) in roles.iter().cloned() {
             let (found, results) = bounded(1);
@@ -134,7 +131,7 @@ impl SocketAccounts {
     }
 
     /// Begins the next lookups at once.
-    pub(in crate::agent) fn look_up_again(&self) {
+    pub(crate) fn look_up_again(&self) {
         for account in &self.0 {
             // A full channel has such a request already.
             let _ = account.again.try_send(());
@@ -142,7 +139,7 @@ impl SocketAccounts {
     }
 
     /// Takes the new results, and returns whether anything has changed.
-    pub(in crate::agent) fn poll(&mut self) -> bool {
+    pub(crate) fn poll(&mut self) -> bool {
         let mut has_changed = false;
         for account in &mut self.0 {
             if let Ok(result) = account.results.try_recv() {
@@ -154,12 +151,12 @@ impl SocketAccounts {
     }
 
     /// The accounts that were found, with their roles.
-    pub(in crate::agent) fn roles(&self) -> Vec<(SocketUser, SocketRole)> {
+    pub(crate) fn roles(&self) -> Vec<(SocketUser, SocketRole)> {
         self.0.iter().filter_map(|it| Some((*it.latest.as_ref().ok()?, it.role))).collect()
     }
 
     /// A message for each other account.
-    pub(in crate::agent) fn errors(&self) -> Vec<String> {
+    pub(crate) fn errors(&self) -> Vec<String> {
         self.0.iter().filter_map(|account| account.latest.clone().err()).collect()
     }
 }

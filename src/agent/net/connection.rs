@@ -23,8 +23,8 @@ const READ_MIN_BYTES: usize = 4 * 1024;
 /// A connection with its socket.
 #[derive(Debug)]
 pub(super) struct Conn {
-    pub(in crate::agent) http: Connection,
-    pub(in crate::agent) accepted: AcceptedSocket,
+    pub(crate) http: Connection,
+    pub(crate) accepted: AcceptedSocket,
     /// The credentials of the last request whose head has arrived.
     credentials: Credentials,
     /// Its caller, with the rights for which the node has got the request.
@@ -38,8 +38,8 @@ pub(super) struct Conn {
     /// The page of another site that sent the last request.
     pub(super) page: Option<ForeignPage>,
     /// Whether the socket may be readable or writable without a new event.
-    pub(in crate::agent) readable: bool,
-    pub(in crate::agent) writable: bool,
+    pub(crate) readable: bool,
+    pub(crate) writable: bool,
     /// Whether an event will report that the socket has room. A client that reads from a Unix
     /// socket causes such an event each time, so it is only wanted after the socket was full.
     pub(super) awaits_room: bool,
@@ -48,7 +48,7 @@ pub(super) struct Conn {
     /// Whether the agent has shut down its side.
     pub(super) is_shut: bool,
     /// The request that waits for its response.
-    pub(in crate::agent) request: Option<RequestId>,
+    pub(crate) request: Option<RequestId>,
     /// Whether the last request was one for a change. Its response does not break off when the
     /// caller loses its rights, because the client would repeat a change that was made.
     pub(super) is_change: bool,
@@ -57,16 +57,16 @@ pub(super) struct Conn {
     /// The stream that is being sent. Kept here because an aborted `http` has forgotten it.
     pub(super) streaming: Option<StreamId>,
     /// The deadline of this connection in the timer queue.
-    pub(in crate::agent) armed: Option<Mono>,
+    pub(crate) armed: Option<Mono>,
     /// How much memory the connection held when it was last pumped, in bytes, and its group in
     /// `HELD_MAX_BYTES` at that time.
-    pub(in crate::agent) held: usize,
-    pub(in crate::agent) group: usize,
+    pub(crate) held: usize,
+    pub(crate) group: usize,
 }
 
 /// What a connection wants from the node.
 #[derive(Debug)]
-pub(in crate::agent) enum ConnRequest {
+pub(crate) enum ConnRequest {
     /// The response to this request.
     Respond(RequestId, Caller, Box<Request>),
     /// That this request gets this response, because its caller has lost its rights.
@@ -109,7 +109,7 @@ impl Conn {
         }
     }
 
-    pub(in crate::agent) fn group(&self) -> usize {
+    pub(crate) fn group(&self) -> usize {
         match self.caller.role {
             None => 0,
             Some(Role::Read | Role::Audit | Role::Run | Role::Write) => 1,
@@ -214,7 +214,7 @@ impl Conn {
     }
 
     /// Reads what has arrived, within the limit of a turn.
-    pub(in crate::agent) fn read(&mut self, buffer: &mut [u8], now: Now) {
+    pub(crate) fn read(&mut self, buffer: &mut [u8], now: Now) {
         // A client that has given up while it waited must not cost a signature.
         if self.is_ended && self.accepted.socket.tls().is_some_and(|tls| tls.has_unread_hello()) {
             return self.http.abort();
@@ -257,7 +257,7 @@ impl Conn {
         }
     }
 
-    pub(in crate::agent) fn write(&mut self, now: Now) {
+    pub(crate) fn write(&mut self, now: Now) {
         while self.writable && !self.http.output().is_empty() {
             match self.accepted.socket.write(self.http.output()) {
                 Ok(0) => return self.http.abort(),

@@ -16,7 +16,7 @@ use mio::Waker;
 /// How often each name is looked up.
 const LOOKUP_EVERY: Duration = Duration::from_secs(15);
 /// Stack size of the thread, in bytes. Some name services of the system need much of it.
-pub(in crate::agent) const STACK_BYTES: usize = 512 * 1024;
+pub(crate) const STACK_BYTES: usize = 512 * 1024;
 
 /// A node to join, as the settings name it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -91,7 +91,7 @@ fn addresses(nodes: &[NodeToJoin]) -> Vec<SocketAddr> {
 
 /// Looks up the names of nodes in a thread until it is dropped.
 #[derive(Debug)]
-pub(in crate::agent) struct NameLookup {
+pub(crate) struct NameLookup {
     found: Receiver<Vec<SocketAddr>>,
     /// Ends the thread when it is dropped.
     _stop: Sender<()>,
@@ -103,10 +103,7 @@ impl NameLookup {
     ///
     /// # Errors
     /// When the thread can't be started.
-    pub(in crate::agent) fn start(
-        nodes: &[NodeAddress],
-        waker: Arc<Waker>,
-    ) -> io::Result<Option<Self>> {
+    pub(crate) fn start(nodes: &[NodeAddress], waker: Arc<Waker>) -> io::Result<Option<Self>> {
         if nodes.iter().all(|node| matches!(node, NodeAddress::Exact(_))) {
             return Ok(None);
         }
@@ -119,13 +116,13 @@ impl NameLookup {
     }
 
     /// The addresses of all nodes, if they have changed.
-    pub(in crate::agent) fn poll(&self) -> Option<Vec<SocketAddr>> {
+    pub(crate) fn poll(&self) -> Option<Vec<SocketAddr>> {
         self.found.try_recv().ok()
     }
 }
 
 /// The addresses that are known without a lookup.
-pub(in crate::agent) fn exact(nodes: &[NodeAddress]) -> Vec<SocketAddr> {
+pub(crate) fn exact(nodes: &[NodeAddress]) -> Vec<SocketAddr> {
     addresses(&nodes.iter().map(NodeToJoin::new).collect::<Vec<_>>())
 }
 

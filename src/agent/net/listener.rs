@@ -20,25 +20,21 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A listening socket.
 #[derive(Debug)]
-pub(in crate::agent) enum Listener {
+pub(crate) enum Listener {
     Tcp(TcpListener),
     Unix(UnixListener),
 }
 
 /// A connection that was accepted.
 #[derive(Debug)]
-pub(in crate::agent) struct AcceptedSocket {
-    pub(in crate::agent) socket: ClientSocket,
+pub(crate) struct AcceptedSocket {
+    pub(crate) socket: ClientSocket,
     pub(super) peer: Peer,
 }
 
 impl Listener {
     /// Accepts the next waiting connection.
-    pub(in crate::agent) fn accept(
-        &self,
-        access: &ApiAccess,
-        now: Mono,
-    ) -> io::Result<AcceptedSocket> {
+    pub(crate) fn accept(&self, access: &ApiAccess, now: Mono) -> io::Result<AcceptedSocket> {
         match self {
             Self::Tcp(listener) => {
                 let (stream, from) = listener.accept()?;

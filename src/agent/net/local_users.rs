@@ -46,7 +46,7 @@ type Entry = (String, Vec<u32>);
 
 /// The accounts of users, and the lookups that have not ended.
 #[derive(Debug)]
-pub(in crate::agent) struct LocalUsers {
+pub(crate) struct LocalUsers {
     node: String,
     /// Each result with the time until which it is used.
     names: BTreeMap<u32, (Rc<LocalAccount>, Mono)>,
@@ -74,7 +74,7 @@ impl LocalAccount {
 
 impl LocalUsers {
     /// The users of the node with the name `node`. Each result of a lookup wakes `waker`.
-    pub(in crate::agent) fn new(node: &str, waker: &Arc<Waker>) -> Self {
+    pub(crate) fn new(node: &str, waker: &Arc<Waker>) -> Self {
         let names = BTreeMap::new();
         let lookups = BTreeMap::new();
         let (sender, events) = bounded(2 * LOOKUPS_MAX);

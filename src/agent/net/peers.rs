@@ -19,8 +19,8 @@ use bellwether_consensus::mesh::{Beginning, LinkId, Mesh};
 use bellwether_sys::{random, tcp};
 
 use super::dns::{self, NameLookup};
-use crate::agent::Peers;
-use crate::agent::secrets::KeyFiles;
+use crate::Peers;
+use crate::secrets::KeyFiles;
 
 const DATAGRAMS: Token = Token(8);
 const ARRIVALS: Token = Token(9);
@@ -44,23 +44,23 @@ const PORT_TRIES: usize = 16;
 
 /// The sockets, and the mesh behind them.
 #[derive(Debug)]
-pub(in crate::agent) struct PeerSockets {
-    pub(in crate::agent) mesh: Mesh,
+pub(crate) struct PeerSockets {
+    pub(crate) mesh: Mesh,
     /// This node, and the source of its keys.
-    pub(in crate::agent) me: NodeId,
-    pub(in crate::agent) keys: KeyFiles,
+    pub(crate) me: NodeId,
+    pub(crate) keys: KeyFiles,
     /// The nodes to join, as the settings name them, and their addresses.
-    pub(in crate::agent) join: Vec<String>,
+    pub(crate) join: Vec<String>,
     join_addresses: Vec<SocketAddr>,
     /// The addresses of the other voters, and of this node.
     voters: Vec<SocketAddr>,
     own: SocketAddr,
     /// Looks up the names of the nodes to join, if there are any.
-    pub(in crate::agent) names: Option<NameLookup>,
+    pub(crate) names: Option<NameLookup>,
     /// Whether the other nodes know that this node is leaving.
-    pub(in crate::agent) has_left: bool,
+    pub(crate) has_left: bool,
     /// How this node becomes a member of a cluster, once that is known.
-    pub(in crate::agent) beginning: Option<Beginning>,
+    pub(crate) beginning: Option<Beginning>,
     datagrams: UdpSocket,
     listener: TcpListener,
     streams: BTreeMap<LinkId, PeerStream>,
@@ -90,11 +90,11 @@ struct PeerStream {
 
 /// The port of a node, open for datagrams and streams.
 #[derive(Debug)]
-pub(in crate::agent) struct Port {
+pub(crate) struct Port {
     datagrams: UdpSocket,
     listener: TcpListener,
     /// Its address.
-    pub(in crate::agent) address: SocketAddr,
+    pub(crate) address: SocketAddr,
 }
 
 impl Port {
@@ -102,7 +102,7 @@ impl Port {
     ///
     /// # Errors
     /// Those of bind(2).
-    pub(in crate::agent) fn open(address: SocketAddr) -> io::Result<Self> {
+    pub(crate) fn open(address: SocketAddr) -> io::Result<Self> {
         let mut tries = if address.port() == 0 { PORT_TRIES } else { 1 };
         loop {
             tries -= 1;
@@ -122,7 +122,7 @@ impl PeerSockets {
     ///
     /// # Errors
     /// When the sockets can't be watched.
-    pub(in crate::agent) fn new(
+    pub(crate) fn new(
         port: Port,
         mesh: Mesh,
         me: NodeId,
@@ -155,7 +155,7 @@ impl PeerSockets {
     }
 
     /// Handles an event. Returns whether it belongs to one of these sockets.
-    pub(in crate::agent) fn event(&mut self, token: Token, readable: bool, writable: bool) -> bool {
+    pub(crate) fn event(&mut self, token: Token, readable: bool, writable: bool) -> bool {
         match token {
             DATAGRAMS => self.has_datagrams = true,
             ARRIVALS => self.has_arrivals = true,
@@ -175,7 +175,7 @@ impl PeerSockets {
 
     /// Reads from all readable sockets, and passes the time to the mesh. Afterwards, the caller
     /// must carry out the actions of the mesh.
-    pub(in crate::agent) fn turn(&mut self, registry: &Registry, now: Now) {
+    pub(crate) fn turn(&mut self, registry: &Registry, now: Now) {
         if let Some(addresses) = self.names.as_ref().and_then(NameLookup::poll) {
             self.join_addresses = addresses;
             self.seek(now.mono);
@@ -194,7 +194,7 @@ impl PeerSockets {
     }
 
     /// Replaces the addresses of the voters. Returns those of the other ones, if they have changed.
-    pub(in crate::agent) fn set_voters(
+    pub(crate) fn set_voters(
         &mut self,
         voters: &[SocketAddr],
         now: Mono,
@@ -209,7 +209,7 @@ impl PeerSockets {
     }
 
     /// The names and addresses at which this node looks for its cluster.
-    pub(in crate::agent) fn sought(&self) -> Vec<String> {
+    pub(crate) fn sought(&self) -> Vec<String> {
         let mut all: Vec<String> = self.voters.iter().map(SocketAddr::to_string).collect();
         for node in &self.join {
             if !all.contains(node) && *node != self.own.to_string() {
@@ -226,12 +226,12 @@ impl PeerSockets {
 
     /// Sends a datagram. Drops it if the socket's buffer is full: datagrams can get lost on the
     /// network anyway.
-    pub(in crate::agent) fn send(&self, to: SocketAddr, bytes: &[u8]) {
+    pub(crate) fn send(&self, to: SocketAddr, bytes: &[u8]) {
         let _ = self.datagrams.send_to(bytes, to);
     }
 
     /// When [`PeerSockets::turn`] must be called at the latest.
-    pub(in crate::agent) fn poll_timeout(&self) -> Option<Mono> {
+    pub(crate) fn poll_timeout(&self) -> Option<Mono> {
         if self.has_datagrams || !self.readable.is_empty() {
             return Some(Mono(0));
         }
@@ -285,7 +285,7 @@ impl PeerSockets {
         self.accept_again_at = Some(now);
     }
 
-    pub(in crate::agent) fn connect(&mut self, id: LinkId, to: SocketAddr, registry: &Registry) {
+    pub(crate) fn connect(&mut self, id: LinkId, to: SocketAddr, registry: &Registry) {
         match TcpStream::connect(to) {
             Ok(tcp) => self.add(id, tcp, false, registry),
             Err(error) => self.not_connected(id, &error),
@@ -350,12 +350,12 @@ impl PeerSockets {
     }
 
     /// Closes a stream. The mesh gets no further events for it.
-    pub(in crate::agent) fn close(&mut self, id: LinkId) {
+    pub(crate) fn close(&mut self, id: LinkId) {
         self.streams.remove(&id);
     }
 
     /// Writes as much pending output of the stream as the socket accepts.
-    pub(in crate::agent) fn write(&mut self, id: LinkId) {
+    pub(crate) fn write(&mut self, id: LinkId) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         while stream.is_writable && !self.mesh.output(id).is_empty() {
             match stream.tcp.write(self.mesh.output(id)) {

@@ -18,8 +18,8 @@ use bellwether_http::{Body, Connection, Limits, ListenerSettings, Method, Respon
 use super::access::{ApiAccess, Credentials, SocketUser};
 use super::connection::{Conn, ConnRequest};
 use super::listener::{AcceptedSocket, Listener};
-use crate::agent::secrets::TokenFile;
-use crate::tls::Server;
+use crate::secrets::TokenFile;
+use bellwether_tls::Server;
 
 /// Maximum number of bytes of one read.
 const READ_BYTES: usize = 16 * 1024;
@@ -35,11 +35,11 @@ const CONTINUATIONS_MAX: u8 = 2;
 /// How often the rights of callers with open requests are checked, apart from reloads and expiries.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 /// The first token of a connection. No token is used twice.
-pub(in crate::agent) const FIRST_TOKEN: usize = 1 << 20;
+pub(crate) const FIRST_TOKEN: usize = 1 << 20;
 
 /// All connections.
 #[derive(Debug)]
-pub(in crate::agent) struct Conns {
+pub(crate) struct Conns {
     settings: Arc<ListenerSettings>,
     max: usize,
     access: ApiAccess,
@@ -61,14 +61,14 @@ pub(in crate::agent) struct Conns {
     held: [usize; HELD_MAX_BYTES.len()],
     ending: bool,
     /// How many requests were served with status codes from 200, 300, 400 and 500 on.
-    pub(in crate::agent) responses: [u64; 4],
+    pub(crate) responses: [u64; 4],
     /// The buffer for all reads.
     buffer: Box<[u8]>,
 }
 
 impl Conns {
     /// At most `max` connections.
-    pub(in crate::agent) fn new(settings: ListenerSettings, max: usize, access: ApiAccess) -> Self {
+    pub(crate) fn new(settings: ListenerSettings, max: usize, access: ApiAccess) -> Self {
         let limits = Limits { streamed: Some(api::streamed()), ..settings.limits };
         Self {
             settings: Arc::new(ListenerSettings { limits, ..settings }),
@@ -92,7 +92,7 @@ impl Conns {
 
     /// Applies a token file, also to open connections, and returns how many tokens are valid. From
     /// then on, clients over TCP need a token.
-    pub(in crate::agent) fn load_tokens(&mut self, file: &TokenFile) -> usize {
+    pub(crate) fn load_tokens(&mut self, file: &TokenFile) -> usize {
         let check = self.access.tokens.get_or_insert_default();
         if file.errors.is_empty() {
             check.accept_only(file.tokens.clone());
@@ -103,42 +103,38 @@ impl Conns {
     }
 
     /// The tokens that are accepted, for the audit log.
-    pub(in crate::agent) fn token_rules(&self) -> Vec<AccessRule> {
+    pub(crate) fn token_rules(&self) -> Vec<AccessRule> {
         self.access.tokens.as_ref().map(api::TokenCheck::access_rules).unwrap_or_default()
     }
 
     /// Replaces the roles of the clients of the Unix sockets.
-    pub(in crate::agent) fn set_socket_roles(&mut self, roles: Vec<(SocketUser, SocketRole)>) {
+    pub(crate) fn set_socket_roles(&mut self, roles: Vec<(SocketUser, SocketRole)>) {
         self.access.guests.of_socket = roles;
     }
 
     /// Replaces the certificate for new connections, and the CAs of clients for all.
-    pub(in crate::agent) fn set_tls(&mut self, server: Box<dyn Server>) {
+    pub(crate) fn set_tls(&mut self, server: Box<dyn Server>) {
         self.access.tls = Some(server.into());
     }
 
     /// The certificate in use, and the clients that are accepted; `None` without TLS.
-    pub(in crate::agent) fn tls(&self) -> Option<&dyn Server> {
+    pub(crate) fn tls(&self) -> Option<&dyn Server> {
         self.access.tls.as_deref()
     }
 
     /// Looks up the account of each local caller again.
-    pub(in crate::agent) fn forget_accounts(&mut self) {
+    pub(crate) fn forget_accounts(&mut self) {
         self.access.users.forget();
     }
 
     /// Takes the accounts that were found, and returns whether [`Conns::review`] must be called.
-    pub(in crate::agent) fn needs_review(&mut self, now: Now) -> bool {
+    pub(crate) fn needs_review(&mut self, now: Now) -> bool {
         self.access.users.poll(now.mono) || self.review_at.is_some_and(|at| at <= now.mono)
     }
 
     /// Ends the requests and responses of callers that have lost their rights. Call this after each
     /// change of the rules, too. Returns the connections that must then be pumped.
-    pub(in crate::agent) fn review(
-        &mut self,
-        now: Now,
-        wanted: &mut Vec<ConnRequest>,
-    ) -> Vec<Token> {
+    pub(crate) fn review(&mut self, now: Now, wanted: &mut Vec<ConnRequest>) -> Vec<Token> {
         self.review_at = None;
         // Their rights can no longer be checked, and nobody gets the response.
         for id in self.orphans.drain(..) {
@@ -169,7 +165,7 @@ impl Conns {
     }
 
     /// A message for each token that expires soon, if these have changed.
-    pub(in crate::agent) fn expiring_tokens(&mut self, now: Now) -> Option<Vec<String>> {
+    pub(crate) fn expiring_tokens(&mut self, now: Now) -> Option<Vec<String>> {
         self.access.tokens.as_mut()?.expiring(now.wall)
     }
 
@@ -179,7 +175,7 @@ impl Conns {
     /// # Errors
     /// If the system lacks descriptors or memory. Try again later: no event reports when they are
     /// available again.
-    pub(in crate::agent) fn accept(
+    pub(crate) fn accept(
         &mut self,
         listener: &Listener,
         registry: &Registry,
@@ -206,7 +202,7 @@ impl Conns {
 
     /// Notes that a socket is ready. Returns the connection if it must be pumped; one in a TLS
     /// handshake waits for [`Conns::next_handshake`] instead.
-    pub(in crate::agent) fn ready(&mut self, event: &Event) -> Option<Token> {
+    pub(crate) fn ready(&mut self, event: &Event) -> Option<Token> {
         let token = event.token();
         let conn = self.conns.get_mut(&token)?;
         conn.readable |= event.is_readable();
@@ -233,19 +229,19 @@ impl Conns {
     }
 
     /// The next connection whose handshake can continue. It must then be pumped.
-    pub(in crate::agent) fn next_handshake(&mut self) -> Option<Token> {
+    pub(crate) fn next_handshake(&mut self) -> Option<Token> {
         let token = self.handshakes.pop_front()?;
         self.conns.entry(token).and_modify(|conn| conn.is_queued = false);
         Some(token)
     }
 
-    pub(in crate::agent) fn has_handshakes(&self) -> bool {
+    pub(crate) fn has_handshakes(&self) -> bool {
         !self.handshakes.is_empty()
     }
 
     /// Moves bytes between a socket and its state machine, and adds to `wanted` what the connection
     /// wants from the node. Returns whether to call this again in the next turn, without an event.
-    pub(in crate::agent) fn pump(
+    pub(crate) fn pump(
         &mut self,
         token: Token,
         registry: &Registry,
@@ -305,7 +301,7 @@ impl Conns {
     }
 
     /// Responds to a request. Returns the connection, which must then be pumped.
-    pub(in crate::agent) fn respond(
+    pub(crate) fn respond(
         &mut self,
         id: RequestId,
         mut response: Response,
@@ -342,7 +338,7 @@ impl Conns {
 
     /// Asks for the next piece of a request's body. Returns the connection, which must then be
     /// pumped.
-    pub(in crate::agent) fn read_body(
+    pub(crate) fn read_body(
         &mut self,
         id: RequestId,
         wanted: &mut Vec<ConnRequest>,
@@ -356,7 +352,7 @@ impl Conns {
     }
 
     /// Sends the next piece of a stream; `done` says whether it is the last.
-    pub(in crate::agent) fn piece(&mut self, token: Token, piece: &[u8], done: bool, now: Now) {
+    pub(crate) fn piece(&mut self, token: Token, piece: &[u8], done: bool, now: Now) {
         if let Some(conn) = self.conns.get_mut(&token) {
             conn.http.stream(piece, done, now);
             if done {
@@ -366,14 +362,14 @@ impl Conns {
     }
 
     /// Ends a connection whose stream cannot be completed, so that the client sees it truncated.
-    pub(in crate::agent) fn cut(&mut self, token: Token) {
+    pub(crate) fn cut(&mut self, token: Token) {
         if let Some(conn) = self.conns.get_mut(&token) {
             conn.http.abort();
         }
     }
 
     /// Acts on the deadlines that have passed. Returns the connections, which must then be pumped.
-    pub(in crate::agent) fn handle_timeouts(&mut self, now: Now) -> Vec<Token> {
+    pub(crate) fn handle_timeouts(&mut self, now: Now) -> Vec<Token> {
         let mut due = Vec::new();
         while let Some((deadline, token)) = self.timers.pop_due(now.mono) {
             let conn = self.conns.get_mut(&token);
@@ -389,13 +385,13 @@ impl Conns {
         due
     }
 
-    pub(in crate::agent) fn poll_timeout(&self) -> Option<Mono> {
+    pub(crate) fn poll_timeout(&self) -> Option<Mono> {
         self.timers.next_deadline().into_iter().chain(self.review_at).min()
     }
 
     /// Ends every connection as soon as its client has all responses. Returns the connections,
     /// which must then be pumped.
-    pub(in crate::agent) fn finish(&mut self, now: Now) -> Vec<Token> {
+    pub(crate) fn finish(&mut self, now: Now) -> Vec<Token> {
         self.ending = true;
         for conn in self.conns.values_mut() {
             conn.http.finish(now);
@@ -403,7 +399,7 @@ impl Conns {
         self.conns.keys().copied().collect()
     }
 
-    pub(in crate::agent) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.conns.is_empty()
     }
 
@@ -503,8 +499,8 @@ mod tests {
     use std::net::TcpStream;
 
     use super::*;
-    use crate::agent::net::local_users::LocalUsers;
-    use crate::tls::{Identity, Lifetime, ListedCertificate, Session};
+    use crate::net::local_users::LocalUsers;
+    use bellwether_tls::{Identity, Lifetime, ListedCertificate, Session};
 
     /// A server for clients that send nothing.
     #[derive(Debug)]

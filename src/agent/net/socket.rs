@@ -11,7 +11,7 @@ use super::tls::TlsSocket;
 
 /// The socket of a client.
 #[derive(Debug)]
-pub(in crate::agent) enum ClientSocket {
+pub(crate) enum ClientSocket {
     Tcp(TcpStream),
     Unix(UnixStream),
     Tls(Box<TlsSocket>),

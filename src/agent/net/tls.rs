@@ -14,7 +14,7 @@ use bellwether_base::time::{Mono, Now};
 use bellwether_http::{HTTPS_REQUIRED, Method, Request, Response};
 
 use super::received::{Received, read_plain};
-use crate::tls::{Server, Session};
+use bellwether_tls::{Server, Session};
 
 /// Maximum time from accepting a connection to the end of its handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +27,7 @@ const OPEN_PATHS: [&str; 2] = ["/health", "/ready"];
 
 /// A connection that was accepted at a port for TLS.
 #[derive(Debug)]
-pub(in crate::agent) struct TlsSocket {
+pub(crate) struct TlsSocket {
     pub(super) stream: TcpStream,
     from: IpAddr,
     /// The settings with which the connection was accepted, or its client was checked last.

@@ -43,7 +43,7 @@ const LAST_LINE_MAX_BYTES: i64 = 1_024;
 
 /// The agent's side of the link.
 #[derive(Debug)]
-pub(in crate::agent) struct LauncherLink {
+pub(crate) struct LauncherLink {
     dir: Dir,
     path: PathBuf,
     token: Token,
@@ -66,9 +66,9 @@ pub(in crate::agent) struct LauncherLink {
     job_env: Vec<(String, String)>,
     spool: SpoolLimits,
     /// Gives the default limit of a spool in the data directory.
-    pub(in crate::agent) budget: DiskBudget,
+    pub(crate) budget: DiskBudget,
     /// Whether to start a launcher if none is running.
-    pub(in crate::agent) has_own_launcher: bool,
+    pub(crate) has_own_launcher: bool,
 }
 
 #[derive(Debug)]
@@ -109,7 +109,7 @@ impl Backoff {
 
 impl LauncherLink {
     /// A link to the launcher of the data directory. [`LauncherLink::tend`] connects it.
-    pub(in crate::agent) fn new(
+    pub(crate) fn new(
         dir: Dir,
         path: PathBuf,
         token: Token,
@@ -140,7 +140,7 @@ impl LauncherLink {
 
     /// Connects to the launcher, or starts one, if an attempt is due. After an error, a later call
     /// tries again.
-    pub(in crate::agent) fn tend(&mut self, registry: &Registry, now: Mono) {
+    pub(crate) fn tend(&mut self, registry: &Registry, now: Mono) {
         if self.connection.is_some() || !self.connecting.is_due(now) {
             return;
         }
@@ -161,7 +161,7 @@ impl LauncherLink {
     }
 
     /// When [`LauncherLink::tend`] and [`LauncherLink::flush`] must be called at the latest.
-    pub(in crate::agent) fn poll_timeout(&self) -> Option<Mono> {
+    pub(crate) fn poll_timeout(&self) -> Option<Mono> {
         match &self.connection {
             Some(_) if self.has_new_commands => Some(Mono(0)),
             Some(connection) => connection.beats.as_ref()?.poll_timeout(),
@@ -171,11 +171,7 @@ impl LauncherLink {
 
     /// Queues a command; without a connection it is dropped. `now` is the time at which the node
     /// has decided it. Returns the reply to a command that the launcher does not get.
-    pub(in crate::agent) fn send(
-        &mut self,
-        mut command: LauncherCommand,
-        now: Now,
-    ) -> Option<LauncherEvent> {
+    pub(crate) fn send(&mut self, mut command: LauncherCommand, now: Now) -> Option<LauncherEvent> {
         let LauncherStream { out, version, beats, .. } = self.connection.as_mut()?;
         self.has_new_commands = true;
         if let LauncherCommand::Kill(run) = command
@@ -220,7 +216,7 @@ impl LauncherLink {
 
     /// Asks the connected launcher to end its runs and then itself, unless it is a service of its
     /// own, and starts no other one. The second time, the launcher kills the runs.
-    pub(in crate::agent) fn stop_launcher(&mut self) {
+    pub(crate) fn stop_launcher(&mut self) {
         self.is_stopping = true;
         match &mut self.connection {
             Some(LauncherStream { out, version, .. }) if *version >= protocol::STOP_VERSION => {
@@ -243,7 +239,7 @@ impl LauncherLink {
 
     /// Sends as much of the queue as the socket accepts. Call this once in each turn, after
     /// [`LauncherLink::read`]. Returns events only if the connection has ended.
-    pub(in crate::agent) fn flush(&mut self, is_idle: bool, now: Mono) -> Vec<LauncherEvent> {
+    pub(crate) fn flush(&mut self, is_idle: bool, now: Mono) -> Vec<LauncherEvent> {
         let Some(LauncherStream { stream, out, beats, .. }) = &mut self.connection else {
             return Vec::new();
         };
@@ -274,7 +270,7 @@ impl LauncherLink {
     }
 
     /// Reads events, at most one turn's worth. Returns whether there may be more.
-    pub(in crate::agent) fn read(&mut self, events: &mut Vec<LauncherEvent>) -> bool {
+    pub(crate) fn read(&mut self, events: &mut Vec<LauncherEvent>) -> bool {
         let mut buffer = [0; 64 * 1024];
         let mut taken = 0;
         while taken < READ_MAX_BYTES {
@@ -302,13 +298,13 @@ impl LauncherLink {
     }
 
     /// The state of the policy, if [`LauncherLink::read`] has read one since the last call.
-    pub(in crate::agent) fn take_policy(&mut self) -> Option<PolicyStatus> {
+    pub(crate) fn take_policy(&mut self) -> Option<PolicyStatus> {
         self.connection.as_mut()?.reader.take_policy()
     }
 
     /// How the connected launcher finds the processes of runs, if it has just said so or is too old
     /// to say it.
-    pub(in crate::agent) fn take_tracking(&mut self) -> Option<Tracking> {
+    pub(crate) fn take_tracking(&mut self) -> Option<Tracking> {
         let LauncherStream { reader, version, .. } = self.connection.as_mut()?;
         let is_older = *version < protocol::TRACKING_VERSION;
         reader.take_tracking().or(is_older.then_some(Tracking::ProcessGroup))
@@ -316,7 +312,7 @@ impl LauncherLink {
 
     /// Reaps the child `pid` if it is a launcher that was started here and has ended. If it has
     /// failed, logs why. Returns whether it is a launcher.
-    pub(in crate::agent) fn child_ended(&mut self, pid: Pid) -> bool {
+    pub(crate) fn child_ended(&mut self, pid: Pid) -> bool {
         if self.started.is_none_or(|(own, _)| own != pid) {
             return false;
         }

@@ -19,7 +19,7 @@ use bellwether_sys::process::{self, Pid, PidFd, ProcessEnd};
 use bellwether_sys::{clock, file};
 
 /// The first token of a watched process.
-pub(in crate::agent) const FIRST_TOKEN: usize = 1 << 10;
+pub(crate) const FIRST_TOKEN: usize = 1 << 10;
 /// Maximum number of watched processes.
 const WATCHES_MAX: usize = 16_384;
 /// Most exit statuses of reaped processes that are kept for the time when somebody asks.
@@ -29,7 +29,7 @@ const REAP_WAIT: Duration = Duration::from_secs(10);
 
 /// The watched processes.
 #[derive(Debug, Default)]
-pub(in crate::agent) struct Watches {
+pub(crate) struct Watches {
     watched: BTreeMap<Token, Watched>,
     tokens: BTreeMap<RunId, Token>,
     next: usize,
@@ -48,7 +48,7 @@ struct Watched {
 
 /// What is known about a process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::agent) enum ProcessFate {
+pub(crate) enum ProcessFate {
     /// It is watched.
     Watched,
     /// It has ended in this way.
@@ -60,12 +60,7 @@ pub(in crate::agent) enum ProcessFate {
 
 impl Watches {
     /// Watches the process of `run`, unless it is watched already.
-    pub(in crate::agent) fn add(
-        &mut self,
-        run: RunId,
-        process: Process,
-        registry: &Registry,
-    ) -> ProcessFate {
+    pub(crate) fn add(&mut self, run: RunId, process: Process, registry: &Registry) -> ProcessFate {
         if self.tokens.contains_key(&run) {
             return ProcessFate::Watched;
         }
@@ -91,11 +86,7 @@ impl Watches {
     }
 
     /// Stops watching these runs, because a launcher does.
-    pub(in crate::agent) fn forget(
-        &mut self,
-        runs: impl Iterator<Item = RunId>,
-        registry: &Registry,
-    ) {
+    pub(crate) fn forget(&mut self, runs: impl Iterator<Item = RunId>, registry: &Registry) {
         for run in runs {
             if let Some(token) = self.tokens.get(&run).copied() {
                 self.remove(token, registry);
@@ -106,7 +97,7 @@ impl Watches {
     /// Stops watching `run` if its process is still running although a launcher has seen it end.
     /// /proc has then hidden that the number belongs to another process. Returns whether this is
     /// so.
-    pub(in crate::agent) fn forget_reused_pid(&mut self, run: RunId, registry: &Registry) -> bool {
+    pub(crate) fn forget_reused_pid(&mut self, run: RunId, registry: &Registry) -> bool {
         let Some(token) = self.tokens.get(&run).copied() else { return false };
         let is_running = |watched: &Watched| {
             matches!(file::wait_readable(watched.held.as_fd(), Duration::ZERO), Ok(false))
@@ -116,7 +107,7 @@ impl Watches {
 
     /// Handles an event of the process behind `token`: it has ended, or was reaped. Returns its run
     /// and its exit status as soon as this is known, or when it can't be known.
-    pub(in crate::agent) fn ended(
+    pub(crate) fn ended(
         &mut self,
         token: Token,
         registry: &Registry,
@@ -137,7 +128,7 @@ impl Watches {
     }
 
     /// A run whose process has ended long ago, but was never reaped.
-    pub(in crate::agent) fn take_late(&mut self, registry: &Registry, now: Mono) -> Option<RunId> {
+    pub(crate) fn take_late(&mut self, registry: &Registry, now: Mono) -> Option<RunId> {
         while let Some((_, token)) = self.unreaped.front().copied().filter(|(at, _)| *at <= now) {
             self.unreaped.pop_front();
             if let Some(run) = self.remove(token, registry) {
@@ -148,7 +139,7 @@ impl Watches {
     }
 
     /// When [`Watches::take_late`] must be called at the latest.
-    pub(in crate::agent) fn poll_timeout(&self) -> Option<Mono> {
+    pub(crate) fn poll_timeout(&self) -> Option<Mono> {
         self.unreaped.front().map(|(at, _)| *at)
     }
 
@@ -157,7 +148,7 @@ impl Watches {
     ///
     /// # Errors
     /// Those of wait4(2).
-    pub(in crate::agent) fn reap(&mut self, pid: Pid) -> io::Result<()> {
+    pub(crate) fn reap(&mut self, pid: Pid) -> io::Result<()> {
         let stat = process::stat(pid).ok().flatten().filter(|stat| stat.session == pid.get());
         let Some(reaped) = process::reap(pid)? else { return Ok(()) };
         let (Some(stat), Ok(boot)) = (stat, clock::boot_id()) else { return Ok(()) };

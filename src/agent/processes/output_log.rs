@@ -17,9 +17,9 @@ use bellwether_base::time::{Mono, Now};
 use bellwether_core::cron::{Zone, Zones, civil};
 use bellwether_sys::logger::{OUTPUT, cut};
 
-use crate::agent::journald;
-use crate::agent::timezone::FileZones;
-use crate::agent::timezone::system::system_zone;
+use crate::journald;
+use crate::timezone::FileZones;
+use crate::timezone::system::system_zone;
 
 /// Most lines of output that a node writes in one [`WINDOW`].
 const LINES_MAX: usize = 2_000;
@@ -39,7 +39,7 @@ const MONTHS: [&str; 12] =
 
 /// Counts the lines that it writes.
 #[derive(Debug)]
-pub(in crate::agent) struct Publisher {
+pub(crate) struct Publisher {
     syslog: PathBuf,
     /// To the thread that sends them, once there is one.
     messages: Option<Sender<String>>,
@@ -57,7 +57,7 @@ impl Default for Publisher {
 
 impl Publisher {
     /// Writes `lines` of the output of a run to its logs.
-    pub(in crate::agent) fn publish(
+    pub(crate) fn publish(
         &mut self,
         run: &LoggedRun,
         lines: &[String],

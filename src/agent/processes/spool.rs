@@ -17,7 +17,7 @@ use bellwether_sys::file::{Access, Dir};
 ///
 /// # Errors
 /// Those of open(2), read(2) and readdir(3). A missing spool or file is no error.
-pub(in crate::agent) fn read_output(
+pub(crate) fn read_output(
     data: &Dir,
     run: RunId,
     offset: u64,
@@ -47,7 +47,7 @@ pub(in crate::agent) fn read_output(
 ///
 /// # Errors
 /// Those of [`read_output`].
-pub(in crate::agent) fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
+pub(crate) fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
     let directories = SpoolDirectories::find(data)?;
     let Some(first) = directories.file(&file_name(run, 0), Access::Read)? else {
         return Ok((0, Vec::new()));
@@ -70,7 +70,7 @@ pub(in crate::agent) fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u
 ///
 /// # Errors
 /// Those of [`read_output`].
-pub(in crate::agent) fn spool_bytes(data: &Dir) -> io::Result<u64> {
+pub(crate) fn spool_bytes(data: &Dir) -> io::Result<u64> {
     let files = SpoolDirectories::find(data)?.list(&|_| true)?;
     Ok(files.iter().map(|(_, file)| file.length).sum())
 }

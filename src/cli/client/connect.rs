@@ -13,12 +13,12 @@ use bellwether_base::text::escape_control;
 use bellwether_core::settings::types::variable_name;
 
 use super::address::{Address, Url, without_secrets};
-use crate::agent::secrets::Reader;
-use crate::agent::{API_SOCKET, certificates};
-use crate::cli::command::{CA_FILE, CLIENT_CERT, CLIENT_KEY, CommandLine, Opt};
-use crate::cli::messages::CLIENT;
-use crate::config::{World, load};
-use crate::tls::{self, Stream, Trusted};
+use crate::command::{CA_FILE, CLIENT_CERT, CLIENT_KEY, CommandLine, Opt};
+use crate::messages::CLIENT;
+use bellwether_agent::secrets::Reader;
+use bellwether_agent::{API_SOCKET, certificates};
+use bellwether_config::{World, load};
+use bellwether_tls::{self as tls, Stream, Trusted};
 
 /// The socket of the packaged service, and that of an agent without settings in this directory.
 const SOCKETS: [&str; 2] = ["/run/bellwether/api.sock", "./bellwether.data/api.sock"];

@@ -7,48 +7,48 @@ use bellwether_api::{ApiError, ErrorCode, Remedy};
 use bellwether_base::text::escape_control;
 
 use super::http::{NoResponse, REFUSED};
-use crate::cli::USAGE;
-use crate::cli::command::CommandLine;
+use crate::USAGE;
+use crate::command::CommandLine;
 
 /// Why a command did not do what was requested.
 #[derive(Debug)]
-pub(in crate::cli) struct Failure {
+pub(crate) struct Failure {
     /// The exit code.
-    pub(in crate::cli) code: u8,
+    pub(crate) code: u8,
     /// One message a line, without full stops; empty if there is nothing to say.
-    pub(in crate::cli) message: String,
+    pub(crate) message: String,
     /// The error, if it comes from the agent.
     error: Option<Box<ApiError>>,
     /// The name that no job has, if it is that of a group with one job. The command is then run
     /// again for that job, so it must not have changed anything.
-    pub(in crate::cli) alias: Option<Box<Alias>>,
+    pub(crate) alias: Option<Box<Alias>>,
 }
 
 /// A word of the command line, and the job that it stands for.
 #[derive(Debug)]
-pub(in crate::cli) struct Alias {
-    pub(in crate::cli) word: String,
-    pub(in crate::cli) job: String,
+pub(crate) struct Alias {
+    pub(crate) word: String,
+    pub(crate) job: String,
 }
 
 /// Finds the `FILE:LINE` that an error is about.
 type Locate<'a> = &'a dyn Fn(&ApiError) -> Option<String>;
 
 impl Failure {
-    pub(in crate::cli) fn new(code: u8, message: impl Into<String>) -> Self {
+    pub(crate) fn new(code: u8, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), error: None, alias: None }
     }
 
-    pub(in crate::cli) fn refused(message: impl Into<String>) -> Self {
+    pub(crate) fn refused(message: impl Into<String>) -> Self {
         Self::new(REFUSED, message)
     }
 
-    pub(in crate::cli) fn usage(message: impl Into<String>) -> Self {
+    pub(crate) fn usage(message: impl Into<String>) -> Self {
         Self::new(USAGE, message)
     }
 
     /// A failed write to standard output. A closed pipe ends the command quietly.
-    pub(in crate::cli) fn write(error: io::Error) -> Self {
+    pub(crate) fn write(error: io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::BrokenPipe => Self::new(0, ""),
             _ => Self::refused(format!("cannot write to standard output: {error}")),
@@ -62,13 +62,13 @@ impl Failure {
     }
 
     /// Words an error of the agent about jobs from files, as `FILE:LINE: JOB: FIELD: DETAIL`.
-    pub(in crate::cli) fn located(self, line: &CommandLine, locate: Locate<'_>) -> Self {
+    pub(crate) fn located(self, line: &CommandLine, locate: Locate<'_>) -> Self {
         let Some(error) = &self.error else { return self };
         Self { message: describe(error, line, locate), ..self }
     }
 
     /// Begins the message with the object that the agent has refused to change.
-    pub(in crate::cli) fn about(self, name: &str) -> Self {
+    pub(crate) fn about(self, name: &str) -> Self {
         if self.error.is_none() || self.is(ErrorCode::NotFound) {
             return self;
         }
@@ -81,12 +81,12 @@ impl Failure {
     }
 
     /// Whether the agent has responded with this code.
-    pub(in crate::cli) fn is(&self, code: ErrorCode) -> bool {
+    pub(crate) fn is(&self, code: ErrorCode) -> bool {
         self.error.as_ref().is_some_and(|error| error.code == code)
     }
 
     /// Succeeds if the only failure is that nobody reads the output.
-    pub(in crate::cli) fn unless_closed_pipe(self) -> Result<(), Self> {
+    pub(crate) fn unless_closed_pipe(self) -> Result<(), Self> {
         if self.code == 0 { Ok(()) } else { Err(self) }
     }
 }
@@ -158,7 +158,7 @@ fn advice(remedy: Remedy, line: &CommandLine) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::tests::command_line;
+    use crate::tests::command_line;
 
     #[test]
     fn an_error_is_worded_in_the_options_that_the_command_has() {

@@ -13,10 +13,10 @@ use bellwether_http::HTTPS_REQUIRED;
 
 use super::address::{Url, without_query, without_secrets};
 use super::connect::{Connector, Endpoint, Link};
-use crate::agent::secrets;
-use crate::cli::command::CommandLine;
-use crate::cli::messages::CLIENT;
-use crate::config::World;
+use crate::command::CommandLine;
+use crate::messages::CLIENT;
+use bellwether_agent::secrets;
+use bellwether_config::World;
 
 /// How much of an error response is read to find its code.
 const ERROR_MAX_BYTES: u64 = 1024;
@@ -32,14 +32,14 @@ const TOKEN_VARIABLE: &str = "BELLWETHER_TOKEN_FILE";
 const TOKEN_PATH: &str = ".config/bellwether/token";
 
 /// The exit code when the agent refuses.
-pub(in crate::cli) const REFUSED: u8 = 1;
+pub(crate) const REFUSED: u8 = 1;
 /// The exit code when no agent responds, or the cluster has no leader.
-pub(in crate::cli) const NO_RESPONSE: u8 = 3;
+pub(crate) const NO_RESPONSE: u8 = 3;
 /// The exit code when nobody knows whether a change was made.
-pub(in crate::cli) const UNKNOWN: u8 = 4;
+pub(crate) const UNKNOWN: u8 = 4;
 
 /// An agent that has accepted a connection.
-pub(in crate::cli) struct Client {
+pub(crate) struct Client {
     link: Link,
     /// The token to send, which the sockets of an agent do not need.
     token: Option<String>,
@@ -48,7 +48,7 @@ pub(in crate::cli) struct Client {
 }
 
 /// What a request sends after its head.
-pub(in crate::cli) enum RequestBody {
+pub(crate) enum RequestBody {
     Nothing,
     /// A body of this many bytes.
     Sized(Box<dyn Read>, u64),
@@ -61,9 +61,9 @@ pub struct ClientResponse {
     /// The status code.
     pub status: u16,
     /// How many items a list has before it is cut into pages.
-    pub(in crate::cli) total: Option<u64>,
+    pub(crate) total: Option<u64>,
     /// The number of the runs that the request has started.
-    pub(in crate::cli) group: Option<u64>,
+    pub(crate) group: Option<u64>,
     /// All header fields.
     pub fields: Vec<(String, String)>,
     /// The body. Its reader fails with `UnexpectedEof` if the connection ends too early.
@@ -72,7 +72,7 @@ pub struct ClientResponse {
 
 impl ClientResponse {
     /// The value of the header field `name`.
-    pub(in crate::cli) fn field(&self, name: &str) -> Option<&str> {
+    pub(crate) fn field(&self, name: &str) -> Option<&str> {
         let found = self.fields.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str())
     }
@@ -80,7 +80,7 @@ impl ClientResponse {
 
 /// Why there is no response.
 #[derive(Debug)]
-pub(in crate::cli) struct NoResponse {
+pub(crate) struct NoResponse {
     message: String,
     /// Whether the request may have changed something: it was sent, and nobody has responded.
     may_have_changed: bool,
@@ -88,7 +88,7 @@ pub(in crate::cli) struct NoResponse {
 
 impl Client {
     /// Connects to the agent of a command. `timeout` limits how long it may say nothing.
-    pub(in crate::cli) fn connect(
+    pub(crate) fn connect(
         line: &CommandLine,
         world: &World,
         timeout: Duration,
@@ -110,7 +110,7 @@ impl Client {
     }
 
     /// Adds header fields to the request.
-    pub(in crate::cli) fn with_fields<'f>(
+    pub(crate) fn with_fields<'f>(
         mut self,
         fields: impl Iterator<Item = (&'f str, &'f str)>,
     ) -> Self {
@@ -122,7 +122,7 @@ impl Client {
 
     /// Sends a request and reads the head of the response. `target` is a path with an optional
     /// query.
-    pub(in crate::cli) fn request(
+    pub(crate) fn request(
         self,
         method: &str,
         target: &str,
@@ -173,7 +173,7 @@ impl Client {
 
 impl RequestBody {
     /// The content of the file at `path`, or standard input for `-`.
-    pub(in crate::cli) fn open(path: &str) -> io::Result<Self> {
+    pub(crate) fn open(path: &str) -> io::Result<Self> {
         match path {
             "-" => Ok(Self::Stream(Box::new(io::stdin()))),
             path => Self::of_file(File::open(path)?),
@@ -181,7 +181,7 @@ impl RequestBody {
     }
 
     /// The content of `file`, whose position must be at its start.
-    pub(in crate::cli) fn of_file(file: File) -> io::Result<Self> {
+    pub(crate) fn of_file(file: File) -> io::Result<Self> {
         match file.metadata()? {
             found if found.is_dir() => Err(ErrorKind::IsADirectory.into()),
             found if found.is_file() => Ok(Self::Sized(Box::new(file), found.len())),
@@ -192,7 +192,7 @@ impl RequestBody {
 
 impl ClientResponse {
     /// The exit code that says whether the agent did what was requested.
-    pub(in crate::cli) fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         match self.status {
             200..400 => 0,
             503 => NO_RESPONSE,
@@ -243,10 +243,7 @@ impl ClientResponse {
     ///
     /// # Errors
     /// A message, if the connection ends too early.
-    pub(in crate::cli) fn read_some<'b>(
-        &mut self,
-        buffer: &'b mut [u8],
-    ) -> Result<&'b [u8], String> {
+    pub(crate) fn read_some<'b>(&mut self, buffer: &'b mut [u8]) -> Result<&'b [u8], String> {
         loop {
             match self.body.read(buffer) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -474,7 +471,7 @@ fn wrong(what: &'static str) -> io::Error {
 
 impl NoResponse {
     /// The exit code, which tells whether a change may have been made.
-    pub(in crate::cli) fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         if self.may_have_changed { UNKNOWN } else { NO_RESPONSE }
     }
 

@@ -27,10 +27,10 @@ use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::node_files::SourceKeys;
 use bellwether_core::store::{Feature, ProblemCause};
 
-use crate::cli::command::{CommandLine, Effect};
-use crate::config::World;
+use crate::command::{CommandLine, Effect};
 pub(super) use bellwether_base::text::percent_encoded as in_path;
 use bellwether_base::text::{escape_control, nearest, quoted};
+use bellwether_config::World;
 use connect::{Connector, Endpoint};
 use failure::Failure;
 use http::{Client, ClientResponse, NO_RESPONSE, RequestBody};
@@ -496,7 +496,7 @@ pub(super) fn incomplete(error: serde_json::Error) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::tests::command_line;
+    use crate::tests::command_line;
 
     #[test]
     #[should_panic = "jobs must change nothing"]

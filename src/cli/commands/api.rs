@@ -4,14 +4,14 @@ use std::process::ExitCode;
 
 use bellwether_base::text::quoted;
 
-use crate::cli::client::Request;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::RequestBody;
-use crate::cli::context::Context;
-use crate::cli::format::table::copy;
+use crate::client::Request;
+use crate::client::failure::Failure;
+use crate::client::http::RequestBody;
+use crate::context::Context;
+use crate::format::table::copy;
 
 /// Sends the request and prints the body of the response, also that of an error.
-pub(in crate::cli) fn api(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn api(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let data = cx.line.option("data");
     let (method, target) = match cx.line.args.as_slice() {
         [method, target] => (method.to_uppercase(), target.as_str()),

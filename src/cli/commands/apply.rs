@@ -15,13 +15,13 @@ use bellwether_core::job::Feature;
 use bellwether_core::job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
 use bellwether_sys::file::read_limited;
 
-use crate::cli::client::Request;
-use crate::cli::client::failure::Failure;
-use crate::cli::context::Context;
-use crate::cli::format::report::{Report, confirm_removals};
-use crate::cli::format::table::each;
-use crate::job_files::FileKind;
-use crate::job_files::directories::list;
+use crate::client::Request;
+use crate::client::failure::Failure;
+use crate::context::Context;
+use crate::format::report::{Report, confirm_removals};
+use crate::format::table::each;
+use bellwether_job_files::FileKind;
+use bellwether_job_files::directories::list;
 
 /// The name of a file for standard input.
 pub(super) const STDIN: &str = "-";
@@ -30,7 +30,7 @@ pub(super) const STDIN: &str = "-";
 type Jobs = BTreeMap<String, (String, FileJob)>;
 
 /// Stores the jobs of the files that `--file` names.
-pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let path = cx.line.option("file").ok_or_else(|| Failure::usage("job apply needs -f PATH"))?;
     // An empty file is more often a mistake than the wish to delete all jobs of the set.
     let jobs = load(path, cx.line.has("delete-up-to")).map_err(Failure::usage)?;
@@ -120,7 +120,7 @@ fn load(path: &str, may_be_empty: bool) -> Result<Jobs, String> {
 ///
 /// # Errors
 /// A line for each error.
-pub(in crate::cli) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob>, String> {
+pub(crate) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob>, String> {
     let located = |(line, message): &FileError| format!("{file}:{line}: {message}");
     let jobs =
         parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))?;
@@ -131,7 +131,7 @@ pub(in crate::cli) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob
 }
 
 /// The `FILE:LINE` of the key that `error` is about, or else of the job.
-pub(in crate::cli) fn place(file: &str, job: &FileJob, error: &ApiError) -> String {
+pub(crate) fn place(file: &str, job: &FileJob, error: &ApiError) -> String {
     let line = error.field.as_deref().map_or(job.line, |field| job.line_of(field));
     format!("{file}:{line}")
 }

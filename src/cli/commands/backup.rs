@@ -10,18 +10,18 @@ use tempfile::NamedTempFile;
 use bellwether_api::ApiError;
 use bellwether_base::text::quoted;
 
-use crate::cli::client::Request;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{ClientResponse, RequestBody};
-use crate::cli::context::{Context, count_of_jobs};
-use crate::cli::format::report::{Report, confirm_removals};
-use crate::cli::format::table::{copy, each};
+use crate::client::Request;
+use crate::client::failure::Failure;
+use crate::client::http::{ClientResponse, RequestBody};
+use crate::context::{Context, count_of_jobs};
+use crate::format::report::{Report, confirm_removals};
+use crate::format::table::{copy, each};
 
 /// The name of a file for standard input or output.
 const STANDARD: &str = "-";
 
 /// Writes all jobs into a file, or to standard output.
-pub(in crate::cli) fn backup(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn backup(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let path = Some(cx.line.arg(0)).filter(|path| !path.is_empty() && *path != STANDARD);
     let shown = path.map_or("standard output".into(), quoted);
     let refuse = |error: io::Error| Failure::refused(format!("{shown}: {error}"));
@@ -86,7 +86,7 @@ fn write_jobs(mut response: ClientResponse, file: &mut impl Write) -> io::Result
 }
 
 /// Stores the jobs of a backup.
-pub(in crate::cli) fn restore(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn restore(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let path = cx.line.arg(0);
     let unreadable = |error| Failure::usage(format!("{}: {error}", quoted(path)));
     let locate = |error: &ApiError| match error.line {

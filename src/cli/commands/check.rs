@@ -14,17 +14,17 @@ use bellwether_core::job::{Context, Spec};
 use bellwether_sys::clock;
 
 use super::apply::{STDIN, read};
-use crate::agent::FileZones;
-use crate::cli::command::CommandLine;
-use crate::cli::print;
-use crate::config::World;
-use crate::crontab::ImportRules;
-use crate::crontab::files::account;
-use crate::job_files::directories::{self, FileProblem, NOT_REGULAR, list};
-use crate::job_files::{FileKind, check, is_crontab, local_context, located, rules_of_host};
+use crate::command::CommandLine;
+use crate::print;
+use bellwether_agent::FileZones;
+use bellwether_config::World;
+use bellwether_crontab::ImportRules;
+use bellwether_crontab::files::account;
+use bellwether_job_files::directories::{self, FileProblem, NOT_REGULAR, list};
+use bellwether_job_files::{FileKind, check, is_crontab, local_context, located, rules_of_host};
 
 /// Prints the errors of the files on the command line.
-pub(in crate::cli) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> ExitCode {
+pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> ExitCode {
     let zones = FileZones::system();
     let cron = rules_of_host();
     let node = if check_name(&world.hostname).is_ok() { &world.hostname } else { "node" };

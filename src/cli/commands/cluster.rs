@@ -7,14 +7,14 @@ use bellwether_base::ident::check_job_name;
 use bellwether_base::text::{escape_control, nearest};
 
 use super::silence::{Ending, change, until};
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, in_path};
-use crate::cli::context::{Context, confirm, is_interactive};
+use crate::client::failure::Failure;
+use crate::client::{Request, in_path};
+use crate::context::{Context, confirm, is_interactive};
 
 /// Words that follow `pause` in the belief that they are subcommands.
 const NO_NOTES: [&str; 8] = ["help", "status", "show", "list", "off", "stop", "end", "resume"];
 
-pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let words = cx.line.args.join(" ");
     let note = cx.line.option("note");
     if note.is_some() && !cx.line.args.is_empty() {
@@ -84,21 +84,21 @@ fn job_meant(cx: &Context<'_>, word: &str) -> Result<Option<String>, Failure> {
     Ok(nearest(word, names.iter().map(String::as_str)).map(str::to_owned))
 }
 
-pub(in crate::cli) fn unpause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn unpause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     cx.client.send(Request::post("/v1/unpause"))?;
     cx.report("Jobs are started by their schedules again.", "resume the schedules of all jobs")?;
     Ok(ExitCode::SUCCESS)
 }
 
-pub(in crate::cli) fn drain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn drain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     change_node(cx, Request::post(&(node_path(cx) + "/drain")), "gets no new runs", "drain")
 }
 
-pub(in crate::cli) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     change_node(cx, Request::post(&(node_path(cx) + "/undrain")), "gets new runs again", "undrain")
 }
 
-pub(in crate::cli) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     change_node(cx, Request::change("DELETE", &node_path(cx)), "was removed", "remove")
 }
 

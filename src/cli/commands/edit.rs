@@ -19,12 +19,12 @@ use bellwether_core::job::{FIELDS, RunOn};
 
 use super::apply::{parse_file, place};
 use super::selection;
-use crate::agent::FileZones;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, incomplete, job_path, with_definition};
-use crate::cli::context::Context;
-use crate::cli::format::report::Report;
-use crate::config::World;
+use crate::client::failure::Failure;
+use crate::client::{Request, incomplete, job_path, with_definition};
+use crate::context::Context;
+use crate::format::report::Report;
+use bellwether_agent::FileZones;
+use bellwether_config::World;
 
 /// The variables that name an editor, and the editor of a user without them.
 const VARIABLES: [&str; 2] = ["VISUAL", "EDITOR"];
@@ -32,7 +32,7 @@ const EDITOR: &str = "vi";
 /// Lets a shell split the words of the variable, such as `code --wait`. `$1` is the file.
 const SCRIPT: &str = "\"$1\"";
 
-pub(in crate::cli) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     for job in selection::to_change(cx)? {
         edit_job(cx, &job.name)?;
     }

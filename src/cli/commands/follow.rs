@@ -23,13 +23,13 @@ use bellwether_sys::signal::{Signal, SignalPipe};
 
 use super::states::word_of_run;
 use super::{groups, leftovers, selection};
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
-use crate::cli::client::{Request, in_path, job_path, read_json};
-use crate::cli::command::CommandLine;
-use crate::cli::context::Context;
-use crate::cli::format::table::{copy_as, is_unstarted, took};
-use crate::cli::terminal::Content;
+use crate::client::failure::Failure;
+use crate::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
+use crate::client::{Request, in_path, job_path, read_json};
+use crate::command::CommandLine;
+use crate::context::Context;
+use crate::format::table::{copy_as, is_unstarted, took};
+use crate::terminal::Content;
 
 type Execution = types::Execution<'static>;
 
@@ -59,12 +59,12 @@ enum ExitWith {
 }
 
 /// Waits a moment before the next request.
-pub(in crate::cli) fn pause() {
+pub(crate) fn pause() {
     sleep(POLL_INTERVAL);
 }
 
 /// Starts a job, and perhaps follows it to its end.
-pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let params = params(cx.line).map_err(Failure::usage)?;
     if !params.is_empty() {
         // An older server would run the job without them.
@@ -425,7 +425,7 @@ fn exit_code(run: &Execution) -> u8 {
 }
 
 /// Shows what a run has printed.
-pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let tail = cx.line.number("tail", TAIL_MAX).map_err(Failure::usage)?;
     let named = run_named(cx, cx.line.arg(0))?;
     let path = job_path(named.job_name.raw());
@@ -506,7 +506,7 @@ fn incomplete(error: io::Error) -> Failure {
 }
 
 /// Ends runs, or all open runs of jobs. Where none is open, it ends what ended runs have left.
-pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let (action, of_process) = if cx.line.has("forget") {
         ("forget", "; its process goes on until you kill the run")
     } else {

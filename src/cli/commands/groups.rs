@@ -6,9 +6,9 @@ use bellwether_api::types::{GroupPart, Job, JobGroup, JobStateName, JsonStr};
 use bellwether_base::text::abridged;
 
 use super::states::{Detail, advice, cause};
-use crate::cli::client::failure::Failure;
-use crate::cli::client::in_path;
-use crate::cli::context::Context;
+use crate::client::failure::Failure;
+use crate::client::in_path;
+use crate::context::Context;
 
 /// How many hosts a line names without `--all`.
 const HOSTS_NAMED: usize = 3;

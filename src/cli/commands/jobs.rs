@@ -16,14 +16,14 @@ use super::lists::{STATE_FIELDS, job_row, last_outcome};
 use super::selection::{self, JobsOfUser, Selected};
 use super::silence::{Ending, change_job, period, planned, until};
 use super::states::{Detail, clause};
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::REFUSED;
-use crate::cli::client::{Request, job_path};
-use crate::cli::command::{CommandLine, Kind};
-use crate::cli::context::{Context, named_jobs};
-use crate::cli::format::table::{Format, copy, each};
+use crate::client::failure::Failure;
+use crate::client::http::REFUSED;
+use crate::client::{Request, job_path};
+use crate::command::{CommandLine, Kind};
+use crate::context::{Context, named_jobs};
+use crate::format::table::{Format, copy, each};
 
-pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let job = definition(cx.line).map_err(Failure::usage)?;
     let name = escape_control(cx.line.arg(0));
     let exists = || {
@@ -132,7 +132,7 @@ fn next_run(cx: &Context<'_>, job: &Job) -> String {
 }
 
 /// Shows jobs as a file would have them, and their state in comments.
-pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let names = selection::to_read(cx)?;
     if names.is_empty() {
         return Err(selection::missing(cx));
@@ -190,7 +190,7 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Prints the selected jobs, or all, as a file of jobs.
-pub(in crate::cli) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut print = |job: Value| cx.print((as_file(cx, &job) + "\n").as_bytes());
     match selection::to_read(cx)?.as_slice() {
         [] => each(cx.client.open("/v1/jobs")?, &mut print)?,
@@ -203,7 +203,7 @@ pub(in crate::cli) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-pub(in crate::cli) fn enable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn enable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut names = Vec::new();
     for Selected { name, .. } in selection::to_change(cx)? {
         if let Some(reason) = cx.line.option("if-reason")
@@ -219,7 +219,7 @@ pub(in crate::cli) fn enable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     switch(cx, &names, ("enable", "note"), false)
 }
 
-pub(in crate::cli) fn disable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn disable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let names = selection::names(&selection::to_change(cx)?);
     switch(cx, &names, ("disable", "reason"), selection::is_for_many(cx))
 }
@@ -252,7 +252,7 @@ fn switch(
     Ok(ExitCode::SUCCESS)
 }
 
-pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let Some(JobsOfUser { existing, deleted, query }) = selection::all_of_user(cx)? else {
         delete_jobs(cx, &selection::to_change(cx)?, None)?;
         return Ok(ExitCode::SUCCESS);
@@ -333,7 +333,7 @@ fn deletion_order(jobs: &[Selected]) -> Result<Vec<String>, (&str, String)> {
 }
 
 /// Sends a test to each recipient. The exit code is 1 if there is none, or one is not reached.
-pub(in crate::cli) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut code = 0;
     for Selected { name, .. } in selection::to_change(cx)? {
         let results: Vec<NotifyResult<'_>> =
@@ -369,7 +369,7 @@ mod tests {
     use bellwether_core::job::FIELDS;
 
     use super::*;
-    use crate::cli::tests::command_line;
+    use crate::tests::command_line;
 
     #[test]
     fn the_words_after_two_dashes_are_one_command() {

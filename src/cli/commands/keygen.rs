@@ -13,9 +13,9 @@ use bellwether_core::cron::Zone;
 use bellwether_core::cron::moment::{self, Direction};
 use bellwether_sys::{clock, random, user};
 
-use crate::agent::secrets::{self, Reader};
-use crate::cli::command::CommandLine;
-use crate::cli::print;
+use crate::command::CommandLine;
+use crate::print;
+use bellwether_agent::secrets::{self, Reader};
 
 /// The worker for which a key is derived, and the file with the server-key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -45,7 +45,7 @@ const SHARED_USER: &str = "warning: the jobs of this token can run any command a
 ///
 /// # Errors
 /// A message about an invalid name, role or limit.
-pub(in crate::cli) fn parse_token(line: &CommandLine) -> Result<TokenCommand, String> {
+pub(crate) fn parse_token(line: &CommandLine) -> Result<TokenCommand, String> {
     let name = line.args.first().map_or(TOKEN_NAME, String::as_str);
     let role = line.args.get(1).map_or("read", String::as_str);
     let role = Role::from_name(role).ok_or_else(|| format!("{} is not a role", quoted(role)))?;
@@ -80,7 +80,7 @@ fn expiry(text: &str, now: Wall) -> Result<Wall, String> {
 ///
 /// # Errors
 /// A message about an invalid name of a worker.
-pub(in crate::cli) fn parse_key(line: &CommandLine) -> Result<Option<WorkerKey>, String> {
+pub(crate) fn parse_key(line: &CommandLine) -> Result<Option<WorkerKey>, String> {
     let Some((name, file)) = line.option("worker").zip(line.option("server-key")) else {
         return Ok(None);
     };
@@ -92,7 +92,7 @@ pub(in crate::cli) fn parse_key(line: &CommandLine) -> Result<Option<WorkerKey>,
 ///
 /// # Errors
 /// When the file with the server-key cannot be used.
-pub(in crate::cli) fn line(worker: Option<&WorkerKey>) -> Result<String, String> {
+pub(crate) fn line(worker: Option<&WorkerKey>) -> Result<String, String> {
     if let Some(WorkerKey { name, server_key }) = worker {
         // Root uses the file of the agent, without being in its group.
         let reader = if user::uid() == 0 { Reader::UnknownAgent } else { Reader::Myself };
@@ -108,7 +108,7 @@ pub(in crate::cli) fn line(worker: Option<&WorkerKey>) -> Result<String, String>
 ///
 /// # Errors
 /// When the expiry has passed, there are no random numbers, or the token cannot be shown.
-pub(in crate::cli) fn make_token(
+pub(crate) fn make_token(
     command: &TokenCommand,
     out: &mut dyn Write,
     err: &mut dyn Write,

@@ -5,12 +5,12 @@ use std::process::ExitCode;
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{LeftoverList, LeftoverRun};
 
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, in_path, job_path};
-use crate::cli::context::Context;
-use crate::cli::format::table::{Format, Rows, copy};
+use crate::client::failure::Failure;
+use crate::client::{Request, in_path, job_path};
+use crate::context::Context;
+use crate::format::table::{Format, Rows, copy};
 
-pub(in crate::cli) fn leftovers(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn leftovers(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let job = cx.line.args.first().map(String::as_str);
     if Format::of(cx) == Format::Json {
         return copy(cx, cx.client.open(&path(job))?).map(|()| ExitCode::SUCCESS);

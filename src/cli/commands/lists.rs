@@ -15,13 +15,13 @@ use bellwether_core::run::last_line::SEARCHED_BYTES;
 use super::groups;
 use super::selection::{Selector, user_to_send};
 use super::states::{CAUSES_MAX, Detail, clauses, reason_with_line, word, word_of_run};
-use crate::agent::FileZones;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::ClientResponse;
-use crate::cli::client::{in_path, read_json};
-use crate::cli::commands;
-use crate::cli::context::Context;
-use crate::cli::format::table::{Format, Rows, copy, each, names, took};
+use crate::client::failure::Failure;
+use crate::client::http::ClientResponse;
+use crate::client::{in_path, read_json};
+use crate::commands;
+use crate::context::Context;
+use crate::format::table::{Format, Rows, copy, each, names, took};
+use bellwether_agent::FileZones;
 
 /// The keys of a job that the list needs, and those that version 0.2 and older don't have.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
@@ -37,7 +37,7 @@ const RUNS: &str = "50";
 const FAILED: [&str; 4] = ["failed", "timed_out", "killed", "lost"];
 
 /// Shows the jobs.
-pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if cx.line.has("deleted") {
         return deleted_jobs(cx);
     }
@@ -409,7 +409,7 @@ fn outcome_word(job: &Job) -> String {
 }
 
 /// Shows the runs of a job, or of all jobs.
-pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     user_to_send(cx)?;
     let quotes_output = cx.is_terminal && matches!(Format::of(cx), Format::Columns | Format::Wide);
     let output_max = if quotes_output { SEARCHED_BYTES } else { 0 };
@@ -505,7 +505,7 @@ fn states_of(word: &str) -> String {
 }
 
 /// Shows the nodes of the cluster.
-pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let format = Format::of(cx);
     let is_sorted = cx.is_terminal && format != Format::Json;
     let response =

@@ -4,11 +4,11 @@ use std::process::ExitCode;
 
 use bellwether_api::types::{HeldLock, LockHolder};
 
-use crate::cli::client::failure::Failure;
-use crate::cli::context::Context;
-use crate::cli::format::table::{Format, Rows, copy, each};
+use crate::client::failure::Failure;
+use crate::context::Context;
+use crate::format::table::{Format, Rows, copy, each};
 
-pub(in crate::cli) fn locks(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn locks(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let response = cx.client.open("/v1/locks")?;
     if Format::of(cx) == Format::Json {
         return copy(cx, response).map(|()| ExitCode::SUCCESS);

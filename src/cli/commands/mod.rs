@@ -47,7 +47,7 @@ use super::context::Context;
 pub use super::crontab;
 use super::format::color;
 use super::terminal::Stream;
-use crate::config::World;
+use bellwether_config::World;
 
 /// The implementation of a command.
 pub(super) type Handler = fn(&Context<'_>) -> Result<ExitCode, Failure>;

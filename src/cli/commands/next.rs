@@ -17,9 +17,9 @@ use bellwether_core::cron::{
 };
 use bellwether_sys::clock;
 
-use crate::agent::{FileZones, system_zone};
-use crate::cli::USAGE;
-use crate::cli::command::CommandLine;
+use crate::USAGE;
+use crate::command::CommandLine;
+use bellwether_agent::{FileZones, system_zone};
 
 /// How many due times are printed without `--count`.
 const COUNT_DEFAULT: u64 = 5;
@@ -29,11 +29,7 @@ const COUNT_MAX: u64 = 100_000;
 
 /// Runs the command. The exit code is 0 also if the schedule is never due or `out` is closed, 2 if
 /// the options or the schedule are wrong, 1 if `out` cannot be written.
-pub(in crate::cli) fn run(
-    line: &CommandLine,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> ExitCode {
+pub(crate) fn run(line: &CommandLine, out: &mut dyn Write, err: &mut dyn Write) -> ExitCode {
     match print_times(line, &FileZones::system(), out, err) {
         Ok(Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
             let _ = writeln!(err, "bellwether: cannot write: {error}");

@@ -8,13 +8,13 @@ use bellwether_base::text::escape_control;
 use bellwether_launcher::reload::{self, Daemon};
 use log::{error, warn};
 
-use crate::agent;
-use crate::cli::command::CommandLine;
-use crate::cli::print;
-use crate::config::World;
+use crate::command::CommandLine;
+use crate::print;
+use bellwether_agent as agent;
+use bellwether_config::World;
 
 /// The data directory of the packaged services.
-pub(in crate::cli) const SERVICE_DATA_DIR: &str = "/var/lib/bellwether";
+pub(crate) const SERVICE_DATA_DIR: &str = "/var/lib/bellwether";
 
 const AGENT: Daemon =
     Daemon { name: "agent", socket: agent::API_SOCKET, report_socket: agent::RELOAD_SOCKET };
@@ -28,7 +28,7 @@ pub struct ReloadCommand {
     has_default_dir: bool,
 }
 
-pub(in crate::cli) fn parse(line: &CommandLine) -> ReloadCommand {
+pub(crate) fn parse(line: &CommandLine) -> ReloadCommand {
     let data_dir = line.option("data-dir").unwrap_or(SERVICE_DATA_DIR).into();
     let daemon = if line.has("launcher") { Daemon::LAUNCHER } else { AGENT };
     ReloadCommand {
@@ -43,7 +43,7 @@ pub(in crate::cli) fn parse(line: &CommandLine) -> ReloadCommand {
 ///
 /// # Errors
 /// If the reload has failed, or if its result is unknown.
-pub(in crate::cli) fn run(
+pub(crate) fn run(
     command: &ReloadCommand,
     world: &World,
     out: &mut dyn Write,

@@ -17,10 +17,10 @@ use bellwether_core::store::FinalState;
 use super::follow::{conclude_start, run_with_id, start};
 use super::lists::{foreign_zone, with_times};
 use super::selection;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{ClientResponse, REFUSED};
-use crate::cli::client::{Request, in_path, job_path};
-use crate::cli::context::Context;
+use crate::client::failure::Failure;
+use crate::client::http::{ClientResponse, REFUSED};
+use crate::client::{Request, in_path, job_path};
+use crate::context::Context;
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
 const MISSED: ExecutionState = ExecutionState::Ended(FinalState::Missed);
@@ -33,7 +33,7 @@ enum Owed {
     Nothing,
 }
 
-pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let has_time = cx.line.has("since") || cx.line.has("at");
     if cx.line.args.is_empty() && !cx.line.has("set") && !cx.line.has("user") {
         return Err(Failure::usage("rerun needs JOB|RUN... or --set NAME or --user USER"));

@@ -8,14 +8,14 @@ use bellwether_api::types::{DeletedJob, Job};
 use bellwether_base::text::quoted;
 use bellwether_core::job::Feature;
 
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, in_path};
-use crate::cli::context::Context;
-use crate::cli::format::table::each;
+use crate::client::failure::Failure;
+use crate::client::{Request, in_path};
+use crate::context::Context;
+use crate::format::table::each;
 
 /// An existing job.
 pub(super) struct Selected {
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
     /// The jobs that run after it.
     pub(super) children: Vec<String>,
 }
@@ -178,7 +178,7 @@ pub(super) fn missing(cx: &Context<'_>) -> Failure {
     Failure::usage(format!("{} needs JOB... or --set NAME or --user USER", cx.line.command.name))
 }
 
-pub(in crate::cli) fn names(jobs: &[Selected]) -> Vec<String> {
+pub(crate) fn names(jobs: &[Selected]) -> Vec<String> {
     jobs.iter().map(|job| job.name.clone()).collect()
 }
 

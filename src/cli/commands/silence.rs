@@ -11,11 +11,11 @@ use bellwether_core::cron::civil;
 use bellwether_core::job::{Feature, JobSilence};
 
 use super::selection;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, in_path, job_path, read_json};
-use crate::cli::context::Context;
+use crate::client::failure::Failure;
+use crate::client::{Request, in_path, job_path, read_json};
+use crate::context::Context;
 
-pub(in crate::cli) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if !cx.line.has("for") && !cx.line.has("until") {
         return Err(Failure::usage("silence needs --for DURATION or --until TIME"));
     }
@@ -47,7 +47,7 @@ pub(in crate::cli) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-pub(in crate::cli) fn unsilence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn unsilence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let names = selection::names(&selection::to_change(cx)?);
     cx.client.require_upgrade("unsilence")?;
     let request = |name: &str| Request::post(&format!("{}/unsilence", job_path(name)));

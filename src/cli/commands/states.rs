@@ -4,8 +4,8 @@
 use bellwether_api::types::{Execution, ExecutionState, JobState, JobStateName};
 use bellwether_core::run::last_line::{SEARCHED_BYTES, with_last_line};
 
-use crate::cli::client::{in_path, job_path};
-use crate::cli::context::Context;
+use crate::client::{in_path, job_path};
+use crate::context::Context;
 
 /// For how many failing jobs of a list the output is read, which takes a request each.
 pub(super) const CAUSES_MAX: usize = 50;

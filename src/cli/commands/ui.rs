@@ -20,12 +20,12 @@ use bellwether_http::{Body, Connection, ListenerSettings, Request, Response};
 use bellwether_sys::clock;
 
 use super::keygen::new_token;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{Client, ClientResponse, RequestBody};
-use crate::cli::client::in_path;
-use crate::cli::command::CommandLine;
-use crate::cli::context::Context;
-use crate::config::World;
+use crate::client::failure::Failure;
+use crate::client::http::{Client, ClientResponse, RequestBody};
+use crate::client::in_path;
+use crate::command::CommandLine;
+use crate::context::Context;
+use bellwether_config::World;
 
 /// Most connections at the same time, each of which has a thread. A browser opens six to a host,
 /// however many tabs it has.
@@ -51,7 +51,7 @@ struct Gate<'a> {
 }
 
 /// Prints the address of the dashboard, and serves it until the program is ended.
-pub(in crate::cli) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let refuse = |why: String| Failure::refused(why);
     // Without an agent, this verb ends as the others do.
     Client::connect(cx.line, cx.world, TIMEOUT)?;

@@ -10,10 +10,10 @@ use bellwether_core::cron::civil::parse_rfc3339;
 use super::lists::with_times;
 use super::selection::user_to_send;
 use super::silence::until;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::read_json;
-use crate::cli::context::Context;
-use crate::cli::format::table::{Format, Rows, copy, names};
+use crate::client::failure::Failure;
+use crate::client::read_json;
+use crate::context::Context;
+use crate::format::table::{Format, Rows, copy, names};
 
 /// Jobs that are due more often come last in the list of jobs. Otherwise, nobody would see the
 /// others.
@@ -23,7 +23,7 @@ const FREQUENT_SHOWN: usize = 5;
 const NOTHING: &str = "no job is due until then";
 
 /// Shows when the jobs are due next.
-pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     user_to_send(cx)?;
     let target = with_times(cx, "/v1/upcoming");
     match Format::of(cx) {

@@ -10,14 +10,14 @@ use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::cron::civil;
 
 use super::edit::{as_file, changes};
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, job_path, read_json, with_definition};
-use crate::cli::context::Context;
-use crate::cli::format::report::{Report, difference};
-use crate::cli::format::table::{Format, copy};
+use crate::client::failure::Failure;
+use crate::client::{Request, job_path, read_json, with_definition};
+use crate::context::Context;
+use crate::format::report::{Report, difference};
+use crate::format::table::{Format, copy};
 
 /// Lists the versions of a job with their differences, or shows one as a job file.
-pub(in crate::cli) fn history(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn history(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     let wanted = version(cx)?;
     let count = cx.line.number("count", u64::MAX).map_err(Failure::usage)?;
@@ -67,7 +67,7 @@ fn entry(cx: &Context<'_>, version: &JobVersion) -> String {
 }
 
 /// Stores an earlier version as a new one, and shows what that changes.
-pub(in crate::cli) fn rollback(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn rollback(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     let wanted = version(cx)?;
     cx.client.require_upgrade("job rollback")?;
@@ -117,7 +117,7 @@ fn is_of_group(cx: &Context<'_>, name: &str) -> bool {
 }
 
 /// Forgets the former versions of a job.
-pub(in crate::cli) fn clear(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn clear(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     cx.client.require_upgrade("job clear-versions")?;
     let what = format!("the former versions of {}", escape_control(name));

@@ -12,29 +12,29 @@ use bellwether_core::store::Impairment;
 use bellwether_sys::clock;
 
 use super::follow::pause;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, read_json};
-use crate::cli::context::Context;
-use crate::cli::format::table::{Format, Rows, copy};
+use crate::client::failure::Failure;
+use crate::client::{Request, read_json};
+use crate::context::Context;
+use crate::format::table::{Format, Rows, copy};
 
 /// How long a command waits until its change of the voters is complete.
 const CHANGE_WAIT: Duration = Duration::from_secs(60);
 /// After this time, it says what it waits for.
 const PROGRESS_AFTER: Duration = Duration::from_secs(3);
 
-pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     change(cx, "/v1/voters", &json!({ "add": cx.line.args }))
 }
 
-pub(in crate::cli) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     change(cx, "/v1/voters", &json!({ "remove": cx.line.args }))
 }
 
-pub(in crate::cli) fn replace(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn replace(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     change(cx, "/v1/voters/replace", &json!({ "old": cx.line.arg(0), "new": cx.line.arg(1) }))
 }
 
-pub(in crate::cli) fn transfer(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn transfer(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let to = cx.line.args.first();
     let body = to.map_or(json!({}), |to| json!({ "to": to }));
     let leader: Member<'_> = cx.client.fetch(Request::post("/v1/voters/transfer").json(&body))?;
@@ -108,7 +108,7 @@ fn label(node: &Member<'_>, all: &[(Member<'_>, bool)]) -> String {
 }
 
 /// Lists the voters, and the servers that will vote.
-pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let response = cx.client.open("/v1/voters")?;
     let format = Format::of(cx);
     if format == Format::Json {

@@ -6,12 +6,12 @@ use bellwether_api::ErrorCode;
 use bellwether_api::types::{CallerRole, Identity};
 use bellwether_core::cron::civil::format_in;
 
-use crate::cli::client::failure::Failure;
-use crate::cli::client::read_json;
-use crate::cli::context::Context;
-use crate::cli::format::table::{Format, copy};
+use crate::client::failure::Failure;
+use crate::client::read_json;
+use crate::context::Context;
+use crate::format::table::{Format, copy};
 
-pub(in crate::cli) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let response = cx.client.open("/v1/whoami").map_err(|failure| {
         let old = || Failure::refused("the agent is of an older version, which does not tell this");
         if failure.is(ErrorCode::NotFound) { old() } else { failure }

@@ -12,11 +12,11 @@ use super::follow::{run_with_id, runs_of};
 use super::groups;
 use super::lists::is_foreign;
 use super::states::word_of_run;
-use crate::agent::FileZones;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{in_path, job_path};
-use crate::cli::context::Context;
-use crate::cli::format::table::{Format, copy, is_unstarted};
+use crate::client::failure::Failure;
+use crate::client::{in_path, job_path};
+use crate::context::Context;
+use crate::format::table::{Format, copy, is_unstarted};
+use bellwether_agent::FileZones;
 
 /// Most explanations that are shown for one group.
 const SHOWN_MAX: usize = 10;
@@ -39,7 +39,7 @@ struct CauseKey {
     last_line: String,
 }
 
-pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let subject = cx.line.arg(0);
     let time = cx.line.args[1..].join(" ");
     let (name, at) = match run_with_id(cx, subject)? {

@@ -8,10 +8,10 @@ use bellwether_base::text::{abridged, quoted};
 use bellwether_sys::clock;
 use bellwether_sys::user::{self, User};
 
-use crate::config::World;
-use crate::crontab::files::account;
-use crate::crontab::session::Session;
-use crate::crontab::{Crontab, Dialect, ImportRules, ImportedJob, has_session};
+use bellwether_config::World;
+use bellwether_crontab::files::account;
+use bellwether_crontab::session::Session;
+use bellwether_crontab::{Crontab, Dialect, ImportRules, ImportedJob, has_session};
 
 /// Users of system crontabs that the importing host may lack.
 const USUAL_USERS: [&str; 5] = ["root", "www-data", "apache", "nginx", "postgres"];

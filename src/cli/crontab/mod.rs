@@ -1,6 +1,6 @@
 //! `bellwether import crontab`: turns crontabs into a file of jobs, and changes nothing.
 //!
-//! `sources` finds the files, [`crate::crontab`] reads them, and `host` compares the jobs with this
+//! `sources` finds the files, [`bellwether_crontab`] reads them, and `host` compares the jobs with this
 //! system. `migrate` has `bellwether migrate cron`, which moves the lines of crontabs into jobs.
 
 mod host;
@@ -20,14 +20,14 @@ use bellwether_base::text::{escape_control, quoted};
 use bellwether_sys::file::read_limited;
 use bellwether_sys::user;
 
-use crate::cli::command::CommandLine;
-use crate::cli::commands::check_config::POLICY_FILE;
-use crate::config::World;
-use crate::crontab::files::spool_dir;
-use crate::crontab::names::JobNames;
-use crate::crontab::read::{FILE_MAX_BYTES, beyond_limits};
-use crate::crontab::session::session_env;
-use crate::crontab::{Crontab, CrontabKind, Dialect, ImportRules, Remark, read_crontab};
+use crate::command::CommandLine;
+use crate::commands::check_config::POLICY_FILE;
+use bellwether_config::World;
+use bellwether_crontab::files::spool_dir;
+use bellwether_crontab::names::JobNames;
+use bellwether_crontab::read::{FILE_MAX_BYTES, beyond_limits};
+use bellwether_crontab::session::session_env;
+use bellwether_crontab::{Crontab, CrontabKind, Dialect, ImportRules, Remark, read_crontab};
 use host::check_on_host;
 use sources::{STDIN, Source, sources};
 
@@ -44,7 +44,7 @@ pub struct ImportCommand {
 ///
 /// # Errors
 /// A clause that describes what is wrong with the arguments.
-pub(in crate::cli) fn parse(line: &CommandLine) -> Result<ImportCommand, String> {
+pub(crate) fn parse(line: &CommandLine) -> Result<ImportCommand, String> {
     let dialect = match line.option("dialect") {
         Some("cronie") => Dialect::Cronie,
         Some(_) => Dialect::Debian,
@@ -70,7 +70,7 @@ impl ImportCommand {
     ///
     /// # Errors
     /// If one cannot be read, or is too large.
-    pub(in crate::cli) fn run(&self, root: &Path, world: &World) -> Result<Imported, String> {
+    pub(crate) fn run(&self, root: &Path, world: &World) -> Result<Imported, String> {
         let session_env = session_env(root, self.rules.dialect);
         let rules = ImportRules { session_env, ..self.rules.clone() };
         let mut imported = Imported::default();
@@ -222,7 +222,7 @@ impl Imported {
     }
 
     /// How many jobs were found, and what to do next.
-    pub(in crate::cli) fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let mut left_out = counted(self.lines_left_out, "line");
         if self.files_left_out > 0 {
             left_out += &format!(" and {}", counted(self.files_left_out, "file"));

@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 
 use bellwether_base::text::quoted;
 
-use crate::crontab::files::{ignored_by_cron, ignored_name, inner_spool, kind_of_dir, package_of};
-use crate::crontab::{CrontabKind, ImportRules};
+use bellwether_crontab::files::{
+    ignored_by_cron, ignored_name, inner_spool, kind_of_dir, package_of,
+};
+use bellwether_crontab::{CrontabKind, ImportRules};
 
 /// The argument for standard input.
 pub(super) const STDIN: &str = "-";

@@ -5,10 +5,10 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use bellwether_core::job::format::file;
 
 use super::*;
-use crate::cli::tests::command_line;
-use crate::crontab::ImportedJob;
-use crate::crontab::line::DEBIAN_TEXT_MAX_BYTES;
-use crate::crontab::read::{CRONIE_MAX, DEBIAN_LINES_MAX, JOBS_MAX_BYTES, LINES_MAX};
+use crate::tests::command_line;
+use bellwether_crontab::ImportedJob;
+use bellwether_crontab::line::DEBIAN_TEXT_MAX_BYTES;
+use bellwether_crontab::read::{CRONIE_MAX, DEBIAN_LINES_MAX, JOBS_MAX_BYTES, LINES_MAX};
 
 fn debian() -> ImportRules {
     ImportRules::new(Dialect::Debian)

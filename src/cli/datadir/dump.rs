@@ -37,7 +37,7 @@ pub struct DumpOptions {
 
 /// Prints the records. The exit code is 0, or 1 if the log is damaged before the last requested
 /// record.
-pub(in crate::cli) fn run(
+pub(crate) fn run(
     path: &Path,
     choice: DumpOptions,
     out: &mut dyn Write,

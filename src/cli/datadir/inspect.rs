@@ -18,7 +18,7 @@ use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::store::{Record, Replay};
 use bellwether_sys::file::{self, Access, Dir};
 
-use crate::agent::{GENESIS, LOCK, ReadStorage, UNFINISHED};
+use bellwether_agent::{GENESIS, LOCK, ReadStorage, UNFINISHED};
 
 /// How often a directory that an agent uses is read before an error is reported. While it was read,
 /// the agent may have appended to a file, or replaced or removed one.
@@ -28,19 +28,19 @@ const LOOKS_MAX: u32 = 10;
 const HARD: &str = "hard";
 
 /// The result of an inspection.
-pub(in crate::cli) struct Survey {
+pub(crate) struct Survey {
     /// The identity in the directory.
     pub(super) hard: Option<Hard>,
     /// The owner of the files, if it is known.
-    pub(in crate::cli) owner: Option<DirectoryOwner>,
+    pub(crate) owner: Option<DirectoryOwner>,
     /// Every file, in the order in which a start reads them.
-    pub(in crate::cli) parts: Vec<FileSummary>,
+    pub(crate) parts: Vec<FileSummary>,
     /// The state that results from the snapshot and the records before the first damage.
     pub(super) replay: Replay,
     /// The position of the last record in that state.
-    pub(in crate::cli) kept: LogPosition,
+    pub(crate) kept: LogPosition,
     /// The number of records of each kind.
-    pub(in crate::cli) kinds: BTreeMap<&'static str, u64>,
+    pub(crate) kinds: BTreeMap<&'static str, u64>,
     /// The ends of runs in the runs log.
     pub(super) ends: Vec<RunsRecord>,
 }
@@ -66,12 +66,12 @@ impl Survey {
 ///
 /// # Errors
 /// Why it cannot be opened, as a clause.
-pub(in crate::cli) fn open(path: &Path) -> Result<Dir, String> {
+pub(crate) fn open(path: &Path) -> Result<Dir, String> {
     Dir::open(path).map_err(|error| format!("cannot open it: {error}"))
 }
 
 /// The path as text that can be printed.
-pub(in crate::cli) fn shown(path: &Path) -> String {
+pub(crate) fn shown(path: &Path) -> String {
     escape_control(&path.to_string_lossy())
 }
 
@@ -122,7 +122,7 @@ fn looks<T>(
 ///
 /// # Errors
 /// Why there is nothing to inspect.
-pub(in crate::cli) fn survey(dir: &Dir) -> Result<Survey, String> {
+pub(crate) fn survey(dir: &Dir) -> Result<Survey, String> {
     check_markers(dir)?;
     look_again(dir, |storage| {
         let found = survey_once(storage)?;
@@ -245,7 +245,7 @@ pub(super) fn log_verdict(path: &Path, found: &Survey) -> ExitCode {
 }
 
 /// What is wrong with a file, and where.
-pub(in crate::cli) fn clause(part: &FileSummary, wrong: &OpenError) -> String {
+pub(crate) fn clause(part: &FileSummary, wrong: &OpenError) -> String {
     let file = &part.file;
     match wrong.place() {
         (Some(offset), what) => format!("{file} is damaged at byte {offset}: {what}"),

@@ -16,8 +16,8 @@ use bellwether_core::cron::civil;
 use super::inspect::{Survey, log_verdict, open, shown};
 use super::quarantine::Consent;
 use super::{dump, inspect, recover};
-use crate::cli::command::CommandLine;
-use crate::cli::print;
+use crate::command::CommandLine;
+use crate::print;
 
 /// The command after `bellwether journal`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,7 +36,7 @@ pub enum JournalCommand {
 ///
 /// # Errors
 /// A message about an option that is not a number.
-pub(in crate::cli) fn parse_dump(line: &CommandLine) -> Result<JournalCommand, String> {
+pub(crate) fn parse_dump(line: &CommandLine) -> Result<JournalCommand, String> {
     let options = dump::DumpOptions {
         from: line.number("from", u64::MAX)?.unwrap_or(1),
         count: line.number("count", u64::MAX)?,
@@ -47,7 +47,7 @@ pub(in crate::cli) fn parse_dump(line: &CommandLine) -> Result<JournalCommand, S
 }
 
 /// Interprets the command line of `journal recover`.
-pub(in crate::cli) fn parse_recover(line: &CommandLine) -> JournalCommand {
+pub(crate) fn parse_recover(line: &CommandLine) -> JournalCommand {
     JournalCommand::Recover(line.arg(0).into(), Consent::of(line, line.has("accept-loss")))
 }
 
@@ -56,10 +56,7 @@ pub(in crate::cli) fn parse_recover(line: &CommandLine) -> JournalCommand {
 ///
 /// # Errors
 /// When something cannot be read or written.
-pub(in crate::cli) fn run(
-    command: &JournalCommand,
-    out: &mut dyn Write,
-) -> Result<ExitCode, String> {
+pub(crate) fn run(command: &JournalCommand, out: &mut dyn Write) -> Result<ExitCode, String> {
     let (dir, done) = match command {
         JournalCommand::Verify(dir) => (dir, verify(dir, out)),
         JournalCommand::Dump(dir, choice) => (dir, dump::run(dir, *choice, out)),
@@ -151,7 +148,7 @@ fn torn_bytes(dir: &bellwether_sys::file::Dir) -> Result<u64, String> {
 }
 
 /// A line of output: a JSON object without control characters.
-pub(in crate::cli) fn line(object: &Value) -> String {
+pub(crate) fn line(object: &Value) -> String {
     let mut out = escape_json(&object.to_string());
     out.push('\n');
     out

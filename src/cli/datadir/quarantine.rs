@@ -11,9 +11,9 @@ use bellwether_sys::file::{self, Access, Dir};
 use bellwether_sys::{clock, user};
 
 use super::inspect::{is_in_use, open};
-use crate::agent::LOCK;
-use crate::cli::USAGE;
-use crate::cli::command::CommandLine;
+use crate::USAGE;
+use crate::command::CommandLine;
+use bellwether_agent::LOCK;
 
 /// The names of an agent's files and directories, and of temporary files that a crash may leave.
 const OURS: [&str; 8] =
@@ -31,7 +31,7 @@ pub enum Consent {
 }
 
 impl Consent {
-    pub(in crate::cli) fn of(line: &CommandLine, is_confirmed: bool) -> Self {
+    pub(crate) fn of(line: &CommandLine, is_confirmed: bool) -> Self {
         match (line.is_dry_run(), is_confirmed) {
             (true, _) => Self::DryRun,
             (false, true) => Self::Given,
@@ -58,7 +58,7 @@ impl Consent {
 
 /// While this value exists, root accesses files as the owner of a data directory. The agent can
 /// then use the new files, and a link in the directory cannot redirect a write by root.
-pub(in crate::cli) struct AsOwner {
+pub(crate) struct AsOwner {
     is_other_user: bool,
 }
 
@@ -75,7 +75,7 @@ impl Drop for AsOwner {
 ///
 /// # Errors
 /// When an agent uses it, or when it belongs to another user and this process is not root.
-pub(in crate::cli) fn open_to_change(path: &Path) -> Result<(Dir, AsOwner), String> {
+pub(crate) fn open_to_change(path: &Path) -> Result<(Dir, AsOwner), String> {
     let found = std::fs::metadata(path).map_err(|error| format!("cannot open it: {error}"))?;
     let uid = found.uid();
     let is_other_user = found.uid() != user::uid();
@@ -100,7 +100,7 @@ pub(in crate::cli) fn open_to_change(path: &Path) -> Result<(Dir, AsOwner), Stri
 ///
 /// # Errors
 /// When an agent has the lock.
-pub(in crate::cli) fn lock(dir: &Dir) -> Result<File, String> {
+pub(crate) fn lock(dir: &Dir) -> Result<File, String> {
     let failed = |error: io::Error| format!("cannot lock it: {error}");
     let lock = dir.file(LOCK, Access::Create).map_err(failed)?;
     if file::lock_exclusive(&lock).map_err(failed)? { Ok(lock) } else { Err(IN_USE.to_owned()) }
@@ -114,7 +114,7 @@ const IN_USE: &str = "an agent is using it; stop that first";
 ///
 /// # Errors
 /// When the directory cannot be listed.
-pub(in crate::cli) fn ours(dir: &Dir) -> io::Result<Vec<String>> {
+pub(crate) fn ours(dir: &Dir) -> io::Result<Vec<String>> {
     let names = dir.list()?.into_iter().filter_map(|name| name.into_string().ok());
     let mut torn = Vec::new();
     let mut rest = Vec::new();

@@ -19,7 +19,7 @@ use bellwether_sys::random;
 
 use super::inspect::Survey;
 use super::quarantine;
-use crate::agent::{AUDIT, FileStorage, UNFINISHED, hand_over_audit_log, journal_settings};
+use bellwether_agent::{AUDIT, FileStorage, UNFINISHED, hand_over_audit_log, journal_settings};
 
 /// The directory in which the new files are built.
 pub(super) const BUILT: &str = "recovery.tmp";

@@ -19,11 +19,11 @@ use super::inspect::{Survey, clause, shown, survey};
 use super::quarantine::Consent;
 use super::rebuild::node_before;
 use super::{quarantine, rebuild};
-use crate::agent::FileZones;
+use bellwether_agent::FileZones;
 
 /// Logs what would be lost, and with `consent` recovers the directory. The exit code is 0, or 2
 /// if the consent is missing.
-pub(in crate::cli) fn run(path: &Path, consent: Consent) -> Result<ExitCode, String> {
+pub(crate) fn run(path: &Path, consent: Consent) -> Result<ExitCode, String> {
     let (dir, _rights) = quarantine::open_to_change(path)?;
     let name = shown(path);
     if rebuild::is_unfinished(&dir)? {

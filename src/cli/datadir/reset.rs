@@ -13,8 +13,8 @@ use bellwether_sys::file::Dir;
 use super::inspect::{shown, survey};
 use super::quarantine::Consent;
 use super::{quarantine, rebuild};
-use crate::agent::{AGREED, AUDIT, GENESIS, UNFINISHED};
-use crate::cli::command::CommandLine;
+use crate::command::CommandLine;
+use bellwether_agent::{AGREED, AUDIT, GENESIS, UNFINISHED};
 
 /// Which directory to reset, and how.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,7 +35,7 @@ enum ResetScope {
 }
 
 /// Interprets the command line.
-pub(in crate::cli) fn parse(line: &CommandLine) -> ResetCommand {
+pub(crate) fn parse(line: &CommandLine) -> ResetCommand {
     let what = match (line.has("genesis"), line.has("rejoin")) {
         (true, _) => ResetScope::Agreement,
         (false, true) => ResetScope::ToRejoin,
@@ -49,7 +49,7 @@ pub(in crate::cli) fn parse(line: &CommandLine) -> ResetCommand {
 ///
 /// # Errors
 /// Why some or all files were not moved.
-pub(in crate::cli) fn run(command: &ResetCommand) -> Result<ExitCode, String> {
+pub(crate) fn run(command: &ResetCommand) -> Result<ExitCode, String> {
     let path = &command.dir;
     let done = match command.what {
         ResetScope::All => reset(path, command.consent, "the next start begins afresh"),
@@ -66,7 +66,7 @@ pub(in crate::cli) fn run(command: &ResetCommand) -> Result<ExitCode, String> {
 ///
 /// # Errors
 /// Why some or all files were not moved.
-pub(in crate::cli) fn move_aside(path: &Path) -> Result<(), String> {
+pub(crate) fn move_aside(path: &Path) -> Result<(), String> {
     let is_empty = Dir::open(path).is_ok_and(|dir| to_move(&dir).is_ok_and(|it| it.is_empty()));
     if is_empty || !path.exists() {
         return Ok(());

@@ -21,10 +21,10 @@ use bellwether_sys::clock;
 use super::inspect::{Survey, clause, shown, survey};
 use super::quarantine::Consent;
 use super::{quarantine, rebuild, recover};
-use crate::agent::FileZones;
-use crate::cli::command::CommandLine;
-use crate::cli::commands::reload::SERVICE_DATA_DIR;
-use crate::cli::context::{confirm, count_of_jobs, is_interactive};
+use crate::command::CommandLine;
+use crate::commands::reload::SERVICE_DATA_DIR;
+use crate::context::{confirm, count_of_jobs, is_interactive};
+use bellwether_agent::FileZones;
 
 /// Most nodes that a message names.
 const NAMED_MAX: usize = 10;
@@ -46,7 +46,7 @@ struct Plan {
 }
 
 /// Interprets the command line.
-pub(in crate::cli) fn parse(line: &CommandLine) -> RecoverCommand {
+pub(crate) fn parse(line: &CommandLine) -> RecoverCommand {
     let dir = line.args.first().map_or(SERVICE_DATA_DIR, String::as_str).into();
     RecoverCommand { dir, consent: Consent::of(line, line.has("yes")) }
 }
@@ -55,7 +55,7 @@ pub(in crate::cli) fn parse(line: &CommandLine) -> RecoverCommand {
 ///
 /// # Errors
 /// Why the cluster is not recovered.
-pub(in crate::cli) fn run(command: &RecoverCommand) -> Result<ExitCode, String> {
+pub(crate) fn run(command: &RecoverCommand) -> Result<ExitCode, String> {
     let name = shown(&command.dir);
     recover(command, &name).map_err(|why| format!("{name}: {why}"))
 }

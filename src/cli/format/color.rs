@@ -4,8 +4,8 @@
 use bellwether_api::types::ExecutionState::{Running, Starting, Terminating};
 use bellwether_core::store::FinalState::{Failed, Lost, Missed, Skipped, Succeeded, TimedOut};
 
-use crate::cli::context::Context;
-use crate::config::World;
+use crate::context::Context;
+use bellwether_config::World;
 
 const RED: &str = "31";
 const GREEN: &str = "32";
@@ -24,14 +24,14 @@ const MARKS: [(char, &str, &[&str]); 5] = [
 ];
 
 /// Whether the user allows colours, see <https://no-color.org>.
-pub(in crate::cli) fn wants_colours(world: &World) -> bool {
+pub(crate) fn wants_colours(world: &World) -> bool {
     let is_set = world.variable("NO_COLOR").is_some_and(|value| !value.is_empty());
     !is_set && world.variable("TERM").is_some_and(|terminal| terminal != "dumb")
 }
 
 impl Context<'_> {
     /// `text`, which begins with a state, with the mark of this state if a person reads it.
-    pub(in crate::cli) fn marked(&self, text: &str) -> String {
+    pub(crate) fn marked(&self, text: &str) -> String {
         if !self.is_terminal || text.is_empty() {
             return text.to_owned();
         }
@@ -44,7 +44,7 @@ impl Context<'_> {
 
     /// `line` with colours, if the terminal shows them. The marked text begins at the character
     /// `at`, and its mark and state get the colour.
-    pub(in crate::cli) fn painted(&self, line: String, at: usize) -> String {
+    pub(crate) fn painted(&self, line: String, at: usize) -> String {
         if self.has_colours { paint(line, at) } else { line }
     }
 }

@@ -18,12 +18,12 @@ use bellwether_core::json::object::ToJson;
 use bellwether_core::json::rfc3339;
 
 use super::table::{Format, each};
-use crate::cli::client::Request;
-use crate::cli::client::failure::Failure;
-use crate::cli::context::{Context, named_jobs};
+use crate::client::Request;
+use crate::client::failure::Failure;
+use crate::context::{Context, named_jobs};
 
 /// Collects the results of a restore while they arrive.
-pub(in crate::cli) struct Report<'a, 'b> {
+pub(crate) struct Report<'a, 'b> {
     cx: &'a Context<'b>,
     counts: BTreeMap<RestoreResult, usize>,
     /// The warnings that were printed, each with the further jobs that have it.
@@ -31,12 +31,12 @@ pub(in crate::cli) struct Report<'a, 'b> {
 }
 
 impl<'a, 'b> Report<'a, 'b> {
-    pub(in crate::cli) fn new(cx: &'a Context<'b>) -> Self {
+    pub(crate) fn new(cx: &'a Context<'b>) -> Self {
         Self { cx, counts: BTreeMap::new(), warnings: BTreeMap::new() }
     }
 
     /// Prints the result of one job. `place` is its file and line, if it comes from one.
-    pub(in crate::cli) fn add(
+    pub(crate) fn add(
         &mut self,
         job: &RestoredJob<'_>,
         place: Option<&str>,
@@ -98,7 +98,7 @@ impl<'a, 'b> Report<'a, 'b> {
     }
 
     /// Prints the counts. Returns whether anything has changed, or would change.
-    pub(in crate::cli) fn finish(self) -> Result<bool, Failure> {
+    pub(crate) fn finish(self) -> Result<bool, Failure> {
         for (warning, further) in &self.warnings {
             match further.as_slice() {
                 [] => {}
@@ -131,7 +131,7 @@ impl<'a, 'b> Report<'a, 'b> {
 
 /// Asks for confirmation if the restore `request` would delete jobs. Returns their number, if the
 /// agent can tell it in advance.
-pub(in crate::cli) fn confirm_removals(
+pub(crate) fn confirm_removals(
     cx: &Context<'_>,
     request: Request,
 ) -> Result<Option<usize>, Failure> {
@@ -160,7 +160,7 @@ pub(in crate::cli) fn confirm_removals(
 
 /// The [`diff`] of a key, or of each changed part of an object. Values that may be secret are
 /// masked, because this output often ends up in a log.
-pub(in crate::cli) fn difference(key: &str, old: &Value, new: &Value) -> String {
+pub(crate) fn difference(key: &str, old: &Value, new: &Value) -> String {
     // Objects look the same if only their masked secrets differ.
     if let Some((before, after)) = old.as_object().zip(new.as_object())
         && old != new
@@ -182,7 +182,7 @@ pub(in crate::cli) fn difference(key: &str, old: &Value, new: &Value) -> String 
 }
 
 /// The lines `- key = old` and `+ key = new`, as the dashboard has them. Null has no line.
-pub(in crate::cli) fn diff(key: &str, old: &Value, new: &Value) -> String {
+pub(crate) fn diff(key: &str, old: &Value, new: &Value) -> String {
     let mut lines = String::new();
     for (sign, value) in [('-', old), ('+', new)] {
         let text = match value {

@@ -5,10 +5,10 @@ use std::fmt;
 use serde::de::{DeserializeOwned, Deserializer as _, SeqAccess, Visitor};
 
 use super::wrap::{INDENT, wrap};
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{ClientResponse, NO_RESPONSE};
-use crate::cli::context::Context;
-use crate::cli::terminal::Content;
+use crate::client::failure::Failure;
+use crate::client::http::{ClientResponse, NO_RESPONSE};
+use crate::context::Context;
+use crate::terminal::Content;
 use bellwether_api::types::{Execution, ExecutionState, JsonStr};
 use bellwether_base::time::Wall;
 use bellwether_core::cron::{Zone, civil, duration};
@@ -28,7 +28,7 @@ const NARROW_CELL_MAX: usize = 20;
 
 /// How a list is printed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::cli) enum Format {
+pub(crate) enum Format {
     Columns,
     Wide,
     /// The response of the API, byte for byte.
@@ -37,7 +37,7 @@ pub(in crate::cli) enum Format {
 }
 
 impl Format {
-    pub(in crate::cli) fn of(cx: &Context<'_>) -> Self {
+    pub(crate) fn of(cx: &Context<'_>) -> Self {
         match cx.line.option("output") {
             Some("wide") => Self::Wide,
             Some("json") => Self::Json,
@@ -48,7 +48,7 @@ impl Format {
 }
 
 /// A table whose first rows are kept until the widths of its columns are known.
-pub(in crate::cli) struct Rows<'a, 'b> {
+pub(crate) struct Rows<'a, 'b> {
     cx: &'a Context<'b>,
     head: Vec<&'static str>,
     first: Vec<Row>,
@@ -77,19 +77,19 @@ pub(super) struct Lines(String);
 
 impl Lines {
     /// Adds a line, which must have its end.
-    pub(in crate::cli) fn push(&mut self, cx: &Context<'_>, line: &str) -> Result<(), Failure> {
+    pub(crate) fn push(&mut self, cx: &Context<'_>, line: &str) -> Result<(), Failure> {
         self.0.push_str(line);
         if self.0.len() < LINES_BYTES { Ok(()) } else { self.finish(cx) }
     }
 
     /// Prints what is left.
-    pub(in crate::cli) fn finish(&mut self, cx: &Context<'_>) -> Result<(), Failure> {
+    pub(crate) fn finish(&mut self, cx: &Context<'_>) -> Result<(), Failure> {
         cx.print_as(Content::Coloured, std::mem::take(&mut self.0).as_bytes())
     }
 }
 
 /// Prints the `name` of each object in a list, a line each.
-pub(in crate::cli) fn names<T: DeserializeOwned>(
+pub(crate) fn names<T: DeserializeOwned>(
     cx: &Context<'_>,
     response: ClientResponse,
     name: fn(T) -> JsonStr<'static>,
@@ -100,11 +100,7 @@ pub(in crate::cli) fn names<T: DeserializeOwned>(
 }
 
 impl<'a, 'b> Rows<'a, 'b> {
-    pub(in crate::cli) fn new(
-        cx: &'a Context<'b>,
-        head: &[&'static str],
-        empty: &'static str,
-    ) -> Self {
+    pub(crate) fn new(cx: &'a Context<'b>, head: &[&'static str], empty: &'static str) -> Self {
         let result = head.iter().position(|name| ["STATE", "RESULT"].contains(name));
         let head = head.to_vec();
         Self {
@@ -120,20 +116,17 @@ impl<'a, 'b> Rows<'a, 'b> {
         }
     }
 
-    pub(in crate::cli) fn optional(self, optional: &'static [&'static str]) -> Self {
+    pub(crate) fn optional(self, optional: &'static [&'static str]) -> Self {
         Self { optional, ..self }
     }
 
     /// Adds a row. An empty text is shown as `-`.
-    pub(in crate::cli) fn push(
-        &mut self,
-        row: impl IntoIterator<Item = String>,
-    ) -> Result<(), Failure> {
+    pub(crate) fn push(&mut self, row: impl IntoIterator<Item = String>) -> Result<(), Failure> {
         self.push_with_remark(row, String::new())
     }
 
     /// Adds a row and a text that is never cut. It stands behind the row, or else below it.
-    pub(in crate::cli) fn push_with_remark(
+    pub(crate) fn push_with_remark(
         &mut self,
         row: impl IntoIterator<Item = String>,
         remark: String,
@@ -153,7 +146,7 @@ impl<'a, 'b> Rows<'a, 'b> {
     }
 
     /// Prints what is left. A table without rows has no head.
-    pub(in crate::cli) fn finish(mut self) -> Result<(), Failure> {
+    pub(crate) fn finish(mut self) -> Result<(), Failure> {
         self.lines.finish(self.cx)?;
         match (&self.widths, self.first.is_empty()) {
             (None, false) => return self.begin(),
@@ -245,7 +238,7 @@ fn offset_after(widths: &[usize]) -> usize {
 }
 
 /// Calls `take` with each value of a list, as soon as it has arrived.
-pub(in crate::cli) fn each<T: DeserializeOwned>(
+pub(crate) fn each<T: DeserializeOwned>(
     response: ClientResponse,
     take: &mut dyn FnMut(T) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
@@ -283,12 +276,12 @@ pub(in crate::cli) fn each<T: DeserializeOwned>(
 }
 
 /// Copies the body of a response to the output, as it arrives.
-pub(in crate::cli) fn copy(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
+pub(crate) fn copy(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
     copy_as(cx, Content::Text, response, &mut 0)
 }
 
 /// Like [`copy`], for any kind of content. Adds what it has printed to `copied_bytes`.
-pub(in crate::cli) fn copy_as(
+pub(crate) fn copy_as(
     cx: &Context<'_>,
     content: Content,
     mut response: ClientResponse,
@@ -309,12 +302,12 @@ pub(in crate::cli) fn copy_as(
 
 impl Context<'_> {
     /// Whether lines are fitted to a terminal. They are not in a pipe, or with `-o wide`.
-    pub(in crate::cli) fn is_fitted(&self) -> bool {
+    pub(crate) fn is_fitted(&self) -> bool {
         self.is_terminal && Format::of(self) != Format::Wide
     }
 
     /// Whether times and words are chosen for people. `status` has no form for programs but JSON.
-    pub(in crate::cli) fn is_for_people(&self) -> bool {
+    pub(crate) fn is_for_people(&self) -> bool {
         self.is_terminal || self.line.command.name == "status"
     }
 
@@ -329,12 +322,12 @@ impl Context<'_> {
     }
 
     /// `line` with a newline, and on a terminal broken to its width.
-    pub(in crate::cli) fn wrap(&self, line: String) -> String {
+    pub(crate) fn wrap(&self, line: String) -> String {
         wrap(&line, self.columns())
     }
 
     /// `line`, on a terminal not longer than a line there.
-    pub(in crate::cli) fn cut(&self, mut line: String) -> String {
+    pub(crate) fn cut(&self, mut line: String) -> String {
         if let Some((end, _)) = line.char_indices().nth(self.columns()) {
             let start = line[..end].char_indices().next_back().map_or(0, |(at, _)| at);
             line.truncate(start);
@@ -344,13 +337,13 @@ impl Context<'_> {
     }
 
     /// Since when something is so.
-    pub(in crate::cli) fn since(&self, at: Wall) -> String {
+    pub(crate) fn since(&self, at: Wall) -> String {
         format!("since {}", self.time(at))
     }
 
     /// When a run started: on a terminal how long after its due time, elsewhere the time itself.
     /// Empty for a run that has not started.
-    pub(in crate::cli) fn start(&self, run: &Execution<'_>) -> String {
+    pub(crate) fn start(&self, run: &Execution<'_>) -> String {
         let waits = |state| matches!(state, ExecutionState::Claimed | ExecutionState::Queued);
         if is_unstarted(run) || run.state.known().is_some_and(waits) {
             String::new()
@@ -364,7 +357,7 @@ impl Context<'_> {
 
     /// A time: for people with its distance, such as `23:30 (in 9h)`, or with `-o wide` the full
     /// local time; elsewhere in UTC. Empty for `None` and Go's zero time.
-    pub(in crate::cli) fn time(&self, at: impl Into<Option<Wall>>) -> String {
+    pub(crate) fn time(&self, at: impl Into<Option<Wall>>) -> String {
         match at.into().filter(|at| *at > civil::FIRST.wall()) {
             None => String::new(),
             Some(at) if !self.is_for_people() => civil::format_utc(at),
@@ -403,7 +396,7 @@ fn distance(at: Wall, now: Wall) -> String {
 }
 
 /// A number of seconds in its largest unit.
-pub(in crate::cli) fn length(seconds: u64) -> String {
+pub(crate) fn length(seconds: u64) -> String {
     match seconds {
         0..=119 => format!("{seconds}s"),
         120..=7_199 => format!("{}m", seconds / 60),
@@ -413,7 +406,7 @@ pub(in crate::cli) fn length(seconds: u64) -> String {
 }
 
 /// How long a run took, such as `1m30s`; empty while it is open.
-pub(in crate::cli) fn took(run: &Execution<'_>) -> String {
+pub(crate) fn took(run: &Execution<'_>) -> String {
     let is_reported = run.exit_code.is_some() || run.signal.is_some();
     if run.state.is(ExecutionState::Ended(FinalState::Lost)) && !is_reported {
         return String::new();
@@ -422,7 +415,7 @@ pub(in crate::cli) fn took(run: &Execution<'_>) -> String {
 }
 
 /// Whether the run has ended without a process.
-pub(in crate::cli) fn is_unstarted(run: &Execution<'_>) -> bool {
+pub(crate) fn is_unstarted(run: &Execution<'_>) -> bool {
     run.state.known().is_some_and(ExecutionState::is_unstarted) && !run.nothing_to_do
 }
 

@@ -4,7 +4,7 @@
 pub(super) const INDENT: &str = "    ";
 
 /// `line` broken at spaces into lines of at most `columns` characters, as far as its words allow.
-pub(in crate::cli) fn wrap(line: &str, columns: usize) -> String {
+pub(crate) fn wrap(line: &str, columns: usize) -> String {
     let mut lines = String::new();
     let mut width = 0;
     for word in line.split_inclusive(' ') {

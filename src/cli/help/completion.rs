@@ -6,9 +6,9 @@ use std::fmt::Write;
 use bellwether_core::settings;
 use bellwether_core::settings::types::{Setting, ValueKind};
 
-use crate::cli::command::{Command, Kind, Opt};
-use crate::cli::parser::{action_list, actions};
-use crate::cli::{commands, help, table};
+use crate::command::{Command, Kind, Opt};
+use crate::parser::{action_list, actions};
+use crate::{commands, help, table};
 
 /// A shell with a completion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,7 +43,7 @@ enum Candidates {
 
 impl InteractiveShell {
     /// The shell with this name.
-    pub(in crate::cli) fn from_name(name: &str) -> Option<Self> {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
         match name {
             "bash" => Some(Self::Bash),
             "zsh" => Some(Self::Zsh),
@@ -54,7 +54,7 @@ impl InteractiveShell {
 }
 
 /// The completion for `shell`.
-pub(in crate::cli) fn text(shell: InteractiveShell) -> String {
+pub(crate) fn text(shell: InteractiveShell) -> String {
     let (template, separator, write): (_, _, fn(&Scope) -> String) = match shell {
         InteractiveShell::Bash => (include_str!("completion.bash"), " | ", bash),
         InteractiveShell::Zsh => (include_str!("completion.zsh"), " | ", zsh),

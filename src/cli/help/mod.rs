@@ -118,7 +118,7 @@ fn example(setting: &Setting) -> &'static str {
         ValueKind::Zone => "Europe/Paris",
         ValueKind::SocketRole => "group:adm read",
         ValueKind::ProxyRole => "group:ops write",
-        ValueKind::Notification(kind) => crate::config::notify_value::example(*kind),
+        ValueKind::Notification(kind) => bellwether_config::notify_value::example(*kind),
         ValueKind::Path if setting.name == "socket" => "/run/bellwether/api.sock",
         ValueKind::Path if setting.name == "token-file" => "/etc/bellwether/tokens",
         ValueKind::Path if setting.name == "cert-file" => "/etc/bellwether/tls.crt",

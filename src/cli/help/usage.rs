@@ -3,10 +3,10 @@
 use std::fmt::Write;
 
 use super::wrapped;
-use crate::cli::command::{Command, Kind, Opt};
-use crate::cli::parser::actions;
-use crate::cli::table::GROUPS;
-use crate::cli::{help, table};
+use crate::command::{Command, Kind, Opt};
+use crate::parser::actions;
+use crate::table::GROUPS;
+use crate::{help, table};
 
 const JOB_KEYS: &str = "Each key of bellwether-job(5) is an option, with a value as in a job \
                         file. --user sets run_as_user.";
@@ -28,7 +28,7 @@ const COMMON: [&str; 12] = [
 ];
 
 /// What the states of jobs and runs mean.
-pub(in crate::cli) const STATES: &str = include_str!("states.txt");
+pub(crate) const STATES: &str = include_str!("states.txt");
 
 /// A part of a description.
 enum Block<'a> {
@@ -41,7 +41,7 @@ enum Block<'a> {
 }
 
 /// The help of a command or a family; the overview for `None`.
-pub(in crate::cli) fn text(name: Option<&str>) -> String {
+pub(crate) fn text(name: Option<&str>) -> String {
     match name {
         None => overview(),
         Some("agent") => help::agent(),
@@ -60,7 +60,7 @@ fn overview() -> String {
 }
 
 /// The overview with all commands.
-pub(in crate::cli) fn all_commands() -> String {
+pub(crate) fn all_commands() -> String {
     let groups = GROUPS.iter().map(|(heading, rows)| {
         format!("{heading}:\n{}\n", summaries(rows.iter().map(|row| &row.command)))
     });
@@ -147,7 +147,7 @@ fn option_help(option: &Opt) -> String {
 
 /// The commands as subsections of mdoc(7), for bellwether(1).
 #[cfg(test)]
-pub(in crate::cli) fn man_commands() -> String {
+pub(crate) fn man_commands() -> String {
     let group = |(heading, rows): &(&str, &[table::Row])| {
         let items: String = rows.iter().map(|row| man_command(&row.command)).collect();
         format!(".Ss {heading}\n.Bl -tag -width Ds\n{items}.El\n")
@@ -157,7 +157,7 @@ pub(in crate::cli) fn man_commands() -> String {
 
 #[cfg(test)]
 fn man_command(command: &Command) -> String {
-    let has_dry_run = command.effect == crate::cli::command::Effect::Changes;
+    let has_dry_run = command.effect == crate::command::Effect::Changes;
     let dry_run = if has_dry_run { " Oo Fl -dry-run Oc" } else { "" };
     let args = if command.args.is_empty() { "" } else { " Ar" };
     let synopsis = command.synopsis().replace('|', " | ").replace("--", "\\-\\-");

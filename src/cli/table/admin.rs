@@ -1,12 +1,11 @@
 //! The rows of the commands about the cluster, its data, and the program itself.
 
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, OUTPUT_NARROW, Row, YES, changes, reads, serves};
-use crate::cli;
-use crate::cli::Invocation;
-use crate::cli::command::{Arg, Kind, Opt};
-use crate::cli::commands::{api, backup, cluster, keygen, lists, reload, voters, whoami};
-use crate::cli::datadir::journal::JournalCommand;
-use crate::cli::datadir::{journal, reset};
+use crate::Invocation;
+use crate::command::{Arg, Kind, Opt};
+use crate::commands::{api, backup, cluster, keygen, lists, reload, voters, whoami};
+use crate::datadir::journal::JournalCommand;
+use crate::datadir::{journal, reset};
 
 const NODE: Arg = Arg::new("NODE", Kind::NODE);
 const FILE: Arg = Arg::new("FILE", Kind::File);
@@ -198,10 +197,10 @@ pub(super) const AGENT: &[Row] = &[
     serves("agent", "run an agent in the foreground")
         .guesses(&["start", "serve", "server", "daemon"])
         .help("Runs an agent in the foreground. See bellwether(8).")
-        .daemon(cli::agent_action),
+        .daemon(crate::agent_action),
     serves("launcher", "run the processes of an agent, which starts it itself")
         .help("Runs the processes of an agent. See bellwether(8).")
-        .daemon(cli::launcher_action),
+        .daemon(crate::launcher_action),
     reads("check-config", "check configuration, policy and token files")
         .args(&[FILE.optional()])
         .takes(&[Opt::flag("example")
@@ -214,7 +213,7 @@ prints OK or every error in it. Without FILE, checks bellwether.conf and launche
 of their services; otherwise a warning says what was not checked. The environment variables of the
 caller are ignored. The exit code is 0 or 2.",
         )
-        .local(cli::check_config_action),
+        .local(crate::check_config_action),
     changes("reload", "make the agent or launcher read its files again")
         .takes(&[
             Opt::flag("launcher").help(
@@ -332,7 +331,7 @@ when your token expires:
 It also proposes jobs, runs, versions, nodes, sets and the actions of the audit log, if the agent
 of $BELLWETHER_ADDR or of this host responds within 500 ms.",
         )
-        .local(cli::completion_action),
+        .local(crate::completion_action),
     reads("version", "print the version")
         .aliases(&["--version", "-V"])
         .help("Prints the version of this program.")
@@ -346,5 +345,5 @@ of $BELLWETHER_ADDR or of this host responds within 500 ms.",
             "Lists the common commands, or prints the help of one. help states explains the states
 of jobs and runs.",
         )
-        .local(cli::help_action),
+        .local(crate::help_action),
 ];

@@ -1,8 +1,8 @@
 //! The rows of the commands that read the audit log.
 
 use super::{OUTPUT_JSON, Row, reads};
-use crate::cli::command::{Arg, Kind, Opt, Values};
-use crate::cli::commands::audit;
+use crate::command::{Arg, Kind, Opt, Values};
+use crate::commands::audit;
 
 const JOB: Opt =
     Opt::value("job", "JOB").kind(Kind::JOB_OR_DELETED).sent().help("Only entries about this job.");

@@ -1,9 +1,9 @@
 //! The rows of the commands that recover a cluster.
 
 use super::{Row, changes};
-use crate::cli::Invocation;
-use crate::cli::command::{Arg, Kind, Opt};
-use crate::cli::datadir::survivor;
+use crate::Invocation;
+use crate::command::{Arg, Kind, Opt};
+use crate::datadir::survivor;
 
 pub(super) const RECOVER: &[Row] = &[changes("cluster recover", "continue from one server")
     .args(&[Arg::new("DIR", Kind::Directory).optional()])

@@ -1,13 +1,13 @@
 //! The rows of the commands about jobs and their runs.
 
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
-use crate::cli::Invocation;
-use crate::cli::command::{Arg, DRY_RUN, Kind, Opt, Values};
-use crate::cli::commands::{
+use crate::Invocation;
+use crate::command::{Arg, DRY_RUN, Kind, Opt, Values};
+use crate::commands::{
     apply, cluster, edit, follow, jobs, leftovers, lists, locks, rerun, silence, status, ui,
     upcoming, versions, why,
 };
-use crate::cli::crontab::{self, migrate};
+use crate::crontab::{self, migrate};
 
 const JOB: Arg = Arg::new("JOB", Kind::JOB);
 const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::NameOf(&[Values::Jobs, Values::Runs]));

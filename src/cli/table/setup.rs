@@ -1,8 +1,8 @@
 //! The rows of the commands that turn installed nodes into a cluster.
 
 use super::{Row, changes};
-use crate::cli::command::{Arg, Kind, Opt};
-use crate::cli::commands::setup;
+use crate::command::{Arg, Kind, Opt};
+use crate::commands::setup;
 
 const BIND_ADDR: Opt = Opt::value("bind-addr", "ADDRESS").help(
     "The address of this host that the other nodes can reach, with an optional port. Default: the \

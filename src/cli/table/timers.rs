@@ -1,8 +1,8 @@
 //! The row of the command that takes over timers of systemd.
 
 use super::{Row, reads};
-use crate::cli::command::{Arg, Kind, Opt};
-use crate::cli::commands::import_timer;
+use crate::command::{Arg, Kind, Opt};
+use crate::commands::import_timer;
 
 pub(super) const TIMERS: &[Row] = &[reads("import timer", "print systemd timers as a job file")
     .args(&[Arg::new("NAME|FILE", Kind::File).optional().repeated()])

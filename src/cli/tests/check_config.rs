@@ -1,7 +1,7 @@
 //! What `check-config` checks besides the settings.
 
 use super::*;
-use crate::config::tests::load;
+use bellwether_config::testing::load;
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 

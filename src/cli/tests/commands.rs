@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::cli::command::{Effect, Kind, Opt};
-use crate::cli::table;
+use crate::command::{Effect, Kind, Opt};
+use crate::table;
 
 /// The words of `name`, then `options`, then the required arguments of `command`.
 fn words<'a>(command: &Command, name: &'a str, options: &[&'a str]) -> Vec<&'a str> {

@@ -5,8 +5,8 @@ use bellwether_core::job::fields::value::Word;
 
 use super::super::help;
 use super::*;
-use crate::cli::help::{completion, usage};
-use crate::config::load;
+use crate::help::{completion, usage};
+use bellwether_config::load;
 use bellwether_core::job::testing::context;
 use bellwether_core::job::{Draft, FIELDS, Mode, RunTotals, render};
 use bellwether_core::settings::types;
@@ -133,7 +133,7 @@ fn man_pages_are_in_step_with_the_tables() {
         ("bellwether-job.5", "job fields", help::man_job_keys()),
         ("bellwether.1", "commands", usage::man_commands()),
     ] {
-        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("man").join(page);
+        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../man").join(page);
         let text = std::fs::read_to_string(&path).unwrap();
         let begin = format!(".\\\" Made from the table of {mark}\n");
         let end = ".\\\" Made until here\n";

@@ -3,8 +3,8 @@
 use bellwether_base::key_value::{FILE_MAX_BYTES, LINE_MAX_BYTES, lines};
 use bellwether_base::rng::Rng;
 
-use crate::config::file::parse;
-use crate::config::given::GivenSetting;
+use crate::file::parse;
+use crate::given::GivenSetting;
 
 /// `name=text@line:column` of each value, or the complaints.
 fn read(text: &[u8]) -> Result<String, Vec<String>> {
@@ -13,7 +13,7 @@ fn read(text: &[u8]) -> Result<String, Vec<String>> {
         return Err(errors.into_iter().map(|error| error.text).collect());
     }
     let show = |given: &GivenSetting| match &given.place {
-        crate::config::given::SettingSource::File(_, line, column) => {
+        crate::given::SettingSource::File(_, line, column) => {
             format!("{}={}@{line}:{column}", given.setting.name, given.text)
         }
         place => panic!("{place:?}"),
@@ -139,14 +139,14 @@ fn arbitrary_bytes_never_panic_and_places_are_inside() {
         let lines: Vec<&[u8]> = lines(&text).collect();
         let (given, errors) = parse("f", &text);
         for given in given {
-            let crate::config::given::SettingSource::File(_, line, column) = given.place else {
+            let crate::given::SettingSource::File(_, line, column) = given.place else {
                 panic!("seed {seed}")
             };
             let rest = &lines[line - 1][column - 1..];
             assert!(rest.starts_with(given.text.as_bytes()), "seed {seed}: {text:?}");
         }
         for error in errors {
-            let crate::config::given::SettingSource::File(_, line, column) = error.place else {
+            let crate::given::SettingSource::File(_, line, column) = error.place else {
                 panic!("{seed}")
             };
             if line == 0 {

@@ -1,8 +1,8 @@
 //! From all that is given to the settings of an agent.
 
 use super::*;
-use crate::agent::Guests;
-use crate::config::{file, load};
+use crate::{file, load};
+use bellwether_agent::Guests;
 use bellwether_api::{HostRule, Role, SocketRole};
 use bellwether_base::ident;
 use bellwether_base::rng::Rng;

@@ -6,7 +6,7 @@ use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_notification::{Heartbeat, MailServer, NotificationSettings, Template};
 
 use super::*;
-use crate::config::load;
+use crate::load;
 
 fn notifications(flags: &[&str]) -> NotificationSettings {
     load(flags, &[]).unwrap().notifications

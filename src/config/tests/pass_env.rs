@@ -1,7 +1,7 @@
 //! Which variables of its environment an agent passes to jobs.
 
 use super::*;
-use crate::config::pass_env::{PASSED_MAX, PASSED_MAX_BYTES};
+use crate::pass_env::{PASSED_MAX, PASSED_MAX_BYTES};
 
 #[test]
 fn only_the_named_variables_and_the_time_zone_are_passed() {

@@ -1,7 +1,7 @@
 //! How a node meets others, by its settings.
 
 use super::*;
-use crate::agent::{KeyFiles, KeySource, Peers, Secret};
+use bellwether_agent::{Birth, KeyFiles, KeySource, Peers, Secret};
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 
@@ -190,4 +190,18 @@ fn an_address_for_others_needs_a_key_and_is_told_how() {
     // Another host that forwards what it hears is as open as this one.
     let forwarded = peers("--bind-addr 127.0.0.1 --advertise-addr 192.0.2.1:8946").unwrap_err();
     assert!(forwarded[0].contains(start), "{forwarded:?}");
+}
+
+#[test]
+fn a_node_that_waits_for_others_is_created_as_a_newcomer() {
+    for (flags, birth) in [
+        (&[][..], Birth::Alone),
+        (&["--server", "--bootstrap-expect=1"], Birth::Alone),
+        (&["--bind-addr", "127.0.0.1:0"], Birth::Alone),
+        (&["--bootstrap-expect=3"], Birth::Newcomer),
+        (&["--join", "127.0.0.1"], Birth::Newcomer),
+        (&["--join", "127.0.0.1", "--server"], Birth::Newcomer),
+    ] {
+        assert_eq!(load(flags, &[]).unwrap().birth(), birth, "{flags:?}");
+    }
 }

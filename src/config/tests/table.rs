@@ -1,7 +1,7 @@
 //! The table of settings and its values.
 
 use super::*;
-use crate::config::value::{Address, Value, read};
+use crate::value::{Address, Value, read};
 use bellwether_core::settings;
 use bellwether_core::settings::dkron;
 use bellwether_core::settings::types::{Fallback, Setting, Support, ValueKind};

@@ -12,7 +12,7 @@ use bellwether_base::text::{abridged, escape_control, quoted};
 use super::algorithms::VERIFIED_KEYS;
 use super::trust::TrustedServers;
 use super::{PROVIDER, identity, limited, listed};
-use crate::tls::{Client, Identity, Stream, Trusted};
+use crate::{Client, Identity, Stream, Trusted};
 
 /// Most names of a certificate in a message.
 const NAMES_MAX: usize = 5;

@@ -10,7 +10,7 @@ use bellwether_core::cron::civil::format_utc;
 use super::key;
 use super::pem::{CertificateBlock, Contents};
 use super::x509::{Certificate, PATH_MAX};
-use crate::tls::{Identity, Lifetime};
+use crate::{Identity, Lifetime};
 
 /// A chain with the key that belongs to it.
 pub(super) struct OwnCertificate {

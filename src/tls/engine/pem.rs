@@ -11,7 +11,7 @@ use bellwether_base::text::{BYTE_ORDER_MARK, other_format};
 
 use super::der::{self, CONTEXT, OID, SEQUENCE};
 use super::x509::Certificate;
-use crate::tls::Pem;
+use crate::Pem;
 
 const BEGIN: &[u8] = b"-----BEGIN ";
 const END: &[u8] = b"-----END ";

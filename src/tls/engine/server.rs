@@ -10,7 +10,7 @@ use bellwether_base::time::Wall;
 
 use super::trust::TrustedClients;
 use super::{PROVIDER, identity, limited, listed};
-use crate::tls::{Identity, Lifetime, ListedCertificate, Pem, Server, Session};
+use crate::{Identity, Lifetime, ListedCertificate, Pem, Server, Session};
 
 /// A server that proves itself with `identity`. With `client_cas`, it requires a certificate of
 /// its clients that is in this file, or is issued by a valid CA in it.

@@ -17,7 +17,7 @@ use super::PROVIDER;
 use super::listed::{FOR_CLIENTS, FOR_SERVERS, Listed, unix_time, wall};
 use super::pem::Contents;
 use super::x509::Certificate;
-use crate::tls::{ListedCertificate, Pem, Trusted};
+use crate::{ListedCertificate, Pem, Trusted};
 
 /// The servers that a client accepts.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use bellwether_core::cron::civil::parse_rfc3339;
 
 use super::algorithms::{KeyKind, VERIFIED_KEYS};
 use super::der::{self, BIT_STRING, BOOLEAN, CONTEXT, INTEGER, OCTET_STRING, OID, SEQUENCE, SET};
-use crate::tls::Validity;
+use crate::Validity;
 
 /// Most bytes of a subject that are shown.
 const NAME_MAX_BYTES: usize = 256;

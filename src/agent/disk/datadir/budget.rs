@@ -40,7 +40,7 @@ fn stored(dir: &Dir) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::disk::datadir::{Birth, open};
+    use crate::disk::datadir::{Birth, open};
 
     #[test]
     fn a_budget_only_grows_and_an_older_directory_gets_none() {

@@ -5,7 +5,7 @@ use bellwether_node::RecoveredData;
 
 /// What a node would lose if it joined another cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::agent) enum Past {
+pub(crate) enum Past {
     /// Nothing: it has always been alone, and has never had a job.
     Unused,
     /// Its jobs or their history. It has always been alone.
@@ -15,7 +15,7 @@ pub(in crate::agent) enum Past {
 }
 
 /// The past of the node with this data.
-pub(in crate::agent) fn past(found: &RecoveredData) -> Past {
+pub(crate) fn past(found: &RecoveredData) -> Past {
     let me = found.identity.node;
     let state = &found.state;
     let mut nodes: Vec<_> = state.members().map(|member| member.id).collect();

@@ -3,9 +3,9 @@
 
 mod budget;
 mod init;
-pub(in crate::agent) mod lone;
-pub(in crate::agent) mod name;
-pub(in crate::agent) mod voters;
+pub(crate) mod lone;
+pub(crate) mod name;
+pub(crate) mod voters;
 
 use std::fmt;
 use std::fs::File;
@@ -32,17 +32,17 @@ use bellwether_sys::{clock, random, service};
 use super::space;
 use super::storage::FileStorage;
 
-pub(in crate::agent) use init::Birth;
-pub(crate) use init::{AGREED, GENESIS};
+pub use init::Birth;
+pub use init::{AGREED, GENESIS};
 
 /// The file that an agent keeps locked while it uses the directory.
-pub(crate) const LOCK: &str = "agent.lock";
+pub const LOCK: &str = "agent.lock";
 /// Exists while a recovery replaces damaged files with new ones; see `cli::rebuild`.
-pub(crate) const UNFINISHED: &str = "recovery";
+pub const UNFINISHED: &str = "recovery";
 
 /// Why a data directory cannot be used.
 #[derive(Debug)]
-pub(in crate::agent) enum BootError {
+pub(crate) enum BootError {
     /// The directory cannot be created, opened, locked or written.
     Directory(&'static str, io::Error),
     /// Another agent uses the directory.
@@ -105,7 +105,7 @@ impl BootError {
     }
 
     /// Whether it lasts until a person mends the cause.
-    pub(in crate::agent) fn is_lasting(&self) -> bool {
+    pub(crate) fn is_lasting(&self) -> bool {
         match self {
             Self::Directory(_, error) => service::is_lasting(error),
             Self::Open(OpenError::Storage(error)) => {
@@ -132,33 +132,33 @@ impl From<StorageError> for BootError {
 
 /// An open data directory, which is locked as long as this value exists.
 #[derive(Debug)]
-pub(in crate::agent) struct OpenDirectory {
+pub(crate) struct OpenDirectory {
     /// For the sockets.
-    pub(in crate::agent) dir: Dir,
-    pub(in crate::agent) lock: File,
+    pub(crate) dir: Dir,
+    pub(crate) lock: File,
     /// For the disk thread.
-    pub(in crate::agent) files: Files,
+    pub(crate) files: Files,
     /// For the node.
-    pub(in crate::agent) found: RecoveredData,
-    pub(in crate::agent) budget: DiskBudget,
+    pub(crate) found: RecoveredData,
+    pub(crate) budget: DiskBudget,
     /// Codes of warnings for `/ready`.
-    pub(in crate::agent) warnings: Vec<&'static str>,
+    pub(crate) warnings: Vec<&'static str>,
 }
 
 /// What the disk thread writes.
 #[derive(Debug)]
-pub(in crate::agent) struct Files<S = FileStorage> {
-    pub(in crate::agent) storage: S,
-    pub(in crate::agent) hard: Hard,
+pub(crate) struct Files<S = FileStorage> {
+    pub(crate) storage: S,
+    pub(crate) hard: Hard,
     pub(super) hard_file: HardFile,
     pub(super) journal: Journal,
-    pub(in crate::agent) runs: RunsLog,
+    pub(crate) runs: RunsLog,
 }
 
 /// The contents of a data directory, without its storage.
-pub(in crate::agent) struct Contents {
-    pub(in crate::agent) files: Files<()>,
-    pub(in crate::agent) found: RecoveredData,
+pub(crate) struct Contents {
+    pub(crate) files: Files<()>,
+    pub(crate) found: RecoveredData,
     warnings: Vec<&'static str>,
 }
 
@@ -172,7 +172,7 @@ impl Files<()> {
 
 /// Opens the data directory at `path`. Creates it for the purpose `birth` if it does not exist. A
 /// newcomer stays a newcomer until [`begin`], unless `birth` is [`Birth::Alone`].
-pub(in crate::agent) fn open(path: &Path, birth: Birth) -> Result<OpenDirectory, BootError> {
+pub(crate) fn open(path: &Path, birth: Birth) -> Result<OpenDirectory, BootError> {
     let failed = |what| move |error| BootError::Directory(what, error);
     let dir = Dir::create(path).map_err(failed("open"))?;
     let lock = dir.file(LOCK, Access::Create).map_err(failed("write to"))?;
@@ -190,11 +190,7 @@ pub(in crate::agent) fn open(path: &Path, birth: Birth) -> Result<OpenDirectory,
 /// ended, because nothing else may write there. The lock is passed on, because closing its file
 /// would release it. If the process is interrupted, the next [`open`] either still finds a newcomer
 /// or completes the change.
-pub(in crate::agent) fn begin(
-    dir: Dir,
-    lock: File,
-    begin: Beginning,
-) -> Result<OpenDirectory, BootError> {
+pub(crate) fn begin(dir: Dir, lock: File, begin: Beginning) -> Result<OpenDirectory, BootError> {
     init::announce(&mut storage(&dir)?, begin)?;
     open_locked(dir, lock, Birth::Newcomer)
 }
@@ -202,7 +198,7 @@ pub(in crate::agent) fn begin(
 /// Turns the directory into that of a newcomer with a new identity, and opens it again. Its journal
 /// is deleted. If the process is interrupted, the next [`open`] finds the old directory or
 /// completes the change.
-pub(in crate::agent) fn start_over(opened: OpenDirectory) -> Result<OpenDirectory, BootError> {
+pub(crate) fn start_over(opened: OpenDirectory) -> Result<OpenDirectory, BootError> {
     let OpenDirectory { dir, lock, files, .. } = opened;
     drop(files);
     let drawn = draw().map_err(|error| BootError::Directory("draw numbers for", error))?;
@@ -211,12 +207,12 @@ pub(in crate::agent) fn start_over(opened: OpenDirectory) -> Result<OpenDirector
 }
 
 /// The genesis that the newcomer in `dir` has agreed to, if there is one.
-pub(in crate::agent) fn agreed(dir: &Dir) -> Result<Option<Genesis>, BootError> {
+pub(crate) fn agreed(dir: &Dir) -> Result<Option<Genesis>, BootError> {
     init::agreed_on(&storage(dir)?)
 }
 
 /// Durably stores that the newcomer in `dir` agrees to `genesis`. Waits for the disk.
-pub(in crate::agent) fn agree(dir: &Dir, genesis: &Genesis) -> Result<(), BootError> {
+pub(crate) fn agree(dir: &Dir, genesis: &Genesis) -> Result<(), BootError> {
     init::agree_on(&mut storage(dir)?, genesis)
 }
 
@@ -272,7 +268,7 @@ pub(super) fn read_or_release_ballast<S: Blocks>(
 
 /// Reads the contents of `storage` and makes them durable. The second argument is the identity, and
 /// whether one copy of it was unreadable.
-pub(in crate::agent) fn read(
+pub(crate) fn read(
     storage: &mut dyn Storage,
     (mut hard, mut hard_file, hard_bad): (Hard, HardFile, bool),
     budget: DiskBudget,
@@ -342,7 +338,7 @@ pub(in crate::agent) fn read(
 }
 
 /// The settings of the journal in each data directory.
-pub(crate) fn journal_settings(owner: DirectoryOwner) -> JournalSettings {
+pub fn journal_settings(owner: DirectoryOwner) -> JournalSettings {
     JournalSettings {
         owner,
         segment_bytes: SEGMENT_BYTES_DEFAULT,
@@ -363,8 +359,6 @@ mod tests {
     use bellwether_consensus::cluster::Voters;
 
     use super::*;
-    use crate::cli;
-    use crate::config::World;
 
     #[test]
     fn a_newcomer_on_real_files_founds_a_cluster_and_stays_the_same_node() {
@@ -386,71 +380,5 @@ mod tests {
         assert_eq!(member.files.hard.cluster, ClusterId(5));
         assert_eq!(member.found.records.len(), 1);
         assert_eq!(agreed(&member.dir).unwrap(), None);
-    }
-
-    #[test]
-    fn a_node_that_waits_for_others_is_created_as_a_newcomer() {
-        for (flags, birth) in [
-            (&[][..], Birth::Alone),
-            (&["--server", "--bootstrap-expect=1"], Birth::Alone),
-            (&["--bind-addr", "127.0.0.1:0"], Birth::Alone),
-            (&["--bootstrap-expect=3"], Birth::Newcomer),
-            (&["--join", "127.0.0.1"], Birth::Newcomer),
-            (&["--join", "127.0.0.1", "--server"], Birth::Newcomer),
-        ] {
-            let words = ["agent"].iter().chain(flags).map(Into::into);
-            let Ok(cli::Invocation::Agent(given)) = cli::try_parse_from(words) else {
-                panic!("{flags:?} start no agent")
-            };
-            let world = World {
-                variables: Vec::new(),
-                read_file: |_, _| Err(io::ErrorKind::NotFound.into()),
-                ..World::real()
-            };
-            assert_eq!(
-                crate::config::load::load(given, &world).unwrap().birth(),
-                birth,
-                "{flags:?}"
-            );
-        }
-    }
-
-    /// Runs `bellwether LINE DIR` and returns whether it succeeds, and its messages.
-    fn verb(line: &[&str], dir: &Path) -> (bool, String) {
-        let words = line.iter().map(Into::into).chain([dir.into()]);
-        let action = cli::try_parse_from(words).unwrap();
-        let (code, said) = cli::tests::run_command(action, &World::real(), &mut Vec::new());
-        (code == std::process::ExitCode::SUCCESS, said)
-    }
-
-    #[test]
-    fn a_reset_undoes_the_agreement_of_a_newcomer_but_never_of_a_member() {
-        let temp = tempfile::tempdir().unwrap();
-        let dir = temp.path();
-        let check = |line: &[&str], done: bool, what: &str| {
-            let (found, said) = verb(line, dir);
-            assert!(found == done && said.contains(what), "{line:?}: {said}");
-        };
-        let opened = open(dir, Birth::Newcomer).unwrap();
-        let me = opened.found.identity.node;
-        let founders = Voters::new(vec![me]).unwrap();
-        let genesis = Genesis { cluster: ClusterId(5), wall: Wall(7), founders };
-        check(&["journal", "verify"], true, "");
-        check(&["reset", "--genesis"], false, "it has not agreed to create a cluster");
-        agree(&opened.dir, &genesis).unwrap();
-        check(&["reset", "--genesis"], true, "its agreement was moved into reset-");
-        assert_eq!(agreed(&opened.dir).unwrap(), None);
-        let OpenDirectory { dir: handle, lock, .. } = opened;
-        let member = begin(handle, lock, Beginning::Founded(genesis.clone())).unwrap();
-        assert_eq!(member.found.identity.node, me);
-        // As if an accident had brought it back.
-        agree(&member.dir, &genesis).unwrap();
-        check(&["reset", "--genesis"], false, "it belongs to a cluster");
-        check(&["reset", "--rejoin"], false, "add --yes to do it");
-        check(&["reset", "--rejoin", "--yes"], true, "which needs join to find its cluster");
-        let again = open(dir, Birth::Newcomer).unwrap();
-        assert_ne!(again.found.identity.store, member.found.identity.store);
-        assert_eq!(again.files.hard.cluster, ClusterId(0));
-        assert_eq!(agreed(&again.dir).unwrap(), None);
     }
 }

@@ -17,7 +17,7 @@ const FILE_MAX_BYTES: u64 = 256;
 
 /// The name that the node has had so far; `None` if no job can depend on it. An image with the
 /// package therefore gives each host that is made from it its own name.
-pub(in crate::agent) fn last(opened: &OpenDirectory, is_worker: bool) -> Option<String> {
+pub(crate) fn last(opened: &OpenDirectory, is_worker: bool) -> Option<String> {
     if lone::past(&opened.found) == Past::Unused {
         return None;
     }
@@ -29,7 +29,7 @@ pub(in crate::agent) fn last(opened: &OpenDirectory, is_worker: bool) -> Option<
 }
 
 /// Durably stores the name of a worker that has a cluster.
-pub(in crate::agent) fn store(opened: &OpenDirectory, name: &str) -> io::Result<()> {
+pub(crate) fn store(opened: &OpenDirectory, name: &str) -> io::Result<()> {
     if opened.files.hard.cluster == ClusterId(0) || in_file(opened).as_deref() == Some(name) {
         return Ok(());
     }

@@ -13,7 +13,7 @@ const FILE: &str = "voter-addresses";
 const FILE_MAX_BYTES: u64 = 1_024;
 
 /// The stored addresses. A file that cannot be read has none.
-pub(in crate::agent) fn last(dir: &Dir, hard: &Hard) -> Vec<SocketAddr> {
+pub(crate) fn last(dir: &Dir, hard: &Hard) -> Vec<SocketAddr> {
     let mut text = String::new();
     let file = dir.file(FILE, Access::Read);
     if file.and_then(|file| file.take(FILE_MAX_BYTES).read_to_string(&mut text)).is_err() {
@@ -24,7 +24,7 @@ pub(in crate::agent) fn last(dir: &Dir, hard: &Hard) -> Vec<SocketAddr> {
 }
 
 /// Durably replaces the stored addresses.
-pub(in crate::agent) fn store(dir: &Dir, hard: &Hard, voters: &[SocketAddr]) -> io::Result<()> {
+pub(crate) fn store(dir: &Dir, hard: &Hard, voters: &[SocketAddr]) -> io::Result<()> {
     let mut text = first_line(hard);
     for address in voters {
         text += &format!("{address}\n");

@@ -13,9 +13,9 @@ use bellwether_core::store::{Facts, JobPut};
 use bellwether_node::Batch;
 
 use super::*;
-use crate::agent::disk::datadir;
-use crate::agent::disk::datadir::{BootError, Contents, Files};
-use crate::agent::disk::group_commit::WriteGroup;
+use crate::disk::datadir;
+use crate::disk::datadir::{BootError, Contents, Files};
+use crate::disk::group_commit::WriteGroup;
 
 /// The ballast, which is more than a start takes; what is left beside it at first, which is, too;
 /// and what a record takes.

@@ -19,7 +19,7 @@ const BALLAST: &str = "ballast";
 
 /// The free space on the disk of one data directory.
 #[derive(Debug)]
-pub(in crate::agent) struct Room {
+pub(crate) struct Room {
     /// Size of the ballast in bytes. The same amount of disk space is kept free in addition. 0
     /// turns both off.
     ballast_bytes: u64,
@@ -32,7 +32,7 @@ pub(in crate::agent) struct Room {
 
 impl Room {
     /// The free space on `disk`, with the ballast that an earlier start has left there.
-    pub(in crate::agent) fn open(disk: &mut dyn Blocks, ballast_bytes: u64) -> Self {
+    pub(crate) fn open(disk: &mut dyn Blocks, ballast_bytes: u64) -> Self {
         let copies_on_write = disk.copies_on_write();
         if copies_on_write && ballast_bytes > 0 {
             let what = "if it fills up, neither runs nor the commands that stop them may work";
@@ -59,7 +59,7 @@ impl Room {
     }
 
     /// The result of the last check.
-    pub(in crate::agent) fn space(&self) -> DiskSpace {
+    pub(crate) fn space(&self) -> DiskSpace {
         self.space
     }
 

@@ -6,8 +6,8 @@ use bellwether_core::settings::Settings;
 use bellwether_sys::file::{Access, Dir};
 
 use super::*;
-use crate::agent::disk::storage::FileStorage;
-use crate::cli::tests::logged;
+use crate::disk::storage::FileStorage;
+use bellwether_sys::log_capture::logged;
 
 const MIB: u64 = 1024 * 1024;
 

@@ -6,11 +6,11 @@ use std::time::Duration;
 use bellwether_api::{AGE_FIELD, ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD};
 use bellwether_core::audit::{Bound, LogName, PAGE_BYTES};
 
-use crate::cli::client::Request;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::NO_RESPONSE;
-use crate::cli::client::in_path;
-use crate::cli::context::Context;
+use crate::client::Request;
+use crate::client::failure::Failure;
+use crate::client::http::NO_RESPONSE;
+use crate::client::in_path;
+use crate::context::Context;
 
 /// Most bytes of a page: the agent ends it with the line that reaches [`PAGE_BYTES`].
 const RESPONSE_MAX_BYTES: u64 = 4 * PAGE_BYTES as u64;

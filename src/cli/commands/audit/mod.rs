@@ -3,7 +3,7 @@
 mod feed;
 mod verify;
 
-pub(in crate::cli) use verify::verify;
+pub(crate) use verify::verify;
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -11,12 +11,12 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use super::follow::pause;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::NO_RESPONSE;
-use crate::cli::context::Context;
-use crate::cli::format::report::diff;
-use crate::cli::format::table::Format;
-use crate::cli::replace::replace;
+use crate::client::failure::Failure;
+use crate::client::http::NO_RESPONSE;
+use crate::context::Context;
+use crate::format::report::diff;
+use crate::format::table::Format;
+use crate::replace::replace;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_base::time::Wall;
 use bellwether_core::audit::{
@@ -49,7 +49,7 @@ struct Feed {
     pending: u64,
 }
 
-pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let count = cx.line.number("count", COUNT_MAX).map_err(Failure::usage)?;
     let path = cx.line.option("cursor-file");
     let filter = cx.line.options.iter().find(|(option, _)| option.parameter.is_some());

@@ -15,10 +15,10 @@ use bellwether_core::audit::{
 use bellwether_core::cron::civil;
 
 use super::{PAGE_ENTRIES, feed, read_positions};
-use crate::cli::client::failure::Failure;
-use crate::cli::context::Context;
+use crate::client::failure::Failure;
+use crate::context::Context;
 
-pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let has_files = !cx.line.args.is_empty();
     let mut logs = if has_files { feed::selected(cx) } else { feed::offered(cx) };
     if has_files && cx.line.has("log") {

@@ -20,16 +20,16 @@ use bellwether_launcher::{POLICY_KEYS, PolicyFile, parse_policy};
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
 
-use crate::agent::secrets::{self, Reader};
-use crate::agent::{Account, AgentSettings, check};
-use crate::cli::{UsageError, print};
-use crate::config::credentials::AGENT_UNIT;
-use crate::config::given::GivenSetting;
-use crate::config::{World, load};
+use crate::{UsageError, print};
+use bellwether_agent::secrets::{self, Reader};
+use bellwether_agent::{Account, AgentSettings, check};
+use bellwether_config::credentials::AGENT_UNIT;
+use bellwether_config::given::GivenSetting;
+use bellwether_config::{World, load};
 use unit::{Trial, Unchecked, Unit};
 
 /// The policy file of the packaged launcher.
-pub(in crate::cli) const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
+pub(crate) const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
 const LAUNCHER_UNIT: &str = "bellwether-launcher.service";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -51,7 +51,7 @@ struct Report {
 
 /// Checks `file`, or all files of the installation. Prints a line to `out` for each valid file, and
 /// the errors of the others to `err`.
-pub(in crate::cli) fn run(
+pub(crate) fn run(
     file: Option<&Path>,
     world: &World,
     out: &mut dyn Write,
@@ -87,7 +87,7 @@ pub(in crate::cli) fn run(
 }
 
 /// Checks whether this process could become an agent with the flags `given`.
-pub(in crate::cli) fn run_for_agent(
+pub(crate) fn run_for_agent(
     given: Vec<GivenSetting>,
     world: &World,
     out: &mut dyn Write,

@@ -13,9 +13,9 @@ use std::process::{Command, Output, Stdio};
 use bellwether_base::text::escape_control;
 use bellwether_sys::user;
 
-use crate::agent::Account;
-use crate::config::World;
-use crate::config::credentials::CHECK_UNIT_PREFIX;
+use bellwether_agent::Account;
+use bellwether_config::World;
+use bellwether_config::credentials::CHECK_UNIT_PREFIX;
 
 /// The directory of units that last until the next boot. It exists if systemd runs, sd_booted(3).
 const UNITS: &str = "/run/systemd/system";

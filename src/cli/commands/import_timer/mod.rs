@@ -7,18 +7,18 @@ use bellwether_base::ident::check_name;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::cron::{Zone, Zones};
 
-use crate::agent::{FileZones, system_zone};
-use crate::cli::client::failure::Failure;
-use crate::cli::context::Context;
-use crate::job_files::local_context;
-use crate::timers::lookup::UnitPath;
-use crate::timers::{Host, Import, Timer, Unit, UnitName};
+use crate::client::failure::Failure;
+use crate::context::Context;
+use bellwether_agent::{FileZones, system_zone};
+use bellwether_job_files::local_context;
+use bellwether_timers::lookup::UnitPath;
+use bellwether_timers::{Host, Import, Timer, Unit, UnitName};
 
 /// Most timers in one import.
 const TIMERS_MAX: usize = 1_000;
 
 /// Prints the jobs for the timers on the command line, and says what a person should know.
-pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let node = cx.line.option("node");
     if let Some(Err(why)) = node.map(check_name) {
         return Err(Failure::usage(format!("--node: {why}")));

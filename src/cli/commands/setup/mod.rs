@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, read_json};
-use crate::cli::context::{Context, count_of_jobs};
+use crate::client::failure::Failure;
+use crate::client::{Request, read_json};
+use crate::context::{Context, count_of_jobs};
 use bellwether_api::types::{Member, MemberRole, MemberStatus, NodeStatus};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::settings::PEERS_PORT;
@@ -29,7 +29,7 @@ const ELSEWHERE: &str = "198.51.100.1:9";
 const RESET: &str = "add --reset to move its data aside";
 
 /// Prepares this node for others.
-pub(in crate::cli) fn init(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn init(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut installation = Installation::read(cx)?;
     let node = LocalNode::fetch(cx)?;
     let key = installation.key_to_store(cx, node.has_no_peer())?;
@@ -65,7 +65,7 @@ pub(in crate::cli) fn init(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Makes this node a member of the cluster at the addresses in the arguments.
-pub(in crate::cli) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut installation = Installation::read(cx)?;
     let is_worker = cx.line.has("worker");
     let resets = cx.line.has("reset");

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use bellwether_core::job::spec::split_tag;
 use bellwether_core::schedule::{NODE_TAG, is_common_tag};
 
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, job_path};
-use crate::cli::context::{Context, ask, is_interactive, named_jobs};
-use crate::cli::format::table::each;
+use crate::client::failure::Failure;
+use crate::client::{Request, job_path};
+use crate::context::{Context, ask, is_interactive, named_jobs};
+use crate::format::table::each;
 
 /// Where a job would run after other nodes have joined.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

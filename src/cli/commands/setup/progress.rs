@@ -12,10 +12,10 @@ use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_sys::clock;
 
 use super::LocalNode;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, read_json};
-use crate::cli::commands::follow::pause;
-use crate::cli::context::Context;
+use crate::client::failure::Failure;
+use crate::client::{Request, read_json};
+use crate::commands::follow::pause;
+use crate::context::Context;
 
 /// How long one state may last. The name of a lost node is free after 60 seconds.
 const STATE_TIMEOUT: Duration = Duration::from_secs(90);

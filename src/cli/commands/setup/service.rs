@@ -15,16 +15,16 @@ use bellwether_sys::file::read_limited;
 use bellwether_sys::user;
 
 use super::settings_file::SettingsFile;
-use crate::agent::Peers;
-use crate::agent::secrets::{self, Reader};
-use crate::cli::client::failure::Failure;
-use crate::cli::commands::reload::SERVICE_DATA_DIR;
-use crate::cli::commands::{check_config, keygen};
-use crate::cli::context::Context;
-use crate::cli::datadir::shown;
-use crate::cli::replace::replace;
-use crate::config::credentials::AGENT_UNIT;
-use crate::config::load;
+use crate::client::failure::Failure;
+use crate::commands::reload::SERVICE_DATA_DIR;
+use crate::commands::{check_config, keygen};
+use crate::context::Context;
+use crate::datadir::shown;
+use crate::replace::replace;
+use bellwether_agent::Peers;
+use bellwether_agent::secrets::{self, Reader};
+use bellwether_config::credentials::AGENT_UNIT;
+use bellwether_config::load;
 
 /// The name of the file with the key, beside the configuration file.
 const KEY_FILE: &str = "cluster.key";
@@ -154,7 +154,7 @@ impl Installation {
             return cx.report("", &format!("move the data in {} aside", escape_control(&dir)));
         }
         run(Command::new("systemctl").args(["stop", AGENT_UNIT]))?;
-        crate::cli::datadir::reset::move_aside(Path::new(&dir)).map_err(Failure::refused)
+        crate::datadir::reset::move_aside(Path::new(&dir)).map_err(Failure::refused)
     }
 
     /// Writes `key` and the changed settings. Restarts the agent after a change, or if it

@@ -2,8 +2,8 @@
 
 use bellwether_base::key_value;
 
-use crate::config::file;
-use crate::config::given::SettingSource;
+use bellwether_config::file;
+use bellwether_config::given::SettingSource;
 
 /// The text of a configuration file.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -12,9 +12,9 @@ use bellwether_base::text::escape_control;
 use bellwether_core::store::Impairment;
 
 use super::lines::shown_max;
-use crate::cli::client::failure::Failure;
-use crate::cli::commands::voters;
-use crate::cli::context::Context;
+use crate::client::failure::Failure;
+use crate::commands::voters;
+use crate::context::Context;
 
 /// How many of each are shown without `--all`.
 const NODES_SHOWN: usize = 3;

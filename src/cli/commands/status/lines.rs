@@ -1,6 +1,6 @@
 //! Keeps each part of `status` short, unless `--all` is given.
 
-use crate::cli::context::Context;
+use crate::context::Context;
 
 /// How many items a part shows that has this `limit`.
 pub(super) fn shown_max(cx: &Context<'_>, limit: usize) -> usize {

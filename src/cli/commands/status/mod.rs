@@ -15,12 +15,12 @@ use bellwether_api::{ErrorCode, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST};
 use bellwether_base::text::escape_control;
 use bellwether_core::store::ProblemCause;
 
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::REFUSED;
-use crate::cli::client::{Request, read_json};
-use crate::cli::context::Context;
-use crate::cli::format::table::{Format, copy};
-use crate::cli::terminal::Content;
+use crate::client::failure::Failure;
+use crate::client::http::REFUSED;
+use crate::client::{Request, read_json};
+use crate::context::Context;
+use crate::format::table::{Format, copy};
+use crate::terminal::Content;
 use cluster::{cluster, worker};
 use problems::{has_kind, needs};
 use runs::{next, running};
@@ -49,7 +49,7 @@ type Part<'a> = &'a dyn Fn(&Context<'_>) -> Result<String, Failure>;
 
 /// Shows the state of the jobs and the cluster. The exit code is 1 if the node is not ready, or
 /// could not load one of its files.
-pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     cx.client.timeout.set(TIMEOUT);
     let ready: Readiness<'_> = read_json(cx.client.exchange(Request::get("/ready"))?)?;
     let is_ready = ready.ready;

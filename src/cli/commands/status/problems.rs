@@ -12,11 +12,11 @@ use bellwether_core::job::fields::value::Word;
 use bellwether_core::store::ProblemCause;
 
 use super::lines::{rest_line, shown_max};
-use crate::cli::client::failure::Failure;
-use crate::cli::commands::groups;
-use crate::cli::commands::states::{CAUSES_MAX, Detail, clauses};
-use crate::cli::context::Context;
-use crate::cli::format::table::each;
+use crate::client::failure::Failure;
+use crate::commands::groups;
+use crate::commands::states::{CAUSES_MAX, Detail, clauses};
+use crate::context::Context;
+use crate::format::table::each;
 
 /// How many of each are shown without `--all`. Those before the jobs must leave room for them.
 const JOBS_SHOWN: usize = 10;

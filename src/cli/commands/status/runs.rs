@@ -6,10 +6,10 @@ use bellwether_api::types::{
 use bellwether_base::english::counted;
 
 use super::lines::{rest_line, shown_max};
-use crate::cli::client::failure::Failure;
-use crate::cli::client::read_json;
-use crate::cli::context::Context;
-use crate::cli::format::table::length;
+use crate::client::failure::Failure;
+use crate::client::read_json;
+use crate::context::Context;
+use crate::format::table::length;
 
 /// How many lines each activity has without `--all`.
 const RUNS_SHOWN: usize = 10;

@@ -6,9 +6,9 @@ use bellwether_base::text::abridged;
 use bellwether_base::time::Wall;
 
 use super::lines::{rest_line, shown_max};
-use crate::cli::client::failure::Failure;
-use crate::cli::client::read_json;
-use crate::cli::context::Context;
+use crate::client::failure::Failure;
+use crate::client::read_json;
+use crate::context::Context;
 
 /// How many lines are shown without `--all`.
 const SUSPENSIONS_SHOWN: usize = 5;

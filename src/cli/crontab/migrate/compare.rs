@@ -6,7 +6,7 @@ use bellwether_core::problems::essence;
 
 use super::marker;
 use super::plan::{JobState, MovedJob, RENAMED, fingerprint};
-use crate::crontab::ImportedJob;
+use bellwether_crontab::ImportedJob;
 
 /// An enabled job that runs on this host.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -124,7 +124,7 @@ pub(super) fn compare(
 mod tests {
     use super::JobState::{Disabled, Enabled, Staged};
     use super::*;
-    use crate::crontab::{Dialect, ImportRules, read_crontab};
+    use bellwether_crontab::{Dialect, ImportRules, read_crontab};
 
     #[test]
     fn each_way_in_which_a_crontab_and_its_job_drift_apart_is_found() {

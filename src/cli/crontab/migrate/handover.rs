@@ -12,7 +12,7 @@ use bellwether_base::time::{Second, Wall};
 
 use super::marker;
 use super::plan::{Direction, JobState, MovedJob, NewJob, Plan};
-use crate::cli::client::failure::Failure;
+use crate::client::failure::Failure;
 
 /// The seconds of a minute in which a handover begins. A busy cron wakes a few seconds late.
 const BEGIN_SECONDS: RangeInclusive<i64> = 10..=45;

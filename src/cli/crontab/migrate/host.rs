@@ -10,11 +10,11 @@ use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::schedule::NODE_TAG;
 use bellwether_sys::user;
 
-use crate::agent::{FileZones, zone_of_files};
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, job_path};
-use crate::cli::context::Context;
-use crate::cli::datadir::shown;
+use crate::client::failure::Failure;
+use crate::client::{Request, job_path};
+use crate::context::Context;
+use crate::datadir::shown;
+use bellwether_agent::{FileZones, zone_of_files};
 
 /// Where root's copies of crontabs go.
 const SAVE_DIR: &str = "/var/backups/bellwether";

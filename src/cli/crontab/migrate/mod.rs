@@ -20,20 +20,20 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use super::host::check_on_host;
-use crate::agent::FileZones;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, job_path};
-use crate::cli::context::{Context, confirm, named_jobs};
-use crate::cli::datadir::shown;
-use crate::cli::format::table::each;
-use crate::crontab::session::session_env;
-use crate::crontab::{Dialect, ImportRules, ImportedJob, read_crontab};
+use crate::client::failure::Failure;
+use crate::client::{Request, job_path};
+use crate::context::{Context, confirm, named_jobs};
+use crate::datadir::shown;
+use crate::format::table::each;
+use bellwether_agent::FileZones;
 use bellwether_api::ErrorCode;
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Second;
 use bellwether_core::cron::civil::format_in;
 use bellwether_core::cron::{Zone, Zones};
+use bellwether_crontab::session::session_env;
+use bellwether_crontab::{Dialect, ImportRules, ImportedJob, read_crontab};
 use bellwether_sys::user::{self, User};
 use compare::{HostJob, Mismatch, MismatchKind, compare};
 use handover::Site;
@@ -45,7 +45,7 @@ use source::Source;
 const STAYS: &str = "stays in the crontab: ";
 
 /// Moves the crontabs that the command line selects.
-pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let caller = user::look_up(user::uid()).ok().flatten();
     let caller = caller.ok_or_else(|| Failure::refused("cannot look up the current user"))?;
     let dialect = Dialect::installed(Path::new("/"));

@@ -6,8 +6,8 @@ use bellwether_base::rng::stable_hash;
 use bellwether_base::time::{Second, Wall};
 
 use super::marker;
-use crate::crontab::read::why_ignored;
-use crate::crontab::{ImportRules, ImportedJob};
+use bellwether_crontab::read::why_ignored;
+use bellwether_crontab::{ImportRules, ImportedJob};
 
 /// The remedy for a job that names the crontab of another node.
 pub(super) const RENAMED: &str =
@@ -175,8 +175,8 @@ impl Plan {
 mod tests {
     use super::JobState::{Disabled, Enabled, Staged};
     use super::*;
-    use crate::cli::crontab::migrate::testing::imported;
-    use crate::crontab::{Dialect, read_crontab};
+    use crate::crontab::migrate::testing::imported;
+    use bellwether_crontab::{Dialect, read_crontab};
 
     const MARKER: &str = "#bellwether j 1970-01-01T00:00:15Z @daily a\n";
 

@@ -25,16 +25,16 @@ use super::handover::Site;
 use super::host::Host;
 use super::plan::{JobState, MovedJob, NewJob};
 use super::source::Source;
-use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{NO_RESPONSE, UNKNOWN};
-use crate::cli::client::{Request, in_path, job_path};
-use crate::cli::commands::apply::parse_file;
-use crate::cli::commands::follow::pause;
-use crate::cli::context::Context;
-use crate::cli::datadir::shown;
-use crate::cli::format::table::each;
-use crate::cli::replace::replace;
-use crate::crontab::files::account;
+use crate::client::failure::Failure;
+use crate::client::http::{NO_RESPONSE, UNKNOWN};
+use crate::client::{Request, in_path, job_path};
+use crate::commands::apply::parse_file;
+use crate::commands::follow::pause;
+use crate::context::Context;
+use crate::datadir::shown;
+use crate::format::table::each;
+use crate::replace::replace;
+use bellwether_crontab::files::account;
 
 /// The `disabled_reason` of a staged job.
 const STAGED: &str = "bellwether migrate cron has not finished; repeat it";

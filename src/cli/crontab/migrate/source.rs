@@ -8,12 +8,12 @@ use std::process::{Command, Output, Stdio};
 
 use bellwether_base::text::escape_control;
 
-use crate::cli::datadir::shown;
-use crate::cli::replace::replace;
-use crate::config::World;
-use crate::crontab::files::{ignored_by_cron, package_of, spool_dir};
-use crate::crontab::read::FILE_MAX_BYTES;
-use crate::crontab::{CrontabKind, Dialect};
+use crate::datadir::shown;
+use crate::replace::replace;
+use bellwether_config::World;
+use bellwether_crontab::files::{ignored_by_cron, package_of, spool_dir};
+use bellwether_crontab::read::FILE_MAX_BYTES;
+use bellwether_crontab::{CrontabKind, Dialect};
 
 const SYSTEM_FILE: &str = "/etc/crontab";
 const SYSTEM_DIR: &str = "/etc/cron.d";

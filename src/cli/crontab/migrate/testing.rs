@@ -7,8 +7,8 @@ use bellwether_base::time::{Second, Wall};
 use super::handover::{Site, hand_over, stranded};
 use super::marker;
 use super::plan::{Direction, JobState, MovedJob, NewJob, Plan};
-use crate::cli::client::failure::Failure;
-use crate::crontab::ImportedJob;
+use crate::client::failure::Failure;
+use bellwether_crontab::ImportedJob;
 
 /// Each line is due every minute.
 const CRONTAB: &[u8] = b"# two lines\n* * * * * a\n* * * * * b\n";

@@ -24,9 +24,9 @@ use bellwether_core::store;
 use super::{BootError, journal_settings};
 
 /// The file with the plan, which exists while a directory is being created.
-pub(crate) const GENESIS: &str = "genesis";
+pub const GENESIS: &str = "genesis";
 /// The file with the genesis that this node has agreed to. It exists until the cluster exists.
-pub(crate) const AGREED: &str = "genesis-agreed";
+pub const AGREED: &str = "genesis-agreed";
 /// The temporary name of both files while they are written.
 const BESIDE: &str = "genesis.tmp";
 /// Maximum size of either file, in bytes.
@@ -34,7 +34,7 @@ const FILE_MAX_BYTES: usize = 256;
 
 /// What a new data directory is created for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::agent) enum Birth {
+pub enum Birth {
     /// A cluster of this node alone.
     Alone,
     /// A node that will create a cluster with others, or join one.

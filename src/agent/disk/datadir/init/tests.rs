@@ -4,8 +4,8 @@
 use bellwether_consensus::journal::sim::{DiskFault, SimStorage, Survival};
 
 use super::*;
-use crate::agent::disk::datadir;
-use crate::agent::disk::datadir::Contents;
+use crate::disk::datadir;
+use crate::disk::datadir::Contents;
 
 /// What is left of what was not yet durable; `None` when the process alone has ended.
 const SURVIVALS: [Option<Survival>; 7] = [

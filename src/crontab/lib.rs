@@ -2,22 +2,23 @@
 //!
 //! The rules are those that Debian's cron 3.0pl1 and cronie 1.7 follow, also where crontab(5) does
 //! not have them. [`read_crontab`] is pure; `files`, `running` and `session` look at the system.
+#![forbid(unsafe_code)]
 
 mod command;
 mod credentials;
-pub(crate) mod files;
-pub(crate) mod line;
-pub(crate) mod names;
+pub mod files;
+pub mod line;
+pub mod names;
 mod random;
-pub(crate) mod read;
-pub(crate) mod running;
+pub mod read;
+pub mod running;
 mod schedule;
-pub(crate) mod session;
+pub mod session;
 mod types;
 mod variables;
 
 pub use random::RandomTimes;
 pub use read::read_crontab;
-pub(crate) use types::CrontabKind;
+pub use types::CrontabKind;
 pub use types::{Crontab, Dialect, ImportRules, ImportedJob, Remark};
-pub(crate) use variables::has_session;
+pub use variables::has_session;

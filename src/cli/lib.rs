@@ -5,14 +5,13 @@
 //! separate process.
 //!
 //! `table` has a row for each command, of the types in [`command`]; `parser` and `help` are made
-//! from it, as `args` is from the table of settings. The commands are in [`mod@commands`],
-//! [`crontab`] and [`datadir`]. They get a `context`, send requests with the `client`, and print
+//! from it. The commands are in [`mod@commands`], [`crontab`] and [`datadir`]. They get a `context`, send requests with the `client`, and print
 //! with `format`.
 //!
 //! Results go to standard output, and messages to standard error as `bellwether: MESSAGE`. Both
 //! pass through a [`Stream`], which protects a terminal.
+#![forbid(unsafe_code)]
 
-mod args;
 mod candidates;
 mod client;
 pub mod command;
@@ -30,7 +29,7 @@ mod request;
 mod table;
 mod terminal;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 use std::ffi::OsString;
 use std::fmt;
@@ -46,8 +45,8 @@ use bellwether_core::settings;
 use bellwether_launcher::{self as launcher, programs};
 use bellwether_sys::logger;
 
-use crate::config::given::GivenSetting;
-use crate::config::{World, load};
+use bellwether_config::given::GivenSetting;
+use bellwether_config::{World, args, load};
 pub use client::http::ClientResponse;
 use command::{Command, CommandLine};
 use commands::{check_config, keygen, next, reload};

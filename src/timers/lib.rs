@@ -3,10 +3,11 @@
 //! `bellwether import timer` finds the files with `lookup`, and gives their text to [`Import`].
 //! Nothing else here touches the system. The rules are those of systemd.syntax(7), systemd.unit(5),
 //! systemd.timer(5) and systemd.time(7).
+#![forbid(unsafe_code)]
 
 mod calendar;
 mod import;
-pub(crate) mod lookup;
+pub mod lookup;
 mod name;
 mod schedule;
 mod span;

@@ -2,13 +2,14 @@
 //!
 //! `bellwether job check` calls [`check`], and so does the agent when it reads its `directories`.
 //! `cron` turns a file in the format of `/etc/cron.d` into the sections of a job file.
+#![forbid(unsafe_code)]
 
 mod cron;
-pub(crate) mod directories;
+pub mod directories;
 mod misnamed;
 #[cfg(test)]
 mod tests;
-pub(crate) mod watch;
+pub mod watch;
 
 use bellwether_base::time::Wall;
 use bellwether_core::cron::Zones;
@@ -18,9 +19,9 @@ use bellwether_core::job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, V
 use bellwether_core::problems::dropped_redirection;
 use serde_json::{Map, Value};
 
-use crate::crontab::ImportRules;
+use bellwether_crontab::ImportRules;
 
-pub(crate) use cron::{is_crontab, rules_of_host};
+pub use cron::{is_crontab, rules_of_host};
 
 /// What reads a file, which decides its format and its rules.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

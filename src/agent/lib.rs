@@ -3,9 +3,10 @@
 //! The agent turns events of sockets, timers, signals, the launcher and the disk thread into inputs
 //! of the node, and carries out the effects that the node returns. The node alone makes all
 //! decisions about the cluster, schedules and runs. The event loop never waits for a disk.
+#![forbid(unsafe_code)]
 
-pub(crate) mod certificates;
-pub(crate) mod check;
+pub mod certificates;
+pub mod check;
 mod disk;
 mod event_loop;
 pub mod journald;
@@ -14,20 +15,22 @@ mod net;
 mod processes;
 mod programs;
 mod renewal;
-pub(crate) mod secrets;
+pub mod secrets;
 mod startup;
 mod systemd;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 mod timezone;
 
 pub use certificates::TlsFiles;
-pub(crate) use disk::audit::{AUDIT, hand_over_audit_log};
-pub(crate) use disk::datadir::{AGREED, GENESIS, LOCK, UNFINISHED, journal_settings};
-pub(crate) use disk::storage::{FileStorage, ReadStorage};
+pub use disk::audit::{AUDIT, hand_over_audit_log};
+pub use disk::datadir::{AGREED, Birth, GENESIS, LOCK, UNFINISHED, journal_settings};
+pub use disk::storage::{FileStorage, ReadStorage};
 pub use net::access::{Guests, SocketUser};
 pub use net::accounts::Account;
 pub use net::dns::NodeAddress;
 pub use secrets::{KeyFiles, KeySource, Secret};
-pub(crate) use startup::API_SOCKET;
+pub use startup::API_SOCKET;
 pub use timezone::system::{system_zone, zone_of_files};
 pub use timezone::{FileZones, ZONE_DIR};
 
@@ -51,13 +54,13 @@ use disk::datadir;
 use event_loop::AgentExit;
 
 /// The socket in the data directory to which the agent sends the result of a reload.
-pub(crate) const RELOAD_SOCKET: &str = "agent.reload";
+pub const RELOAD_SOCKET: &str = "agent.reload";
 
 /// Reads the configuration again. Returns the names of the settings that differ from those at the
 /// start, or all errors.
 pub type ChangedSettings<'a> = &'a dyn Fn() -> Result<Vec<&'static str>, Vec<String>>;
 
-/// The settings of an agent. [`crate::config`] creates and checks them.
+/// The settings of an agent. The crate `config` creates and checks them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AgentSettings {
     /// The settings that stand by themselves. The other fields are combined from several.
@@ -131,11 +134,11 @@ impl Peers {
 
 impl AgentSettings {
     /// What a new data directory is created for.
-    fn birth(&self) -> datadir::Birth {
+    pub fn birth(&self) -> Birth {
         let waits = |peers: &Peers| !peers.server || peers.expect > 1 || !peers.join.is_empty();
         match &self.peers {
-            Some(peers) if waits(peers) => datadir::Birth::Newcomer,
-            Some(_) | None => datadir::Birth::Alone,
+            Some(peers) if waits(peers) => Birth::Newcomer,
+            Some(_) | None => Birth::Alone,
         }
     }
 }

@@ -7,17 +7,17 @@ use bellwether_base::text::quoted;
 use bellwether_core::settings;
 use bellwether_core::settings::types::{Setting, ValueKind};
 
-use crate::config::given::{GivenSetting, SettingSource};
+use crate::given::{GivenSetting, SettingSource};
 
 /// The parsed arguments after a command.
 #[derive(PartialEq, Eq, Debug)]
-pub(super) struct ParsedArgs {
+pub struct ParsedArgs {
     /// The given values. The values of one setting are in the order of the command line.
-    pub(super) given: Vec<GivenSetting>,
+    pub given: Vec<GivenSetting>,
     /// The arguments that belong to no option.
-    pub(super) free: Vec<String>,
+    pub free: Vec<String>,
     /// Whether `-h` or `--help` is among the arguments.
-    pub(super) wants_help: bool,
+    pub wants_help: bool,
 }
 
 /// Parses the arguments `words`. The value of an option is the next argument, or follows `=`. The
@@ -25,7 +25,7 @@ pub(super) struct ParsedArgs {
 ///
 /// # Errors
 /// For the first option that is unknown, lacks its value, or is repeated.
-pub(super) fn parse(
+pub fn parse(
     table: impl Iterator<Item = &'static Setting> + Clone,
     words: &[String],
 ) -> Result<ParsedArgs, String> {
