@@ -24,7 +24,6 @@ mod response;
 mod router;
 mod runs;
 mod status;
-pub mod types;
 
 pub use auth::authorize::{
     EPOCH_FIELD, ForeignPage, HostRule, RESPONSE_FIELDS, SENT_FIELDS, check_origin,
@@ -42,10 +41,14 @@ pub use auth::tokens::{
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, Uploader, streamed};
+pub use bellwether_report::execution::execution_object;
+pub use bellwether_report::reason::{
+    Cause, is_failed_start, of_skip as why_skipped, of_start as why_not_started,
+};
+pub use bellwether_report::{Quorum, listed, problem_object, types};
 pub use cluster::audit::{AGE_FIELD, LAST_FIELD, NEXT_FIELD, PENDING_FIELD, audit_page};
 pub use cluster::health::{
-    LastHeard, NO_COMMIT, NODE_FAILED, NODE_IMPAIRED, Quorum, REDUNDANCY_LOST, listed,
-    members_by_impairment,
+    LastHeard, NO_COMMIT, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST, members_by_impairment,
 };
 pub use cluster::members_by_status;
 pub use cluster::voters::why_no_journal;
@@ -67,12 +70,8 @@ pub use router::idempotency::{add_key, key_text};
 pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::leftovers::{LeftoverQuery, NodeLeftovers};
 pub use runs::output::{OutputRequest, output_head};
-pub use runs::reason::{
-    Cause, is_failed_start, of_skip as why_skipped, of_start as why_not_started,
-};
-pub use runs::render::execution_object;
 pub use status::groups::group_status;
-pub use status::standing::{problem_object, problems_by_kind};
+pub use status::standing::problems_by_kind;
 
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};

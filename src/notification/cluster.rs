@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_api::types::StandingProblemItem;
 use bellwether_base::ident::{JobId, NotificationId, RecipientId};
 use bellwether_base::time::Wall;
 use bellwether_core::job::fields::recipient::{node_rules, recipients};
 use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::store::{Notification, NotificationChanges, NotifiedAlert, State};
+use bellwether_report::types::StandingProblemItem;
 
 use super::subscribers::subscriptions;
 

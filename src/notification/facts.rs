@@ -6,7 +6,6 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use bellwether_api::{Cause, why_skipped};
 use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::{Mono, Now, Second, Wall};
@@ -22,6 +21,7 @@ use bellwether_core::store::{
     JobTiming, Notification, Reason, RunState, Skip, SkipEntry, SkipReason, State, Status,
     subject_node, subject_problem,
 };
+use bellwether_report::reason::{self, Cause};
 
 use super::cluster::ClusterFacts;
 use super::context::MessageContext;
@@ -627,7 +627,7 @@ fn missed(
     let found = interruptions.find(|one| covers(skip, one.from, one.until));
     let one = match found {
         Some(one) if skip.reason == SkipReason::WindowPassed => one,
-        _ => return why_skipped(skip.reason).into(),
+        _ => return reason::of_skip(skip.reason).into(),
     };
     let what = match one.cause {
         InterruptionCause::NoLeader(_) => "no leader",

@@ -1,6 +1,5 @@
 //! Decides from the end of a delivery process whether its message was delivered, or why not.
 
-use bellwether_api::why_not_started;
 use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, ListedRun, StartFailure};
 use bellwether_base::text::shortened;
 use bellwether_core::job::fields::http;
@@ -9,6 +8,7 @@ use bellwether_core::job::fields::recipient::Recipient;
 use bellwether_core::job::fields::url::Url;
 use bellwether_core::job::fields::value::MASK;
 use bellwether_core::job::shell_words::command_words;
+use bellwether_report::reason;
 
 use super::redirect::Exchange;
 use super::settings::NotificationSettings;
@@ -41,7 +41,7 @@ pub fn outcome(
 ) -> Option<Result<(), String>> {
     Some(match process {
         ListedRun::Running(..) => return None,
-        ListedRun::Failed(failure) => Err(why_not_started(failure.stage, failure.errno).into()),
+        ListedRun::Failed(failure) => Err(reason::of_start(failure.stage, failure.errno).into()),
         ListedRun::Explained(failure, message) => Err(not_started(failure, message, recipient)),
         ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..) => match recipient {
             Recipient::Webhook(url) => of_request(exit, url, settings),
@@ -68,7 +68,7 @@ fn not_started(failure: &StartFailure, message: &[u8], recipient: &Recipient) ->
     if label.ends_with(&format!(" {MASK}")) {
         return "the name of the program has a blank; remove the quotes around the command".into();
     }
-    why_not_started(failure.stage, failure.errno).into()
+    reason::of_start(failure.stage, failure.errno).into()
 }
 
 /// `output` without the arguments of `command` that may be secrets. Programs repeat a wrong one.

@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 
-use bellwether_api::execution_object;
-use bellwether_api::types::{Execution, StandingProblemItem};
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
 use bellwether_core::json::rfc3339;
+use bellwether_report::execution::execution_object;
+use bellwether_report::types::{Execution, StandingProblemItem};
 
 use super::cluster::ClusterFacts;
 use super::escaping::TemplateValue;

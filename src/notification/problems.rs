@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use bellwether_api::problem_object;
-use bellwether_api::types::StandingProblemItem;
 use bellwether_base::time::Wall;
 use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::problems::{describe, title};
 use bellwether_core::store::{
     Notification, NotificationChanges, ProblemId, State, problem_subject,
 };
+use bellwether_report::problem_object;
+use bellwether_report::types::StandingProblemItem;
 
 use super::cluster::{ClusterAlerts, ClusterFacts, ClusterSubject, Course};
 use super::readable::LocalClock;

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use bellwether_api::Quorum;
 use bellwether_base::exec::order::{INPUT_MAX_BYTES, Program};
 use bellwether_base::ident::{
     Boot, ClusterId, Epoch, Index, Instance, JobId, NodeId, NotificationId, RecipientId, RunId,
@@ -21,6 +20,7 @@ use bellwether_core::store::{
     ProblemCause, ProblemSubject, Reason, Record, Servers, Skip, SkipReason, StandingProblem,
     State, StateChange, node_subject, problem_subject,
 };
+use bellwether_report::Quorum;
 
 use super::*;
 

@@ -40,7 +40,8 @@ const PLACES: [(&str, &[&str]); 6] = [
 ];
 
 /// The crates that only decide.
-const PURE: [&str; 7] = ["api", "base", "consensus", "core", "http", "node", "notification"];
+const PURE: [&str; 8] =
+    ["api", "base", "consensus", "core", "http", "node", "notification", "report"];
 
 /// Access to the system, which pure crates do not have. Clippy can forbid single functions, but no
 /// whole module.

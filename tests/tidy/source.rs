@@ -2,7 +2,7 @@
 //! without tests. Not a parser: it knows as much of the language as the rules need.
 
 /// The crates, each of which is a directory below `src`.
-pub(crate) const CRATES: [&str; 16] = [
+pub(crate) const CRATES: [&str; 17] = [
     "agent",
     "api",
     "base",
@@ -16,6 +16,7 @@ pub(crate) const CRATES: [&str; 16] = [
     "launcher",
     "node",
     "notification",
+    "report",
     "sys",
     "timers",
     "tls",

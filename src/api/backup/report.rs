@@ -3,11 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use serde_json::Value;
-
 use bellwether_base::ident::JobId;
-use bellwether_base::time::Wall;
-use bellwether_core::cron::civil;
 use bellwether_core::job::warnings::{TagLookup, limited};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::store::Restored;
@@ -89,17 +85,5 @@ fn result_of(result: Restored) -> RestoreResult {
         Restored::Created => RestoreResult::Created,
         Restored::Replaced => RestoreResult::Replaced,
         Restored::Removed => RestoreResult::Removed,
-    }
-}
-
-impl JobDifference {
-    pub(super) fn all(differences: Vec<(String, Value, Value)>) -> Vec<Self> {
-        differences.into_iter().map(|(key, old, new)| Self { key: key.into(), old, new }).collect()
-    }
-
-    /// The difference between two times; `None` if they are equal.
-    pub(super) fn of_times(key: &str, old: Option<Wall>, new: Option<Wall>) -> Option<Self> {
-        let shown = |at: Option<Wall>| at.map_or(Value::Null, |at| civil::format_utc(at).into());
-        (old != new).then(|| Self::new(key, shown(old), shown(new)))
     }
 }

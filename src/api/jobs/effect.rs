@@ -35,24 +35,26 @@ pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
     if let Some(put) = change.record.job_put() {
         effect.changes = changes(stored.map_or(&[], |job| &job.spec), &put.spec);
     }
+    let mut found = Consequences::default();
     match (&change.record, stored) {
-        (Record::Claim(claim), Some(job)) => effect.start(view, job, claim),
-        (Record::JobDelete { kill, .. }, Some(job)) => effect.delete(view, job, *kill),
-        (Record::Finished(finished), _) => effect.give_up(view, &[finished.run]),
-        (Record::Config(servers), _) => effect.change_voters(view, servers),
-        (Record::Operation(Operation::Kill(run)), _) => effect.kill(view, *run),
+        (Record::Claim(claim), Some(job)) => found.start(view, job, claim),
+        (Record::JobDelete { kill, .. }, Some(job)) => found.delete(view, job, *kill),
+        (Record::Finished(finished), _) => found.give_up(view, &[finished.run]),
+        (Record::Config(servers), _) => found.change_voters(view, servers),
+        (Record::Operation(Operation::Kill(run)), _) => found.kill(view, *run),
         (Record::Operation(Operation::Remove(node)), _) => {
             let open = view.state.open_runs().map(|(run, _)| run);
-            effect.give_up(view, &Vec::from_iter(open.filter(|run| run.node == *node)));
-            effect.delete_files(view, *node);
-            effect.settle_parents(view, *node);
+            found.give_up(view, &Vec::from_iter(open.filter(|run| run.node == *node)));
+            found.delete_files(view, *node);
+            found.settle_parents(view, *node);
         }
         (Record::Operation(Operation::Pause(_) | Operation::PauseUntil(..)), _) => {
-            effect.pause(view);
+            found.pause(view);
         }
-        (Record::Operation(Operation::Drain(node, true)), _) => effect.drain(view, *node),
+        (Record::Operation(Operation::Drain(node, true)), _) => found.drain(view, *node),
         _ => {}
     }
+    effect.consequences = found.0;
     effect
 }
 
@@ -64,9 +66,13 @@ pub(crate) fn children_in_pause(view: &ApiView<'_>) -> Option<String> {
     Some(format!("a success within the pause does not start {names}"))
 }
 
-impl Effect {
+/// The consequences of a change that were found so far.
+#[derive(Default)]
+struct Consequences(Vec<Consequence>);
+
+impl Consequences {
     fn add(&mut self, kind: Kind, text: impl Into<String>) {
-        self.consequences.push(Consequence { kind: kind.into(), text: text.into().into() });
+        self.0.push(Consequence { kind: kind.into(), text: text.into().into() });
     }
 
     fn start(&mut self, view: &ApiView<'_>, job: &Job, claim: &Claim) {

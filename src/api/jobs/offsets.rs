@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bellwether_core::cron::duration;
 use bellwether_core::job::Spread;
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::Job;
@@ -10,9 +9,6 @@ use bellwether_core::store::Job;
 use super::stored::stored_spec;
 use crate::ApiView;
 use crate::types::{NodeOffset, Offsets};
-
-/// Most nodes that a list or a sentence names for one job.
-pub(crate) const NAMED_MAX: usize = 5;
 
 /// The offsets of the first `max` nodes that may run `job`; `None` if it has no `spread`.
 pub(crate) fn of(view: &ApiView<'_>, job: &Job, max: usize) -> Option<Offsets> {
@@ -34,20 +30,4 @@ pub(crate) fn of(view: &ApiView<'_>, job: &Job, max: usize) -> Option<Offsets> {
         count: all.len(),
         longest_ms: all.last()?.0.as_millis() as u64,
     })
-}
-
-impl Offsets {
-    /// As in `n2 +3s, n1 +12m0s, and 198 more until +29m50s`.
-    pub fn in_words(&self) -> String {
-        let after = |ms: u64| format!("+{}", duration::format(Duration::from_millis(ms)));
-        let mut words = Vec::new();
-        for NodeOffset { node_name, offset_ms } in self.nodes.iter().take(NAMED_MAX) {
-            words.push(format!("{node_name} {}", after(*offset_ms)));
-        }
-        let others = self.count.saturating_sub(words.len());
-        if others > 0 {
-            words.push(format!("and {others} more until {}", after(self.longest_ms)));
-        }
-        words.join(", ")
-    }
 }

@@ -1,22 +1,20 @@
 //! Routes for executions.
 //!
 //! `all_jobs` lists the runs of all jobs, and `output` serves the output of one. A `query` selects
-//! runs from the `history` of a job. `render` makes an `execution` of each, with the `reason` for a
-//! failure, its `activity`, the `holders` of its lock, or the `contact` with its node. `outcomes`
-//! shows what has become of each due time, and `rerun` repeats those that lack a success.
-//! `leftovers` lists and ends the processes of ended runs.
+//! runs from the `history` of a job. `render` makes an object of each, with its `activity`, the
+//! `holders` of its lock, or the `contact` with its node. `outcomes` shows what has become of each
+//! due time, and `rerun` repeats those that lack a success. `leftovers` lists
+//! and ends the processes of ended runs.
 
 pub(super) mod activity;
 pub(super) mod all_jobs;
 pub(super) mod contact;
-mod execution;
 pub(super) mod history;
 pub(super) mod holders;
 pub(super) mod leftovers;
 pub(super) mod outcomes;
 pub(super) mod output;
 pub(super) mod query;
-pub(super) mod reason;
 pub(super) mod render;
 pub(super) mod rerun;
 

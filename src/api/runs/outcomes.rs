@@ -10,10 +10,10 @@ use bellwether_core::store::{DueTime, Execution, FinalState, Job, Role};
 
 use super::activity::OpenRun;
 use super::history::id_of;
-use super::reason::{self, Cause};
 use super::render::HistoryEntry;
 use crate::ApiView;
 use crate::types::DueTimeOutcome;
+use bellwether_report::reason::{self, Cause};
 
 /// The execution that shows what has become of `due`: an open one, or else the worst result.
 pub(crate) fn decisive<'a>(due: &DueTime<'a>) -> Option<HistoryEntry<'a>> {

@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 
 use bellwether_core::job::Spec;
 use bellwether_core::job::fields::value::Word;
-use bellwether_core::problems::{describe, node_names, problems_of, subjects_of, warning};
+use bellwether_core::problems::{problems_of, subjects_of, warning};
 use bellwether_core::schedule::is_node_of;
-use bellwether_core::store::{
-    Feature, Finding, Job, ProblemId, ProblemSubject, StandingProblem, State,
-};
+use bellwether_core::store::{Feature, Finding, Job, ProblemSubject, State};
+use bellwether_report::{listed, problem_object};
 
 use crate::ApiView;
-use crate::cluster::health::listed;
 use crate::jobs::stored::stored_spec;
 use crate::types::StandingProblemItem;
 
@@ -47,24 +45,6 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<StandingProblemItem> 
     let Ok(spec) = stored_spec(job) else { return Vec::new() };
     let own = problems_of(state, &spec).into_iter();
     own.map(|(id, problem)| problem_object(state, id, problem, Some(&job.name))).collect()
-}
-
-/// `problem` in a response or a notification. `job` is the one that the reader has asked about.
-pub fn problem_object(
-    state: &State,
-    id: ProblemId,
-    problem: &StandingProblem,
-    job: Option<&str>,
-) -> StandingProblemItem {
-    let nodes = node_names(state, problem);
-    StandingProblemItem {
-        id: id.to_string().into(),
-        kind: problem.finding.cause.as_str().into(),
-        message: describe(state, problem, job).into(),
-        nodes: nodes.into_iter().map(|name| name.to_owned().into()).collect(),
-        job_name: job.unwrap_or(&problem.finding.job).to_owned().into(),
-        since: problem.since,
-    }
 }
 
 /// How many standing problems there are of each kind that has any.

@@ -194,7 +194,7 @@ fn upcoming_item<'a>(
         item.jobs = 1 + row.others.len();
         item.last = Some(Second(last).wall()).filter(|last| *last > next);
     } else {
-        item.offsets = offsets::of(view, job, offsets::NAMED_MAX);
+        item.offsets = offsets::of(view, job, bellwether_report::NAMED_MAX);
         budget.spend(item.offsets.as_ref().map_or(0, |offsets| offsets.count));
     }
     item

@@ -9,8 +9,8 @@ use bellwether_core::job::node_files::Source;
 use bellwether_core::store::{Ending, FinalState, Hindrance, Paused, Reason, Silence, SkipReason};
 
 use crate::runs::activity::{Activity, OpenRun};
-use crate::runs::reason::Cause;
 use crate::types::{DueTimeOutcome, ExecutionState};
+use bellwether_report::reason::Cause;
 
 /// Why a job did or did not run.
 #[derive(Debug)]

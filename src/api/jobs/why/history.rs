@@ -26,8 +26,8 @@ use crate::jobs::stored::stored_spec;
 use crate::runs::activity::OpenRun;
 use crate::runs::holders::holder_name;
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
-use crate::runs::reason::Cause;
 use crate::runs::render::HistoryEntry;
+use bellwether_report::reason::Cause;
 
 /// Most jobs of a lock, and most runs of each, that are searched for a former holder.
 const SEARCHED_MAX: usize = 200;

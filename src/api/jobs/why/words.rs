@@ -16,7 +16,7 @@ use super::explanation::{
 };
 use crate::listed;
 use crate::runs::activity::{Activity, OpenRun};
-use crate::runs::reason;
+use bellwether_report::reason;
 
 /// Writes the sentences of an explanation.
 #[derive(Clone)]

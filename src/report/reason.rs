@@ -112,7 +112,7 @@ impl Cause {
     }
 
     /// The same for the result of a due time, which may be an attempt whose retry did not start.
-    pub(crate) fn of_result(state: &State, job: &Job, execution: &Execution) -> Option<Self> {
+    pub fn of_result(state: &State, job: &Job, execution: &Execution) -> Option<Self> {
         let mut cause = Self::of(state, job, execution)?;
         if execution.run.retried {
             let is_next = |it: &Execution| {
@@ -237,7 +237,7 @@ pub fn is_failed_start(ending: &Ending) -> bool {
 }
 
 /// The errno(3) with which the start of a run failed, if it has one.
-pub(super) fn start_errno(ending: &Ending) -> Option<i32> {
+pub(crate) fn start_errno(ending: &Ending) -> Option<i32> {
     let Some(Reason::StartFailed(_, errno)) = ending.reason else { return None };
     (errno != 0 && is_failed_start(ending)).then_some(errno)
 }

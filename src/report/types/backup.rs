@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use bellwether_base::time::Wall;
+use bellwether_core::cron::civil;
 use bellwether_core::json::object::json_struct;
 use bellwether_core::json::rfc3339;
 
@@ -94,5 +95,25 @@ impl JobDifference {
     /// The difference under `key`.
     pub fn new(key: &str, old: Value, new: Value) -> Self {
         Self { key: key.to_owned().into(), old, new }
+    }
+
+    /// One for each key with its old and its new value.
+    pub fn all(differences: Vec<(String, Value, Value)>) -> Vec<Self> {
+        differences.into_iter().map(|(key, old, new)| Self { key: key.into(), old, new }).collect()
+    }
+
+    /// The difference between two times; `None` if they are equal.
+    pub fn of_times(key: &str, old: Option<Wall>, new: Option<Wall>) -> Option<Self> {
+        if old == new {
+            return None;
+        }
+        Some(Self::new(key, time_value(old), time_value(new)))
+    }
+}
+
+fn time_value(time: Option<Wall>) -> Value {
+    match time {
+        Some(time) => civil::format_utc(time).into(),
+        None => Value::Null,
     }
 }

@@ -1,13 +1,16 @@
 //! The responses about one job.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bellwether_base::time::Wall;
+use bellwether_core::cron::duration;
 use bellwether_core::job::{RunTotals, Status};
 use bellwether_core::json::object::json_struct;
 use bellwether_core::json::rfc3339;
 
 use super::{DueTimeOutcome, JobGroup, JobState, JsonStr, Keyword, StandingProblemItem};
+use crate::NAMED_MAX;
 
 json_struct! {
     /// The job object, as far as a client reads it by key. The server does not build this: it
@@ -155,5 +158,21 @@ json_struct! {
         pub delivered: Option<bool>,
         /// Why it was not delivered, or where a webhook has redirected it.
         pub reason: JsonStr<'a>,
+    }
+}
+
+impl Offsets {
+    /// As in `n2 +3s, n1 +12m0s, and 198 more until +29m50s`.
+    pub fn in_words(&self) -> String {
+        let after = |ms: u64| format!("+{}", duration::format(Duration::from_millis(ms)));
+        let mut words = Vec::new();
+        for NodeOffset { node_name, offset_ms } in self.nodes.iter().take(NAMED_MAX) {
+            words.push(format!("{node_name} {}", after(*offset_ms)));
+        }
+        let others = self.count.saturating_sub(words.len());
+        if others > 0 {
+            words.push(format!("and {others} more until {}", after(self.longest_ms)));
+        }
+        words.join(", ")
     }
 }

@@ -8,7 +8,7 @@ use bellwether_core::json::object::{JsonSchema, is_default, json_struct};
 use super::JsonStr;
 
 json_struct! {
-    /// An [`ApiError`](crate::ApiError) in JSON. Older servers send only `error` and `code`.
+    /// An error of the API in JSON. Older servers send only `error` and `code`.
     pub struct ErrorBody {
         /// What is wrong, for people.
         pub error: JsonStr<'static>,

@@ -9,7 +9,7 @@ use bellwether_core::cron::civil;
 use bellwether_core::job::fields::params::ParamValues;
 use bellwether_core::store::{Ending, FinalState, Inputs, Skip};
 
-use super::reason::start_errno;
+use crate::reason::start_errno;
 use crate::types::{ActivityName, Execution, ExecutionState, SkippedCount};
 
 /// Largest number of skipped due times that is shown exactly.
