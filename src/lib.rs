@@ -39,10 +39,10 @@
 //! - Tests can break each rule that the safety of a cluster depends on ([`fault`]). A simulated
 //!   cluster must then fail.
 //! - The [`launcher`] may run as root. Its program, `bellwether-launcher`, contains only the crates
-//!   `launcher`, `sys` and `base`, which have a common limit on their size.
+//!   `launcher`, `sys` and `base`.
 //!
 //! # The crates, lowest layer first
-//! Each is a directory below `src`. This package adds the last seven modules, and the two programs.
+//! Each is a directory below `src`. This package adds only the two programs and the paths below.
 //!
 //! | crate | modules | what it knows |
 //! |---|---|---|
@@ -50,11 +50,19 @@
 //! | `consensus` | [`journal`], [`cluster`], [`mesh`] | what is durable, who leads, who is alive |
 //! | `core` | [`cron`], [`job`], [`store`], [`schedule`], [`run`] and others | jobs and runs |
 //! | [`http`] | | HTTP/1.1, but no route |
+//! | `report` | [`api::types`] and others | the JSON objects, and the words for a failure |
 //! | [`api`] | | the routes |
 //! | [`notification`] | | alerts and their delivery |
 //! | [`node`] | | the state machine that contains all of these |
 //! | [`sys`] | | the operating system: the only `libc`, the only `unsafe` |
 //! | [`launcher`] | | the processes of jobs |
+//! | [`tls`] | | TLS for the API and the command line |
+//! | [`crontab`] | | how cron reads a crontab |
+//! | [`job_files`] | | the files that define jobs |
+//! | [`timers`] | | the timers of systemd |
+//! | [`agent`] | | the event loop: sockets, disks and the launcher |
+//! | [`config`] | | flags, variables and the configuration file |
+//! | [`cli`] | | the command line |
 //!
 //! Cargo keeps the crates in their layers. `tests/tidy` checks the order of the modules inside a
 //! crate, that the crates up to `node` stay pure, and the code style.

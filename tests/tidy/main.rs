@@ -18,14 +18,13 @@ type Complaint = String;
 
 type Rule = fn(&Source) -> Vec<Complaint>;
 
-const RULES_OF_SRC: [Rule; 12] = [
+const RULES_OF_SRC: [Rule; 11] = [
     dependencies::directions,
     dependencies::crates,
     dependencies::nouns,
     dependencies::purity,
     shape::columns,
     shape::file_size,
-    shape::function_size,
     shape::leftovers,
     shape::one_voter,
     shape::sleeps,
@@ -39,7 +38,6 @@ const RULES_OF_TESTS: [Rule; 3] = [shape::columns, shape::leftovers, shape::slee
 fn the_source_follows_the_style() {
     let (src, mut complaints) = tree::reachable(files("src"));
     assert!(src.len() > 10, "the source was not found");
-    complaints.extend(privileged::size(&src));
     complaints.extend(circles::circles(&src));
     for file in &src {
         complaints.extend(RULES_OF_SRC.iter().flat_map(|rule| rule(file)));

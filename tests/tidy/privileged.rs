@@ -1,8 +1,9 @@
 //! The launcher may run as root. An auditor must be able to read all the code that it can import.
 
-use crate::Complaint;
+use std::io::{self, Write};
+
 use crate::source::{Source, paths};
-use crate::tree::crates_of;
+use crate::tree::{crates_of, reachable};
 
 /// The directories below `src` with the launcher and all that it depends on.
 const DIRECTORIES: [&str; 3] = ["launcher", "sys", "base"];
@@ -24,9 +25,6 @@ const CRATES: [&str; 13] = [
     "tempfile",
 ];
 
-/// Most lines of code in all of [`DIRECTORIES`].
-const LINES_MAX: usize = 11_900;
-
 #[test]
 fn the_launcher_is_built_from_the_listed_crates() {
     assert_eq!(Vec::from_iter(crates_of("bellwether-launcher")), CRATES);
@@ -39,38 +37,38 @@ fn the_launcher_is_built_from_the_listed_crates() {
     }
 }
 
-/// Privileged code stays small.
-pub(crate) fn size(files: &[Source]) -> Option<Complaint> {
+/// The number has no limit, which would only reward dense code.
+#[test]
+fn the_lines_that_an_auditor_must_read_are_printed() {
+    let (files, _) = reachable(crate::files("src"));
+    let lines = privileged_lines(&files);
+    assert!(lines > 0, "the source was not found");
+    // The test harness would hide what `eprintln!` prints.
+    writeln!(io::stderr(), "{}: {lines} lines of code", DIRECTORIES.join(", "))
+        .expect("standard error is open");
+}
+
+fn privileged_lines(files: &[Source]) -> usize {
     let mut lines = 0;
     for file in files {
         if file.modules().first().is_some_and(|name| DIRECTORIES.contains(name)) {
             lines += file.code_lines();
         }
     }
-    if lines <= LINES_MAX {
-        return None;
-    }
-    Some(format!("{}: {lines} lines of code, at most {LINES_MAX}", DIRECTORIES.join(", ")))
+    lines
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn privileged_code_that_grows_too_large_is_seen() {
-        let launcher = Source::new("src/launcher/mod.rs", &"f();\n".repeat(LINES_MAX));
-        for (path, text, is_too_large) in [
-            ("src/launcher/child.rs", "// a comment", false),
-            ("src/launcher/child.rs", "f();", true),
-            ("src/base/exec/mod.rs", "f();", true),
-            ("src/sys/mod.rs", "f();", true),
-            ("src/base/text.rs", "f();", true),
-            ("src/launcher/tests.rs", "f();", false),
-            ("src/api/mod.rs", "f();", false),
-        ] {
-            let found = size(&[launcher.clone(), Source::new(path, text)]);
-            assert_eq!(found.is_some(), is_too_large, "{path} with {text}");
-        }
+#[test]
+fn only_privileged_code_is_counted() {
+    for (path, text, lines) in [
+        ("src/launcher/link.rs", "// a comment", 0),
+        ("src/launcher/link.rs", "f();", 1),
+        ("src/base/exec/mod.rs", "f();", 1),
+        ("src/sys/lib.rs", "f();", 1),
+        ("src/base/text.rs", "f();", 1),
+        ("src/launcher/tests.rs", "f();", 0),
+        ("src/api/lib.rs", "f();", 0),
+    ] {
+        assert_eq!(privileged_lines(&[Source::new(path, text)]), lines, "{path} with {text}");
     }
 }

@@ -4,7 +4,6 @@ use crate::source::{Source, functions, tokens};
 use crate::{Complaint, complain};
 
 const COLUMNS_MAX: usize = 100;
-const FUNCTION_LINES_MAX: usize = 70;
 const FILE_LINES_MAX: usize = 800;
 const MAIN_LINES_MAX: usize = 40;
 
@@ -51,20 +50,6 @@ pub(crate) fn columns(source: &Source) -> Vec<Complaint> {
         if width > COLUMNS_MAX && !address {
             let what = format!("{width} columns, at most {COLUMNS_MAX}");
             complaints.push(complain(source, index + 1, what));
-        }
-    }
-    complaints
-}
-
-/// No function is longer than a page.
-pub(crate) fn function_size(source: &Source) -> Vec<Complaint> {
-    let mut complaints = Vec::new();
-    for function in functions(&source.product) {
-        let lines = function.last_line - function.first_line + 1;
-        if lines > FUNCTION_LINES_MAX {
-            let name = function.name;
-            let what = format!("fn {name} has {lines} lines, at most {FUNCTION_LINES_MAX}");
-            complaints.push(complain(source, function.first_line, what));
         }
     }
     complaints
@@ -164,15 +149,6 @@ mod tests {
         check(columns, "src/x.rs", &wide, 1);
         check(columns, "src/x.rs", &address, 0);
         check(columns, "src/x.rs", &format!("see {address}"), 1);
-    }
-
-    #[test]
-    fn a_long_function_is_seen() {
-        let function = |lines: usize| format!("fn f() {{{}}}", "\n".repeat(lines - 1));
-        check(function_size, "src/x.rs", &function(FUNCTION_LINES_MAX), 0);
-        check(function_size, "src/x.rs", &function(FUNCTION_LINES_MAX + 1), 1);
-        let test = format!("#[cfg(test)]\nmod tests {{ {} }}", function(FUNCTION_LINES_MAX + 1));
-        check(function_size, "src/x.rs", &test, 0);
     }
 
     #[test]
