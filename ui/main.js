@@ -1,23 +1,34 @@
-// Finds the view for the address. Start reading here; page.js shows the views.
+// Finds the view for the address. Start reading here; shell/page.js shows the views.
+//
+// A module imports only from its own directory and from those before it:
+//   base     the API client, elements, and the words for times and states
+//   shell    what is around each view: its refresh, the caller, keys and messages
+//   actions  the buttons that change something, and their dialog
+//   parts    tables, plots and lists that views are made of
+//   output   the output of a run
+//   form     the form for a job
+//   views    one module for each address
 
-import { parameters as readParameters } from "./address.js";
-import { setToken } from "./api.js";
-import { showIdentity } from "./caller.js";
-import { enableShortcuts } from "./keys.js";
-import { $, notice, open } from "./page.js";
-import { readSummary } from "./title.js";
+import { parameters as readParameters } from "./base/address.js";
+import { setToken } from "./base/api.js";
+import { $ } from "./base/dom.js";
+import { showIdentity } from "./shell/caller.js";
+import { enableShortcuts } from "./shell/keys.js";
+import { notice } from "./shell/notice.js";
+import { open, setPauseBanner } from "./shell/page.js";
+import { readSummary } from "./shell/title.js";
 
 // The first view does not wait for the modules of the others.
 const MODULES = {
-  now: () => import("./now.js"),
-  jobs: () => import("./jobs.js"),
-  job: () => import("./job.js"),
-  run: () => import("./run.js"),
-  runs: () => import("./runs.js"),
-  upcoming: () => import("./upcoming.js"),
-  cluster: () => import("./cluster.js"),
-  audit: () => import("./audit.js"),
-  edit: () => import("./edit.js"),
+  now: () => import("./views/now.js"),
+  jobs: () => import("./views/jobs.js"),
+  job: () => import("./views/job.js"),
+  run: () => import("./views/run.js"),
+  runs: () => import("./views/runs.js"),
+  upcoming: () => import("./views/upcoming.js"),
+  cluster: () => import("./views/cluster.js"),
+  audit: () => import("./views/audit.js"),
+  edit: () => import("./form/view.js"),
 };
 /** So long the first view has the browser for itself. */
 const SETTLE_MS = 500;
@@ -94,6 +105,7 @@ addEventListener("hashchange", route);
 addEventListener("focusin", showCommand);
 addEventListener("pointerover", showCommand);
 enableShortcuts();
+setPauseBanner(async () => (await import("./actions/cluster.js")).pauseBanner());
 setTheme(localStorage.theme ?? "");
 // The other modules follow soon, while the agent is there and has the same version.
 route().then(() => setTimeout(() => Object.values(MODULES).forEach((load) => load()), SETTLE_MS));

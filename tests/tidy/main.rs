@@ -3,6 +3,7 @@
 #![allow(clippy::expect_used, reason = "what fails here fails the test")]
 
 mod circles;
+mod dashboard;
 mod dependencies;
 mod privileged;
 mod shape;

@@ -24,13 +24,16 @@ fn ask(text: &str) -> Response {
 #[test]
 fn the_table_has_every_file_of_the_folder() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ui");
-    let found = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let in_folder: BTreeMap<String, String> = found
-        .map(|path| {
-            let name = path.file_name().unwrap().to_str().unwrap().to_owned();
-            (name, std::fs::read_to_string(path).unwrap())
-        })
-        .collect();
+    let mut in_folder = BTreeMap::new();
+    let mut waiting = vec![folder.clone()];
+    while let Some(path) = waiting.pop() {
+        if path.is_dir() {
+            waiting.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+        } else {
+            let name = path.strip_prefix(&folder).unwrap().to_str().unwrap().to_owned();
+            in_folder.insert(name, std::fs::read_to_string(path).unwrap());
+        }
+    }
     let in_table = FILES.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned()));
     assert_eq!(in_table.collect::<BTreeMap<_, _>>(), in_folder);
     let size: usize = in_folder.values().map(String::len).sum();
@@ -39,7 +42,7 @@ fn the_table_has_every_file_of_the_folder() {
 
 #[test]
 fn the_editor_has_a_field_for_every_key_of_a_job() {
-    let form = FILES.iter().filter(|(name, _)| ["edit.js", "form-fields.js"].contains(name));
+    let form = FILES.iter().filter(|(name, _)| ["form/view.js", "form/fields.js"].contains(name));
     let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && letter != '_';
     let shown: BTreeSet<&str> = form.flat_map(|(_, text)| text.split(is_separator)).collect();
     for field in FIELDS.iter().filter(|field| field.key != "name" && !field.is_set_by_node) {

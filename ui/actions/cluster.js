@@ -1,0 +1,88 @@
+// The actions on nodes and on all schedules. A button is absent if the caller lacks the right.
+
+import { get, path } from "../base/api.js";
+import { h, input } from "../base/dom.js";
+import { mayForAll } from "../base/roles.js";
+import { banner } from "../base/states.js";
+import { options, short, withLinks } from "../base/text.js";
+import { button } from "./dialog.js";
+import { durationMenu } from "./jobs.js";
+
+/** @returns {Element | false} */
+export const pauseButton = () => mayForAll("write") && button({
+  verb: "Pause all schedules",
+  title: "Pause all schedules",
+  fields: () => [durationMenu("Until unpaused", "1h"), input("reason", "Reason")],
+  isDrastic: true,
+  command: (values) => `bellwether pause${options(values)}`,
+  changes: (values) => [{
+    path: "/pause",
+    parameters: { extend: true },
+    body: { note: values.reason, for: values.for || undefined },
+    done: "All schedules are paused.",
+  }],
+});
+
+/** @returns {Promise<Element | false>} */
+export async function pauseBanner() {
+  const { paused, note, since, until, author } = await get("/pause");
+  return paused && banner("warning", h("b", "All schedules are paused"),
+    since && ` since ${short(since)}`, until && ` until ${short(until)}`, author && ` by ${author}`,
+    note ? [": ", withLinks(note)] : ".", " ", unpauseButton());
+}
+
+/** @returns {Element | false} */
+export const unpauseButton = () => mayForAll("write") && button({
+  verb: "Unpause",
+  title: "Resume all schedules",
+  text: "Each enabled job runs at its next due time. Those within the pause are not caught up.",
+  command: () => "bellwether unpause",
+  changes: () => [{ path: "/unpause", done: "All schedules are resumed." }],
+});
+
+/**
+ * Drains a node, or ends that.
+ * @param {object} node
+ * @returns {Element | false}
+ */
+export function drainButton({ Name: name, statusText: status, drained }) {
+  const verb = drained ? "Undrain" : "Drain";
+  return mayForAll("admin") && status !== "left" && button({
+    verb,
+    title: `${verb} ${name}`,
+    text: !drained && "It gets no new runs, so jobs that have no other node miss their due times.",
+    isLight: drained,
+    command: () => `bellwether node ${verb.toLowerCase()} ${name}`,
+    changes: () => [{
+      path: path("members", name, verb.toLowerCase()),
+      done: `${name} gets ${drained ? "new runs again" : "no new runs"}.`,
+    }],
+  });
+}
+
+/**
+ * Takes the vote of a node that is gone, or removes one that has none.
+ * @param {object} node
+ * @param {boolean} isVoter
+ * @returns {Element | false}
+ */
+export function removeButton({ Name: name, statusText: status }, isVoter) {
+  if (!mayForAll("admin") || status === "alive") return false;
+  const step = isVoter ? {
+    verb: "Remove vote",
+    title: `Remove ${name} from the voters`,
+    text: "The node itself can be removed afterwards.",
+    command: () => `bellwether voters remove ${name}`,
+  } : {
+    verb: "Remove",
+    title: `Remove ${name} permanently`,
+    text: "Do this only if the node will not return.",
+    command: () => `bellwether node remove ${name}`,
+  };
+  const change = {
+    method: "DELETE",
+    path: path(isVoter ? "voters" : "members", name),
+    done: `${name} is ${isVoter ? "being removed from the voters" : "removed"}.`,
+  };
+  return button({ ...step, isDrastic: true, changes: () => [change] });
+}

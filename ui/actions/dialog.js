@@ -1,0 +1,216 @@
+// The one way to change something: a dry run, a dialog that shows its effect, then the change.
+
+import { differences } from "../base/changes.js";
+import { $, form, h, update } from "../base/dom.js";
+import { mark } from "../base/states.js";
+import { count, sentence, withLocalTime } from "../base/text.js";
+import { notice } from "../shell/notice.js";
+import { refreshAfterChange } from "../shell/page.js";
+import { commit, preview } from "./requests.js";
+
+/** @typedef {import("./requests.js").Change} Change */
+
+/**
+ * @typedef {object} Action
+ * @property {string} verb the label of its buttons
+ * @property {string} title of its dialog
+ * @property {import("../base/dom.js").Child} [text] what it means, whatever the agent says
+ * @property {() => Element[]} [fields]
+ * @property {(values: object) => Change[] | Promise<Change[]>} changes
+ * @property {(values: object) => string} command what does the same in a terminal
+ * @property {boolean} [isLight] whether a click is enough if the dry run finds no consequence
+ * @property {boolean} [isDrastic] whether only its button confirms it, and not Enter in a field
+ */
+
+/** How soon a dry run is repeated after a refusal that may pass. */
+const AGAIN_MS = 2_000;
+const PASSING = [0, 409, 502, 503, 504];
+/** A message counts more successes than these. */
+const REPORTED_MAX = 5;
+
+// What was typed into dialogs that were cancelled, by their titles.
+const drafts = new Map();
+// The titles of the actions that wait for the agent. A second click must not repeat them.
+const pending = new Set();
+
+/**
+ * The button for an action. A shortcut, which is easily hit by mistake, always opens the dialog.
+ * @param {Action} action
+ * @param {object} [attributes]
+ * @param {string} [label]
+ * @returns {Element}
+ */
+export const button = (action, attributes, label = action.verb) => h("button", {
+  type: "button",
+  key: label,
+  "data-command": action.command({}),
+  onclick: ({ isTrusted, detail: clicks }) => clicks < 2 && begin(action, !isTrusted),
+  ...attributes,
+}, label);
+
+async function begin(action, isByShortcut) {
+  if (pending.has(action.title)) return;
+  pending.add(action.title);
+  $("progress").hidden = false;
+  try {
+    const dialog = new Confirmation(action);
+    await dialog.tryOut();
+    const isPlain = action.isLight && !isByShortcut && !dialog.previews.some(needsConsent);
+    if (!isPlain || !await dialog.send()) dialog.show();
+  } finally {
+    pending.delete(action.title);
+    $("progress").hidden = true;
+  }
+}
+
+// An older leader tells no effect.
+const needsConsent = ({ change, failure, obstacle, body }) => Boolean(failure || obstacle
+  || (body.effect ? body.effect.consequences.length : change.startsRun));
+
+class Confirmation {
+  constructor(action) {
+    const { title, text, fields, isDrastic } = action;
+    this.action = action;
+    this.key = crypto.getRandomValues(new Uint32Array(4)).join("-");
+    this.previews = [];
+    this.effect = h("div.effect", { role: "status", tabindex: 0, "aria-label": "Effect" });
+    this.error = h("div", { role: "alert" });
+    this.confirm = h(`button.${isDrastic ? "asks" : "main"}`, { autofocus: !fields && !isDrastic });
+    const cancel = h("button",
+      { type: "button", autofocus: !fields && isDrastic, onclick: () => this.dialog.close() },
+      "Cancel");
+    this.form = form(() => this.submit(), fields?.(), this.effect, this.error,
+      h("div.tools", this.confirm, cancel));
+    this.form.onchange = () => this.tryOut();
+    this.form.oninput = () => drafts.set(title, this.values());
+    this.form.onkeydown = (event) => this.press(event);
+    this.dialog = h("dialog", { "aria-label": title, onclose: () => this.dialog.remove() },
+      h("h2", title), text && h("p.off", text), this.form);
+    const draft = drafts.get(title);
+    for (const field of draft ? this.form.querySelectorAll("input:not([type]), select") : []) {
+      field.value = draft[field.name] ?? field.value;
+    }
+  }
+
+  values() {
+    return Object.fromEntries(new FormData(this.form));
+  }
+
+  show() {
+    document.body.append(this.dialog);
+    this.dialog.showModal();
+  }
+
+  press(event) {
+    if (event.key !== "Enter") return;
+    // The key that has opened the dialog may still be down.
+    if (event.repeat) event.preventDefault();
+    if (this.action.isDrastic && !event.target.matches("button")) {
+      event.preventDefault();
+      this.confirm.focus();
+    }
+  }
+
+  // Ends when the effect of the newest values is shown.
+  tryOut() {
+    clearTimeout(this.timer);
+    const trying = Promise.resolve(this.action.changes(this.values())).then(preview)
+      .then((previews) => (this.trying === trying ? this.showEffect(previews) : this.trying));
+    this.trying = trying;
+    return trying;
+  }
+
+  showEffect(previews) {
+    this.previews = previews;
+    const isRefused = previews.every(({ failure }) => failure);
+    update(this.effect, previews.map((one) => remarksOn(one, previews)));
+    this.confirm.textContent = this.action.verb + (this.isForced() ? " anyway" : "");
+    // Other values may be accepted.
+    this.confirm.disabled = isRefused && !this.action.fields;
+    if (isRefused && PASSING.includes(previews[0].failure.status)) {
+      this.timer = setTimeout(() => this.dialog.open && this.tryOut(), AGAIN_MS);
+    }
+  }
+
+  isForced() {
+    return this.previews.some(({ obstacle }) => obstacle);
+  }
+
+  // What needs consent, apart from the open runs, which come and go.
+  concerns() {
+    return this.previews.flatMap(({ change, obstacle, body }) => [
+      obstacle,
+      change.needsSameJob && body?.version,
+      ...(body?.effect?.consequences ?? []).map(({ kind }) => kind !== "open_runs" && kind),
+    ].filter(Boolean).map((concern) => `${change.path} ${concern}`));
+  }
+
+  // The dialog may have been open for long, so the dry run is repeated.
+  async submit() {
+    if (this.form.ariaBusy) return;
+    this.form.ariaBusy = "true";
+    this.error.replaceChildren();
+    const seen = new Set(this.concerns());
+    await this.tryOut();
+    if (this.concerns().some((concern) => !seen.has(concern))) {
+      this.error.append(mark("warning", "The effect has changed. Check it, and confirm again."));
+    } else if (this.dialog.open && this.previews.some(({ failure }) => !failure)) {
+      if (await this.send()) this.dialog.close();
+    }
+    this.form.ariaBusy = null;
+  }
+
+  // Returns whether anything was done.
+  async send() {
+    const command = this.action.command(this.values()) + (this.isForced() ? " --force" : "");
+    const results = await commit(this.previews, this.key);
+    const made = results.filter(({ failure }) => !failure);
+    for (const { change, response } of made) change.then?.(response);
+    refreshAfterChange();
+    if (!made.length) {
+      this.error.replaceChildren(mark("failed", sentence(results[0].failure.message)));
+      await this.tryOut();
+      return false;
+    }
+    drafts.delete(this.action.title);
+    notice(report(results), command, { stays: made.length < results.length });
+    return true;
+  }
+}
+
+function remarksOn({ change, failure, obstacle, response, body }, all) {
+  const { consequences = [], changes = [] } = body?.effect ?? {};
+  const isOneOfMany = all.length > 1;
+  const startsParent = (other) => other.change.subject === body?.parent_job && !other.failure;
+  const runsTwice = isOneOfMany && change.startsRun && !obstacle && !body?.disabled
+    && all.some(startsParent);
+  const remarks = [
+    runsTwice && h("p", mark("warning", `It runs twice: now, and after ${body.parent_job}.`)),
+    failure && h("p", mark("failed", sentence(failure.message))),
+    obstacle && h("p", mark("warning", sentence(obstacle))),
+    response?.headers.has("X-Unchanged") && h("p", "Nothing changes."),
+    ...consequences.map(({ text }) => h("p", sentence(text))),
+    ...warningsIn(body),
+    change.needsSameJob && changes.length > 0 && differences(changes),
+  ].filter(Boolean);
+  return remarks.length > 0 && h("div", isOneOfMany && h("b.name", change.subject), remarks);
+}
+
+const warningsIn = (body) => (body?.warnings ?? [])
+  .map((warning) => h("p", mark("warning", sentence(withLocalTime(warning)))));
+
+function report(results) {
+  const failed = results.filter(({ failure }) => failure);
+  const made = results.filter(({ failure }) => !failure);
+  // A job may have several due times that are rerun.
+  const jobs = new Set(made.map(({ change }) => change.job ?? change));
+  const line = ({ change: { done, unchanged = done }, response, body }) =>
+    h("div", response.headers.has("X-Unchanged") ? unchanged : done, warningsIn(body));
+  return [
+    failed.map(({ change, failure }) =>
+      h("div", mark("failed", `${change.subject}: ${failure.message}`))),
+    made.length > REPORTED_MAX ? `Done for ${count(jobs.size, "job")}.` : made.map(line),
+  ];
+}
+
+addEventListener("hashchange", () => document.querySelector("dialog[open]")?.close());

@@ -1,0 +1,237 @@
+// The actions on jobs and on runs. A button is absent if the caller lacks the right.
+
+import { getOptional, path } from "../base/api.js";
+import { checkbox, input, select } from "../base/dom.js";
+import { may, mayDefine } from "../base/roles.js";
+import { isOpen } from "../base/states.js";
+import { count, listed, options, quote, runPath } from "../base/text.js";
+import { button } from "./dialog.js";
+
+/** @typedef {import("./dialog.js").Action} Action */
+
+/** Among so many of the newest runs of a job, the page looks for the one that it has started. */
+const STARTED_AMONG = 50;
+/** How many of the selected jobs a dialog names. */
+const NAMED_MAX = 20;
+const DURATIONS = [
+  ["1h", "1 hour"], ["4h", "4 hours"], ["12h", "12 hours"], ["24h", "1 day"], ["168h", "1 week"],
+];
+
+/**
+ * The actions that take one job or several, by the last part of their route.
+ * @type {Object<string, {
+ *   verb: string, right: string, command: string, done: string, unchanged?: string, text?: string,
+ *   fields?: () => Element[], body?: (values: object) => object,
+ * }>}
+ */
+export const JOB_ACTIONS = {
+  run: { verb: "Run", right: "run", command: "run", done: "was asked to run" },
+  silence: {
+    verb: "Silence", right: "write", command: "silence", done: "is silenced",
+    unchanged: "was silenced already, and is left as it was",
+    text: "A silenced job keeps running, but sends no notifications.",
+    fields: () => [select("for", "Duration", DURATIONS), input("reason", "Reason")],
+    body: (values) => ({ for: values.for, note: values.reason || undefined }),
+  },
+  unsilence: {
+    verb: "Unsilence", right: "write", command: "unsilence", done: "sends notifications again",
+    unchanged: "was not silenced",
+  },
+  disable: {
+    verb: "Disable", right: "write", command: "job disable", done: "is disabled",
+    unchanged: "was disabled already, and is left as it was",
+    text: "A disabled job does not run on its schedule. Open runs continue.",
+    fields: () => [durationMenu("Until it is enabled"), input("reason", "Reason")],
+    body: (values) => ({ for: values.for || undefined, reason: values.reason || undefined }),
+  },
+  enable: { verb: "Enable", right: "write", command: "job enable", done: "is enabled" },
+};
+
+/**
+ * One of `JOB_ACTIONS` for these jobs. It shortens no suspension or silence.
+ * @param {string} kind
+ * @param {string[]} names
+ * @param {(name: string, response: Response) => void} [then] is called for each success
+ * @returns {Action}
+ */
+export function actionOn(kind, names, then) {
+  const { verb, command, done, unchanged = done, text, fields, body } = JOB_ACTIONS[kind];
+  const areMany = names.length > 1;
+  return {
+    verb,
+    title: `${verb} ${areMany ? count(names.length, "job") : names[0]}`,
+    text: [areMany && `${listed(names, NAMED_MAX)}.`, text].filter(Boolean).join(" "),
+    fields,
+    command: (values) => `bellwether ${command} ${names.join(" ")}${options(values)}`,
+    changes: (values) => names.map((name) => ({
+      subject: name,
+      path: path("jobs", name, kind),
+      parameters: { extend: Boolean(fields) },
+      body: body?.(values),
+      startsRun: kind === "run",
+      done: `${name} ${done}.`,
+      unchanged: `${name} ${unchanged}.`,
+      then: (response) => then?.(name, response),
+    })),
+  };
+}
+
+/**
+ * Starts a run, and opens its view. It first asks for the parameters of the job.
+ * @param {object} job
+ * @param {object} [attributes]
+ * @returns {Element | false}
+ */
+export function runButton(job, attributes) {
+  if (!may("run", job)) return false;
+  const plain = actionOn("run", [job.name], openStartedRun);
+  const declared = Object.entries(job.params ?? {});
+  if (declared.length === 0) return button({ ...plain, isLight: true }, attributes);
+  const field = ([name, { default: value, pattern }]) => input(name, name, value,
+    { placeholder: pattern, required: value === undefined, spellcheck: "false" });
+  const option = (pair) => ` -p ${quote(pair.join("="))}`;
+  return button({
+    ...plain,
+    text: "The run and the audit log record these values.",
+    fields: () => declared.map(field),
+    command: (params) => plain.command({}) + Object.entries(params).map(option).join(""),
+    changes: (params) => [{ ...plain.changes({})[0], body: { params } }],
+  }, attributes);
+}
+
+/**
+ * Repeats a run that has ended, and opens the view of the new one.
+ * @param {object} job
+ * @param {{id: string}} run
+ * @param {object} [attributes]
+ * @returns {Element | false}
+ */
+export const rerunButton = (job, { id }, attributes) => may("run", job) && button({
+  verb: "Rerun",
+  title: `Rerun ${job.name}`,
+  text: `This repeats the due time of run ${id}, with the definition that the job has now.`,
+  isLight: true,
+  command: () => `bellwether rerun ${id}`,
+  changes: () => [{
+    path: path("jobs", job.name, "executions", id, "rerun"),
+    startsRun: true,
+    done: `A rerun of ${job.name} was requested.`,
+    then: (response) => openStartedRun(job.name, response),
+  }],
+}, attributes);
+
+/**
+ * Kills a run that is open.
+ * @param {object} run
+ * @param {object} [job]
+ * @returns {Element | false}
+ */
+export const killButton = (run, job = { name: run.job_name }) =>
+  isOpen(run) && run.state !== "terminating" && may("run", job) && button({
+    verb: "Kill",
+    title: `Kill run ${run.id} of ${run.job_name}`,
+    isDrastic: true,
+    command: () => `bellwether kill ${run.id}`,
+    changes: () => [{
+      path: path("jobs", run.job_name, "executions", run.id, "kill"),
+      done: `The kill of a run of ${run.job_name} was requested.`,
+    }],
+  });
+
+/**
+ * Gives up an open run whose node does not respond, which frees its lock.
+ * @param {{id: string, job_name: string, unknown_since?: string}} run
+ * @param {object} [job]
+ * @param {string} [label]
+ * @returns {Element | false}
+ */
+export const forgetButton = (run, job = { name: run.job_name }, label) =>
+  Boolean(run.unknown_since) && may("write", job) && button({
+    verb: "Forget",
+    title: `Forget run ${run.id} of ${run.job_name}`,
+    text: "Do this only if its node is off, or its process has ended.",
+    isDrastic: true,
+    command: () => `bellwether kill ${run.id} --forget`,
+    changes: () => [{
+      path: path("jobs", run.job_name, "executions", run.id, "forget"),
+      done: `The run of ${run.job_name} is given up.`,
+    }],
+  }, {}, label);
+
+/**
+ * Silences the notifications of a job, or ends its silences.
+ * @param {object} job
+ * @param {boolean} isSilenced
+ * @returns {Element | false}
+ */
+export const silenceButton = (job, isSilenced) => may("write", job) && button({
+  ...actionOn(isSilenced ? "unsilence" : "silence", [job.name]),
+  isLight: isSilenced && !job.planned_silences,
+});
+
+/**
+ * Disables a job, or enables it.
+ * @param {object} job
+ * @returns {Element | false}
+ */
+export const disableButton = (job) => !job.source_disabled && may("write", job) && button(
+  { ...actionOn(job.disabled ? "enable" : "disable", [job.name]), isLight: job.disabled });
+
+/**
+ * Deletes a job.
+ * @param {object} job
+ * @param {boolean} hasOpenRuns
+ * @returns {Element | false}
+ */
+export const deleteButton = (job, hasOpenRuns) => mayDefine(job) && button({
+  verb: "Delete",
+  title: `Delete ${job.name}`,
+  text: "Its definition can be restored from the list of deleted jobs.",
+  fields: hasOpenRuns ? () => [checkbox("kill", "Also kill its open runs")] : undefined,
+  isDrastic: true,
+  command: ({ kill }) => `bellwether job delete ${job.name}${kill ? " --kill" : ""}`,
+  changes: ({ kill }) => [{
+    method: "DELETE",
+    path: path("jobs", job.name),
+    parameters: { kill },
+    needsSameJob: true,
+    done: `${job.name} is deleted.`,
+  }],
+}, { class: "danger" });
+
+/**
+ * Stores an earlier version of a job again.
+ * @param {object} job that has no `version` if it is deleted
+ * @param {number} version
+ * @param {string} [label]
+ * @returns {Element | false}
+ */
+export const rollbackButton = (job, version, label) => mayDefine(job) && button({
+  verb: job.version ? "Roll back" : "Restore",
+  title: `${job.version ? "Roll back" : "Restore"} ${job.name} to version ${version}`,
+  command: () => `bellwether job rollback ${job.name} ${version}`,
+  changes: () => [{
+    path: path("jobs", job.name, "rollback"),
+    body: { version },
+    needsSameJob: true,
+    done: `${job.name} has the definition of version ${version} again.`,
+  }],
+}, {}, label);
+
+/**
+ * The field `for` of a suspension that may have no end.
+ * @param {string} endless the text of that choice
+ * @param {string} [chosen]
+ * @returns {Element}
+ */
+export const durationMenu = (endless, chosen) =>
+  select("for", "Duration", [["", endless], ...DURATIONS], chosen);
+
+async function openStartedRun(name, response) {
+  const from = location.hash;
+  const group = Number(response.headers.get("X-Execution-Group"));
+  const wanted = `state=all&_end=${STARTED_AMONG}&fields=id,job_name,group`;
+  const runs = await getOptional(`${path("jobs", name, "executions")}?${wanted}`);
+  const run = runs?.findLast((run) => run.group === group);
+  if (location.hash === from) location.hash = run ? runPath(run) : path("jobs", name);
+}

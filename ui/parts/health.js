@@ -1,0 +1,108 @@
+// The health of the cluster in one line.
+
+import { getOptional, getReadiness } from "../base/api.js";
+import { h, joined } from "../base/dom.js";
+import { banner, mark } from "../base/states.js";
+import { count, listed, sentence, words } from "../base/text.js";
+
+/** The problems of /ready about other nodes. Without a token, they have no names. */
+const ABOUT_NODES = ["node_failed", "node_impaired"];
+/** The warnings of a node that the list of standing problems repeats. */
+const STANDING = ["job_file_invalid", "timer_active", "standing_problem"];
+const NAMES_SHOWN = 5;
+/** For each condition: what is said of one node and of several, and the next step. */
+const CONDITIONS = {
+  no_response: ["does not respond", "do not respond",
+    "Start the agent there, or remove a node that will not return."],
+  disk_full: ["has a full disk", "have a full disk", "Free space for the data directory."],
+  disk_low: ["has a nearly full disk", "have a nearly full disk",
+    "Free space for the data directory."],
+  no_launcher: ["has no launcher", "have no launcher", "Start bellwether-launcher there."],
+};
+const RESTORE_MAJORITY =
+  "Start the agent there. If most voters are lost for good, see: bellwether help cluster recover";
+
+/**
+ * Reads what `healthLine` and `nodeProblems` need besides the numbers of nodes.
+ * @returns {Promise<{voters: ?object, readiness: ?object, members: ?object[]}>}
+ */
+export async function readHealth() {
+  const [voters, readiness] = await Promise.all([getOptional("/voters"), getReadiness()]);
+  const isNeeded = readiness?.problems?.some(({ code }) => ABOUT_NODES.includes(code));
+  const members = isNeeded ? await getOptional("/members?cluster&_sort=Name") : null;
+  return { voters, readiness, members };
+}
+
+/**
+ * One line on the cluster. It says "healthy" only if all that it knows is in order.
+ * @param {object} agent the node that serves the page
+ * @param {{alive: number, failed: number}} nodes
+ * @param {?{voters: ?object, readiness: ?object}} health null while it is unknown
+ * @param {{problem_jobs?: number, disabled_jobs?: number, standing_problems?: object[]}} [summary]
+ * @returns {Element}
+ */
+export function healthLine(agent, { alive, failed }, health, summary = {}) {
+  const { problem_jobs: problemJobs, standing_problems: standing } = summary;
+  const total = count(alive + failed, "node");
+  return h("p.health", joined([
+    problemJobs > 0 && mark("failed",
+      `${count(problemJobs, "job")} ${problemJobs === 1 ? "needs" : "need"} attention`),
+    standing?.length > 0 && mark("failed", count(standing.length, "standing problem")),
+    summary.disabled_jobs > 0
+      && h("a", { href: "#/jobs?disabled=true" }, count(summary.disabled_jobs, "disabled job")),
+    verdict(agent, failed, health),
+    h("a", { href: "#/nodes" }, failed ? `no response from ${failed} of ${total}` : total),
+    agent.leader && h("span", `leader ${agent.leader}`),
+    agent.leader && health?.voters && alive + failed > 1 && h("span", tolerance(health.voters)),
+  ], " · "));
+}
+
+/**
+ * What is wrong with the node that serves the page, and with the others.
+ * @param {object} agent
+ * @param {?{readiness: ?object, members: ?object[]}} health
+ * @param {boolean} [hasStanding] whether the view lists standing problems
+ * @returns {Element[]}
+ */
+export function nodeProblems(agent, health, hasStanding) {
+  const { reasons = [], problems = [] } = health?.readiness ?? {};
+  // The page has a message of its own for a missing leader.
+  const unexplained = reasons.filter((reason) =>
+    reason !== "no_leader" && !problems.some(({ code }) => code === reason));
+  const others = conditions(agent, health?.members ?? []);
+  const own = problems.filter(({ code }) => !(others.length && ABOUT_NODES.includes(code))
+    && !(hasStanding && STANDING.includes(code)));
+  return [
+    ...unexplained.map((reason) =>
+      banner("failed", `${agent.name} is not ready: ${words(reason)}.`)),
+    ...others,
+    ...own.map(({ code, message }) =>
+      banner(reasons.includes(code) ? "failed" : "warning", sentence(message))),
+  ];
+}
+
+function conditions(agent, members) {
+  const causeOf = ({ statusText: status, condition }) =>
+    (status === "failed" ? "no_response" : status === "alive" && condition?.cause);
+  return Object.entries(CONDITIONS).flatMap(([cause, [one, several, step]]) => {
+    const names = members.filter((node) => causeOf(node) === cause && node.Name !== agent.name)
+      .map((node) => node.Name);
+    if (!names.length) return [];
+    const isFatal = cause === "no_response" && !agent.leader;
+    const what = `${listed(names, NAMES_SHOWN)} ${names.length === 1 ? one : several}.`;
+    return banner("warning", h("b", what), " ", isFatal ? RESTORE_MAJORITY : step, " ",
+      !location.hash.startsWith("#/nodes") && h("a", { href: "#/nodes" }, "Show the nodes"));
+  });
+}
+
+function verdict(agent, failed, health) {
+  if (!agent.leader) return mark("failed", "No leader");
+  if (failed || health?.readiness?.ready === false) return mark("warning", "Cluster degraded");
+  if (agent.paused === "true") return mark("paused", "Cluster paused");
+  if (!health?.readiness || !health.voters) return mark("waiting", "Cluster");
+  if (health.readiness.problems.length) return mark("warning", "Cluster has warnings");
+  return mark("alive", "Cluster healthy");
+}
+
+const tolerance = ({ tolerates }) =>
+  `survives ${tolerates ? `the loss of ${count(tolerates, "server")}` : "no further loss"}`;

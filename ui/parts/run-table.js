@@ -1,0 +1,112 @@
+// A table of runs, and the words for one run.
+
+import { forgetButton, killButton } from "../actions/jobs.js";
+import { now, path, query } from "../base/api.js";
+import { h, table, unseen } from "../base/dom.js";
+import { FAILED_STATES, isOpen, mark } from "../base/states.js";
+import { plainLines } from "../base/terminal.js";
+import { away, jobLink, moment, runPath, short, span, time, withLocalTime } from "../base/text.js";
+
+/** How much of the end of an output is read for its last line. */
+export const OUTPUT_END_BYTES = 400;
+/** The part of a query that asks for what the table shows. */
+export const RUN_FIELDS = `output_size_limit=${OUTPUT_END_BYTES}&fields=id,job_name,node_name,`
+  + "group,state,trigger,scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,"
+  + "skipped_count,attempt,nothing_to_do,output";
+const STATES_WITHOUT_START = ["claimed", "queued", "starting", "missed", "skipped"];
+
+/**
+ * A table of runs. With `job`, all are of that job, and the table has no column for it.
+ * @param {object[]} runs
+ * @param {object} [job]
+ * @returns {Element}
+ */
+export const runTable = (runs, job) => table(
+  ["State", job ? null : "Job", "Started", "Duration", "Node", "Trigger", "Reason",
+    unseen("Actions")],
+  runs.map((run) => [
+    run.id,
+    mark(stateOf(run)),
+    job ? null : jobLink(run.job_name),
+    [h("a", { href: runPath(run) }, hasStarted(run)
+      ? time(run.started_at)
+      : h("span.whole", run.unknown_since ? "may be running " : "not started ",
+        h("small", `due ${short(run.scheduled_for)}`))),
+      parseInt(run.skipped_count, 10) > 1 && h("small", `${run.skipped_count} due times`)],
+    duration(run),
+    run.node_name && h("span.whole", run.node_name),
+    h("span.whole", run.trigger, run.attempt > 1 && [" ", h("small", `attempt ${run.attempt}`)]),
+    reasonOf(run) && h("span.off.cause", reasonOf(run),
+      FAILED_STATES.split(",").includes(run.state) && [" ", lastLine(run, run.reason)]),
+    run.node_name ? isOpen(run) && h("div.tools", killButton(run, job), forgetButton(run, job))
+      : explainLink(run),
+  ]));
+
+/**
+ * The last line of the output of a run, unless its `cause` has that already.
+ * @param {{output?: string}} run
+ * @param {string} cause
+ * @returns {Element | false}
+ */
+export function lastLine({ output = "" }, cause) {
+  const line = plainLines(output).map((line) => line.trim()).findLast(Boolean);
+  return Boolean(line) && !cause.includes(line) && h("samp", line);
+}
+
+/**
+ * The word for the state of a run. A leader of 0.3.0 tells no activity.
+ * @param {{state: string, activity?: string, unknown_since?: string}} run
+ * @returns {string}
+ */
+export const stateOf = (run) => run.activity ?? (run.unknown_since ? "unknown" : run.state);
+
+/**
+ * Whether the `started_at` of a run is that of a process.
+ * @param {object} run
+ * @returns {boolean}
+ */
+export function hasStarted(run) {
+  // A run can be killed while it waits. Only then does it have a reason.
+  if (stateOf(run) === "terminating") return !run.reason;
+  if (run.nothing_to_do) return true;
+  return Boolean(run.node_name) && !STATES_WITHOUT_START.includes(run.state);
+}
+
+/**
+ * Whether a run has ended, and stands for a single due time.
+ * @param {object} run
+ * @returns {boolean}
+ */
+export const canRerun = (run) => !isOpen(run) && parseInt(run.skipped_count ?? 1, 10) === 1;
+
+/**
+ * How long a run took or has taken until now, beside its usual duration. Nothing if it has not
+ * started, or if its end is unknown.
+ * @param {object} run
+ * @returns {Element | false}
+ */
+export function duration(run) {
+  const ms = isOpen(run) ? Math.max(0, now() - moment(run.started_at)) : run.duration_ms;
+  const isKnown = hasStarted(run) && !["lost", "unknown"].includes(stateOf(run));
+  return isKnown && h("span.whole", span(ms),
+    run.usual_ms > 0 && [" ", h("small", `usually ${span(run.usual_ms)}`)]);
+}
+
+/**
+ * Why a run is in its state.
+ * @param {object} run
+ * @returns {string}
+ */
+export function reasonOf(run) {
+  if (run.kill_at) return `SIGTERM sent; SIGKILL ${away(run.kill_at)}`;
+  if (run.unknown_since) return `${run.reason} (last seen at ${short(run.unknown_since)})`;
+  return isOpen(run) ? withLocalTime(run.reason) : run.reason;
+}
+
+/**
+ * A link to the explanation of the due time of a run.
+ * @param {object} run
+ * @returns {Element}
+ */
+export const explainLink = (run) => h("a.button",
+  { href: `#${path("jobs", run.job_name)}${query({ why: run.scheduled_for })}` }, "Explain");

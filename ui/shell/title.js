@@ -1,0 +1,52 @@
+// The title of the tab. It counts the problems, also while the tab is hidden.
+
+import { get } from "../base/api.js";
+
+const MAX_AGE_MS = 20_000;
+
+let viewTitle = "";
+let badge = "";
+let timer = 0;
+
+/** @param {string} title of the view */
+export function setTitle(title) {
+  viewTitle = title;
+  document.title = `${badge && `(${badge}) `}${title} · bellwether`;
+}
+
+/**
+ * Reads the summary, and from then on keeps the title up to date.
+ * @returns {Promise<object>}
+ */
+export async function readSummary() {
+  clearTimeout(timer);
+  timer = setTimeout(countProblems, MAX_AGE_MS, true);
+  try {
+    const summary = await get("/summary?without-next");
+    badge = badgeOf(summary);
+    return summary;
+  } catch (failure) {
+    badge = "?";
+    // The agent would lock out a browser that keeps sending a wrong token.
+    if (failure.status === 401) {
+      clearTimeout(timer);
+      timer = 0;
+    }
+    throw failure;
+  } finally {
+    setTitle(viewTitle);
+  }
+}
+
+/** @param {boolean} [isOutdated] whether a count from a moment ago will not do */
+export function countProblems(isOutdated) {
+  // The title shows the failure.
+  if (isOutdated || !timer) readSummary().catch(() => {});
+}
+
+function badgeOf({ leader, problems, problem_jobs: jobs = 0, nodes_failed: nodes, ...others }) {
+  if (!leader || !problems) return "?";
+  const number = jobs + nodes + (others.undelivered?.length ?? 0)
+    + (others.standing_problems?.length ?? 0);
+  return [number, others.pause?.paused && "paused"].filter(Boolean).join(", ");
+}

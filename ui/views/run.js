@@ -1,0 +1,132 @@
+// One run: how it ended, what it executed, its other attempts and nodes, and its output.
+
+import { forgetButton, killButton, rerunButton } from "../actions/jobs.js";
+import { get, getOptional, getRuns, path } from "../base/api.js";
+import { card, facts, h, lasting } from "../base/dom.js";
+import { banner, isOpen, mark } from "../base/states.js";
+import { exactTime, runPath, sentence, size, span, words } from "../base/text.js";
+import { outputPanel } from "../output/viewer.js";
+import { commandOf, paramChips } from "../parts/job-facts.js";
+import {
+  canRerun, duration, explainLink, hasStarted, reasonOf, stateOf,
+} from "../parts/run-table.js";
+
+/** Among so many runs of the job, the view looks for those beside its own; then among more. */
+const HISTORY_SIZES = [30, 1_000];
+const HISTORY_FIELDS = "id,job_name,group,state,node_name,attempt,duration_ms,usual_ms";
+
+/**
+ * @param {string} name of the job
+ * @param {string} id of the run
+ * @returns {import("../shell/page.js").View}
+ */
+export function runView(name, id) {
+  const own = path("jobs", name, "executions", id);
+  const output = outputPanel(own);
+  const columns = lasting(h("div.columns.aside", { key: "output" }));
+  let origin = null;
+  return {
+    title: `Run ${id}`,
+    parents: [["Jobs", "#/jobs"], [name, `#${path("jobs", name)}`]],
+    command: `bellwether output ${id}`,
+    isLive: ({ run }) => isOpen(run),
+    async load() {
+      const [run, history] = await Promise.all([
+        get(`${own}?output_size_limit=0`), readHistoryAround(name, id),
+      ]);
+      [origin] = await Promise.all([
+        origin?.version === run.job_version && origin?.job ? origin : readOrigin(run),
+        output.follow(run),
+      ]);
+      return { run: { usual_ms: history[0]?.usual_ms, ...run }, history, ...origin };
+    },
+    tools: ({ run, history, job }) => [
+      job && canRerun(run) && rerunButton(job, run, { class: "main", "data-key": "r" }),
+      killButton(run, job ?? undefined),
+      forgetButton(run, job ?? undefined),
+      job && !run.node_name && explainLink(run),
+      neighbours(run, history),
+    ],
+    render({ run, history, job, definition }) {
+      const siblings = history.filter(({ group }) => group === run.group);
+      return [
+        banner(stateOf(run), h("b", sentence(words(stateOf(run)))), " ", sentence(reasonOf(run))),
+        h("div.card", { key: "facts" }, facts(runFacts(run), "figures"),
+          run.node_name && facts([
+            ["Command", executed(run, job, definition)], ["Parameters", paramChips(run.params)],
+          ])),
+        run.node_name
+          && columns(siblings.length > 1 && siblingList(run, siblings), output.render()),
+      ];
+    },
+  };
+}
+
+async function readHistoryAround(name, id) {
+  let history = [];
+  for (const size of HISTORY_SIZES) {
+    const selection = `state=all&_end=${size}&fields=${HISTORY_FIELDS}`;
+    history = await getOptional(`${path("jobs", name, "executions")}?${selection}`, getRuns) ?? [];
+    const run = history.find((other) => other.id === id);
+    if (history.length < size || (run && history.at(-1).group !== run.group)) break;
+  }
+  return history;
+}
+
+// The job as it is now, and the definition that the run had, if that is still known.
+async function readOrigin({ job_name: name, job_version: version, group }) {
+  const job = await getOptional(`${path("jobs", name)}?masked`);
+  // Versions and groups are both positions in the journal.
+  if (job && job.version <= (version ?? group)) return { version, job, definition: job };
+  const versions = version ? await getOptional(`${path("jobs", name, "versions")}?masked`) : null;
+  return { version, job, definition: versions?.find((one) => one.version === version)?.definition };
+}
+
+function executed(run, job, definition) {
+  if (!definition) return h("span.off", "The version of the job that ran is no longer kept.");
+  const command = commandOf(definition);
+  const isChanged = job && commandOf(job).textContent !== command.textContent;
+  return [command, isChanged && h("p.absent",
+    `This is version ${run.job_version}. The job has another command now, which a rerun uses.`)];
+}
+
+const runFacts = (run) => [
+  ["Due", exactTime(run.scheduled_for)],
+  ["Parent was due", run.parent_scheduled_for && exactTime(run.parent_scheduled_for)],
+  ["Started", hasStarted(run) && exactTime(run.started_at)],
+  ["Duration", duration(run)],
+  ["Node", run.node_name],
+  ["Trigger", run.trigger],
+  ["Attempt", run.attempt > 1 && String(run.attempt)],
+  ["Due times", run.skipped_count?.toString()],
+  ["Exit code", run.exit_code?.toString()],
+  ["Signal", run.signal?.toString()],
+  ["CPU time", run.cpu_ms > 0 && span(run.cpu_ms)],
+  ["Peak memory", run.max_rss_bytes > 0 && size(run.max_rss_bytes)],
+];
+
+// The runs for the due times before and after this one, on the same node if there is one.
+function neighbours(run, history) {
+  const link = (text, pick, groups) => {
+    const runs = history.filter(({ group }) => group === pick(...groups));
+    const other = runs.find(({ node_name: node }) => node === run.node_name) ?? runs[0];
+    return other && h("a.button", { key: text, href: runPath(other) }, text);
+  };
+  const groups = history.map(({ group }) => group);
+  return [
+    link("Previous run", Math.max, groups.filter((group) => group < run.group)),
+    link("Next run", Math.min, groups.filter((group) => group > run.group)),
+  ];
+}
+
+function siblingList(run, siblings) {
+  const inOrder = [...siblings].sort((one, other) =>
+    one.node_name.localeCompare(other.node_name) || one.attempt - other.attempt);
+  return card("Nodes and attempts", null, h("ul.siblings", inOrder.map((other) =>
+    h("li", { key: other.id },
+      h("a", { href: runPath(other), "aria-current": other.id === run.id && "page" },
+        h("span", h("b", other.node_name), ` attempt ${other.attempt}`), " ",
+        h("span", mark(stateOf(other)),
+          other.duration_ms > 0 && h("small", span(other.duration_ms))),
+      )))));
+}
