@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 
 use bellwether_api::types::{
-    ATTENTION, DeletedJob, Execution, ExecutionState, Job, JobStateName, JobVersion, JsonStr,
-    Member, MetadataSummary, Suspension, SuspensionKind,
+    DeletedJob, Execution, ExecutionState, Job, JobVersion, JsonStr, Member, MetadataSummary,
+    Suspension, SuspensionKind,
 };
 use bellwether_core::job::Feature;
 use bellwether_core::job::fields::value::Word;
@@ -19,6 +19,7 @@ use super::client::{ApiClient, NAMES_MAX, in_path, job_path};
 use super::command::{CommandLine, Kind, Values};
 use super::lexer::{self, Token};
 use super::parser::{self, Named};
+use crate::commands::lists::state_words;
 use bellwether_config::World;
 
 /// Whoever presses the tab key does not wait for an agent that is slow or away.
@@ -124,10 +125,7 @@ fn values(client: &ApiClient<'_>, kind: Values, partial: &Partial) -> Result<Vec
             let sets = metadata.keys.iter().filter(|it| it.key == "set").flat_map(|it| &it.values);
             sets.map(|set| set.value.to_string()).collect()
         }
-        Values::JobStates => {
-            let words = JobStateName::WORDS.iter().map(|(_, word)| *word);
-            words.chain([ATTENTION, "disabled"]).map(Into::into).collect()
-        }
+        Values::JobStates => state_words().into_iter().map(Into::into).collect(),
         Values::RunStates => {
             let earlier = prefix.trim_end_matches(|c| c != ',');
             let words = ExecutionState::WORDS.iter().map(|(_, word)| *word).chain(["open"]);

@@ -83,20 +83,36 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// The words that the commands print for states which the API names otherwise, with their filters.
+const SHOWN_STATES: [(&str, &str); 3] = [
+    ("disabled", "disabled=true&"),
+    ("paused", "state=suspended&disabled=false&"),
+    ("fine", "state=idle&"),
+];
+
+/// All words of `jobs --state`.
+pub(crate) fn state_words() -> Vec<&'static str> {
+    let mut words = Vec::new();
+    words.extend(JobStateName::WORDS.iter().map(|(_, word)| *word));
+    words.extend(SHOWN_STATES.iter().map(|(word, _)| *word));
+    words.push(ATTENTION);
+    words
+}
+
 /// The part of a query for a word of `--state`.
 fn state_filter(cx: &Context<'_>, word: &str) -> Result<String, Failure> {
-    if word == "disabled" {
-        return Ok("disabled=true&".into());
+    let words = state_words();
+    if !words.contains(&word) {
+        return Err(Failure::usage(format!("--state must be one of {}", words.join(", "))));
     }
-    if JobStateName::from_word(word).is_none() && word != ATTENTION {
-        let words: Vec<_> = JobStateName::WORDS.iter().map(|(_, word)| *word).collect();
-        let words = words.join(", ");
-        return Err(Failure::usage(format!(
-            "--state must be one of {words}, disabled, {ATTENTION}"
-        )));
+    // Every version has the filter for disabled jobs.
+    if word != "disabled" {
+        cx.client.require_feature(Feature::Outcomes, "--state")?;
     }
-    cx.client.require_feature(Feature::Outcomes, "--state")?;
-    Ok(format!("state={}&", in_path(word)))
+    match SHOWN_STATES.iter().find(|(shown, _)| *shown == word) {
+        Some((_, filter)) => Ok((*filter).to_owned()),
+        None => Ok(format!("state={word}&")),
+    }
 }
 
 /// Shows the deleted jobs that can be restored.

@@ -59,6 +59,23 @@ fn check_command(command: &mut Command, code: i32, out: &[&str], err: &[&str]) {
 }
 
 #[test]
+fn jobs_can_be_filtered_by_the_words_that_the_list_prints() {
+    let agent = Agent::start();
+    for name in ["on", "off"] {
+        check(&agent, &["add", name, "0 0 1 1 *", "--", "true"], 0, &[], &[]);
+    }
+    check(&agent, &["job", "disable", "off"], 0, &[], &[]);
+    let in_state = |state: &str| {
+        let output = run(&agent, &["jobs", "--state", state, "-o", "name"]);
+        assert!(output.status.success(), "{state}: {output:?}");
+        String::from_utf8(output.stdout).expect("UTF-8")
+    };
+    assert_eq!(["fine", "disabled", "paused"].map(in_state), ["on\n", "off\n", ""]);
+    check(&agent, &["pause"], 0, &[], &[]);
+    assert_eq!(["fine", "disabled", "paused"].map(in_state), ["", "off\n", "on\n"]);
+}
+
+#[test]
 fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
     let agent = Agent::start();
     let schedule = "0 0 1 1 *";
