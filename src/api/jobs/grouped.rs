@@ -96,7 +96,8 @@ impl GroupedPage {
     fn find_troubled(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<(), Pending> {
         self.blocked.step(view, budget, 0)?;
         self.troubled.extend(self.blocked.affected.drain(..));
-        for list in self.candidates.lists(view)? {
+        let lists = self.candidates.lists(view)?;
+        for list in [lists.of_health, lists.of_misses] {
             while let Some((_, id)) = next_within(budget, list)? {
                 budget.scan_entries(2);
                 self.troubled.insert(id);

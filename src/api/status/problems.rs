@@ -1,7 +1,7 @@
 //! Lists the jobs that need attention, worst first, with their states.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
@@ -30,9 +30,15 @@ pub(crate) struct Candidates {
     of_misses: Option<Snapshot>,
 }
 
+/// The candidates that have not been read yet.
+pub(crate) struct CandidateLists<'a> {
+    /// The jobs that are failing, late or long.
+    pub(crate) of_health: &'a mut Snapshot,
+    pub(crate) of_misses: &'a mut Snapshot,
+}
+
 impl Candidates {
-    /// What is left of the jobs that are failing, late or long, and of those with misses.
-    pub(crate) fn lists(&mut self, view: &ApiView<'_>) -> Result<[&mut Snapshot; 2], Pending> {
+    pub(crate) fn lists(&mut self, view: &ApiView<'_>) -> Result<CandidateLists<'_>, Pending> {
         let newest = |query: ListQuery, before: i64| {
             let jobs = view.overview.list(view, query)?;
             Ok(jobs.snapshot(0..jobs.count_before(before)).reversed())
@@ -44,7 +50,7 @@ impl Candidates {
         let unaccounted = RunQuery::unstarted(unaccounted_since(view)).for_jobs();
         let of_misses =
             once(&mut self.of_misses, || newest(ListQuery::Runs(unaccounted), i64::MAX))?;
-        Ok([of_health, of_misses])
+        Ok(CandidateLists { of_health, of_misses })
     }
 }
 
@@ -62,12 +68,19 @@ pub(super) struct Problems {
 #[derive(Default)]
 pub(super) struct ProblemList {
     candidates: Candidates,
-    /// For the two lists of candidates, and for the jobs at failed nodes.
-    progress: [Progress; 3],
+    progress: BTreeMap<Source, Progress>,
     seen_jobs: BTreeSet<JobId>,
     seen_groups: BTreeSet<Rc<GroupName>>,
     tallies: VecDeque<GroupTally>,
     found: Problems,
+}
+
+/// Why a job is examined. Each source has its own limit, so that none crowds out the others.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    FailedNode,
+    Health,
+    Misses,
 }
 
 #[derive(Default)]
@@ -89,12 +102,13 @@ impl ProblemList {
     ) -> Result<Problems, Pending> {
         while let Some(id) = next_within(budget, &mut std::iter::from_fn(|| at_failed_nodes.pop()))?
         {
-            self.examine(view, 2, id, budget);
+            self.examine(view, Source::FailedNode, id, budget);
         }
-        for list in [0, 1] {
-            while let Some((_, id)) = next_within(budget, self.candidates.lists(view)?[list])? {
-                self.examine(view, list, id, budget);
-            }
+        while let Some((_, id)) = next_within(budget, self.candidates.lists(view)?.of_health)? {
+            self.examine(view, Source::Health, id, budget);
+        }
+        while let Some((_, id)) = next_within(budget, self.candidates.lists(view)?.of_misses)? {
+            self.examine(view, Source::Misses, id, budget);
         }
         while let Some(tally) = self.tallies.front_mut() {
             let group = tally.step(view, budget)?;
@@ -105,14 +119,14 @@ impl ProblemList {
         }
         let Problems { mut jobs, groups, .. } = std::mem::take(&mut self.found);
         jobs.sort_by_key(rank);
-        let unexamined = self.progress.iter().map(|it| it.unexamined).max().unwrap_or(0);
+        let unexamined = self.progress.values().map(|it| it.unexamined).max().unwrap_or(0);
         let count = groups.iter().map(JobGroup::problem_jobs).sum::<usize>() + unexamined;
         Ok(Problems { jobs, groups: ordered(groups), count })
     }
 
-    fn examine(&mut self, view: &ApiView<'_>, list: usize, id: JobId, budget: &mut Budget) {
+    fn examine(&mut self, view: &ApiView<'_>, source: Source, id: JobId, budget: &mut Budget) {
         budget.scan_entries(2);
-        let progress = &mut self.progress[list];
+        let progress = self.progress.entry(source).or_default();
         progress.read += 1;
         let group = view.state.group_of(id);
         let is_known = match group {

@@ -1,9 +1,11 @@
 //! Tests of how the pages of the dashboard are served.
 
 use bellwether_core::job::FIELDS;
+use bellwether_core::job::fields::value::Word;
 
 use super::*;
 use crate::dashboard::FILES;
+use crate::types::JobStateName;
 
 /// Largest size of all files together, in bytes.
 const SIZE_MAX_BYTES: usize = 320 * 1024;
@@ -48,6 +50,18 @@ fn the_editor_has_a_field_for_every_key_of_a_job() {
     for field in FIELDS.iter().filter(|field| field.key != "name" && !field.is_set_by_node) {
         assert!(shown.contains(field.key), "{}", field.key);
     }
+}
+
+#[test]
+fn the_page_takes_the_same_states_for_problems_as_the_agent() {
+    let mut words = Vec::new();
+    for (state, word) in JobStateName::WORDS {
+        if state.is_problem() {
+            words.push(word);
+        }
+    }
+    let (_, text) = FILES.iter().find(|(name, _)| *name == "base/states.js").unwrap();
+    assert!(text.contains(&format!("const PROBLEMS = {words:?};")), "{words:?}");
 }
 
 #[test]

@@ -25,22 +25,22 @@ impl WhyQuestion<'_> {
     ) -> Explained {
         let mut circumstances = Vec::new();
         // The first remedy counts, because a more general cause must be removed first.
-        let mut remedies = Vec::new();
+        let mut remedy = None;
         for silence in self.silences(is_latest) {
             circumstances.push(Circumstance::Silence(silence.clone(), self.view.now.wall));
         }
         if is_latest || account.event.is_waiting() {
             circumstances.extend(self.stall());
         }
-        if let Some((parent, remedy)) = self.awaited_parent(&account.event, is_latest) {
+        if let Some((parent, rerun)) = self.awaited_parent(&account.event, is_latest) {
             circumstances.push(parent);
-            remedies.push(remedy);
+            remedy = Some(rerun);
         } else if is_latest && let Some(end) = self.unsuccessful_parent(&account.event) {
             circumstances.push(Circumstance::UnsuccessfulParent(end));
         }
         if let Some(Blockage { reason, advice, .. }) = self.blockage(&account.event, is_latest) {
             circumstances.push(Circumstance::Blocked(reason));
-            remedies.push(Remedy::AboutNode(advice));
+            remedy.get_or_insert(Remedy::AboutNode(advice));
         }
         if self.is_deleted() {
             if !matches!(account.event, Event::Deleted(_)) {
@@ -52,13 +52,13 @@ impl WhyQuestion<'_> {
             && self.is_replaced(&account)
         {
             circumstances.push(Circumstance::AlwaysReplaced(count));
-            remedies.push(Remedy::RunLessOften);
+            remedy.get_or_insert(Remedy::RunLessOften);
         }
         match self.awaited_lock(&account.event) {
             Some(clause) => account.sequel = Some(Sequel::AwaitedLock(clause)),
-            None => remedies.extend(account.remedy.take()),
+            None => remedy = remedy.or(account.remedy.take()),
         }
-        Explained { circumstances, account, last_problem, remedy: remedies.into_iter().next() }
+        Explained { circumstances, account, last_problem, remedy }
     }
 
     /// The silence that holds now or at the time of the question, and the next one.
