@@ -1,7 +1,6 @@
 //! The exchange of whole member lists over a stream. It transfers information that was lost with
 //! earlier updates, introduces new nodes, and reconnects the two sides of a partition.
 
-use super::members::KnownMember;
 use super::message::List;
 use super::receive::Via;
 use super::timing::{JOIN_EVERY, LIST_EVERY, RECONNECT_EVERY, Timer};
@@ -19,31 +18,50 @@ impl Gossip {
     /// Handles a list that another node has sent over a stream, and returns the response. Returns
     /// `None` if the list is invalid or belongs to another cluster.
     pub fn list_requested(&mut self, from: SocketAddr, bytes: &[u8], now: Mono) -> Option<Vec<u8>> {
-        let described = self.merge(from, bytes, false, now)?;
+        let list = List::decode(bytes).ok()?;
+        if list.is_answer {
+            return None;
+        }
+        let described = self.merge(from, list, now)?;
         Some(self.list(Some(&described)))
     }
 
     /// Handles the response to a [`GossipAction::Exchange`].
     pub fn list_answered(&mut self, from: SocketAddr, bytes: &[u8], now: Mono) {
-        self.merge(from, bytes, true, now);
+        if let Ok(list) = List::decode(bytes)
+            && list.is_answer
+        {
+            self.merge(from, list, now);
+        }
     }
 
     /// Exchanges lists with a random member.
     pub(super) fn exchange_with_member(&mut self, now: Mono) {
         let Some(&node) = self.round.sample(1, None, &mut self.rng).first() else { return };
         self.timers.arm(Timer::List, now + LIST_EVERY);
-        self.exchange(self.members.get(node).and_then(KnownMember::address));
+        if let Some(member) = self.members.get(node)
+            && let Some(address) = member.address()
+        {
+            self.exchange(address);
+        }
     }
 
     /// Exchanges lists with nodes that may be on the other side of a partition: a dead member, and
     /// a join address that belongs to no live member.
     pub(super) fn reconnect(&mut self, now: Mono) {
         self.timers.arm(Timer::Reconnect, now + RECONNECT_EVERY);
-        let is_dead = |member: &&KnownMember| member.update.state == MemberStatus::Dead;
-        let dead = self.members.iter().filter(is_dead).filter_map(KnownMember::address);
-        let dead: Vec<SocketAddr> = dead.collect();
+        let mut dead = Vec::new();
+        for member in self.members.iter() {
+            if member.update.state == MemberStatus::Dead
+                && let Some(address) = member.address()
+            {
+                dead.push(address);
+            }
+        }
         let chosen = self.rng.below(dead.len().max(1) as u64) as usize;
-        self.exchange(dead.get(chosen).copied());
+        if let Some(&address) = dead.get(chosen) {
+            self.exchange(address);
+        }
         if self.round.len() > 0 {
             self.exchange_with_join_address();
         }
@@ -57,22 +75,27 @@ impl Gossip {
         }
     }
 
+    /// Exchanges lists with the next join address that belongs to no live member.
     fn exchange_with_join_address(&mut self) {
-        let live = self.members.iter().filter(|member| member.is_probed);
-        let mut known: Vec<SocketAddr> = live.filter_map(KnownMember::address).collect();
-        known.push(self.description.meta.address);
-        let is_unknown = |address: &SocketAddr| !known.contains(address);
-        let unknown: Vec<SocketAddr> = self.join.iter().copied().filter(is_unknown).collect();
+        let mut known = vec![self.description.meta.address];
+        for member in self.members.iter() {
+            if member.is_probed
+                && let Some(address) = member.address()
+            {
+                known.push(address);
+            }
+        }
+        let unknown: Vec<SocketAddr> =
+            self.join.iter().copied().filter(|address| !known.contains(address)).collect();
         self.next_join = self.next_join.wrapping_add(1);
-        let chosen = self.next_join.checked_rem(unknown.len()).map(|at| unknown[at]);
-        self.exchange(chosen);
+        if !unknown.is_empty() {
+            self.exchange(unknown[self.next_join % unknown.len()]);
+        }
     }
 
-    fn exchange(&mut self, with: Option<SocketAddr>) {
-        if let Some(with) = with {
-            let bytes = self.list(None);
-            self.actions.push_back(GossipAction::Exchange { with, bytes });
-        }
+    fn exchange(&mut self, with: SocketAddr) {
+        let bytes = self.list(None);
+        self.actions.push_back(GossipAction::Exchange { with, bytes });
     }
 
     /// The members that this node knows, except live ones without a description: such a member may
@@ -81,15 +104,19 @@ impl Gossip {
     /// contains the descriptions of all other members.
     fn list(&self, described: Option<&BTreeSet<(NodeId, Boot)>>) -> Vec<u8> {
         let mut entries = vec![(self.me, Some(self.description.clone()))];
-        let is_known =
-            |member: &&KnownMember| member.description.is_some() || !member.update.state.is_live();
-        for member in self.members.iter().filter(is_known) {
+        for member in self.members.iter() {
+            if member.update.state.is_live() && member.description.is_none() {
+                continue;
+            }
             let version = u16::from(member.description.is_some());
             let update = Update { version, ..member.update };
-            let start = (update.node, update.boot);
-            let is_missing = described.is_some_and(|described| !described.contains(&start));
-            let description = if is_missing { member.description.as_deref() } else { None };
-            entries.push((update, description.cloned()));
+            if let Some(described) = described
+                && !described.contains(&(update.node, update.boot))
+            {
+                entries.push((update, member.description.as_deref().cloned()));
+            } else {
+                entries.push((update, None));
+            }
         }
         List { header: self.header(), is_answer: described.is_some(), entries }.encode()
     }
@@ -98,11 +125,9 @@ impl Gossip {
     fn merge(
         &mut self,
         from: SocketAddr,
-        bytes: &[u8],
-        is_answer: bool,
+        list: List,
         now: Mono,
     ) -> Option<BTreeSet<(NodeId, Boot)>> {
-        let list = List::decode(bytes).ok().filter(|list| list.is_answer == is_answer)?;
         // The first list that a node receives usually contains only what all other nodes already
         // know. It is news only if all nodes have just started, as in a new cluster. A small list
         // is always sent on, which does no harm.

@@ -46,7 +46,14 @@ impl KnownMember {
     pub(super) fn address(&self) -> Option<SocketAddr> {
         self.description.as_ref().map(|description| description.meta.address)
     }
+
+    fn is_probed_as(&self, status: MemberStatus) -> bool {
+        self.is_probed && self.update.state == status
+    }
 }
+
+/// There are [`MEMBERS_MAX`] members, and all are live.
+pub(super) struct MembersFull;
 
 #[derive(Debug, Default)]
 pub(super) struct Members {
@@ -73,17 +80,27 @@ impl Members {
         self.by_node.len()
     }
 
-    /// Makes sure that one more member can be added. Returns the member that was removed for this,
-    /// if any, or `Err` if the limit is reached and all members are live.
-    pub(super) fn make_room(&mut self) -> Result<Option<KnownMember>, ()> {
+    /// Makes sure that one more member can be added. Returns the member that was evicted for this.
+    pub(super) fn make_room(&mut self) -> Result<Option<KnownMember>, MembersFull> {
         if self.by_node.len() < MEMBERS_MAX {
             return Ok(None);
         }
+        let oldest = self.oldest_gone().ok_or(MembersFull)?;
+        Ok(self.remove(oldest))
+    }
+
+    /// The member that has been dead or has left for the longest time.
+    fn oldest_gone(&self) -> Option<NodeId> {
         // All dead members are removed after the same time, so the first deadline belongs to the
         // oldest one.
-        let is_gone = |node| self.get(node).is_some_and(|member| !member.update.state.is_live());
-        let oldest = self.deadlines.iter().map(|&(_, node)| node).find(|&node| is_gone(node));
-        oldest.map(|node| self.remove(node)).ok_or(())
+        for &(_, node) in &self.deadlines {
+            if let Some(member) = self.get(node)
+                && !member.update.state.is_live()
+            {
+                return Some(node);
+            }
+        }
+        None
     }
 
     /// Adds a new member. The caller must first call [`Members::make_room`].
@@ -112,7 +129,9 @@ impl Members {
             self.deadlines.remove(&(old, node));
         }
         member.deadline = deadline;
-        self.deadlines.extend(deadline.map(|at| (at, node)));
+        if let Some(new) = deadline {
+            self.deadlines.insert((new, node));
+        }
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
@@ -121,39 +140,52 @@ impl Members {
 
     /// Removes the earliest deadline at or before `now`, and returns its member.
     pub(super) fn pop_due(&mut self, now: Mono) -> Option<NodeId> {
-        let &(_, node) = self.deadlines.first().filter(|&&(at, _)| at <= now)?;
+        let &(deadline, node) = self.deadlines.first()?;
+        if deadline > now {
+            return None;
+        }
         self.set_deadline(node, None);
         Some(node)
     }
 
     /// The suspects whose deadline is in `from..to`, the earliest first.
     pub(super) fn suspects_until(&self, from: Mono, to: Mono) -> impl Iterator<Item = NodeId> {
-        let is_suspect =
-            |member: &KnownMember| member.is_probed && member.update.state == MemberStatus::Suspect;
-        let due = self.deadlines.iter().take_while(move |&&(at, _)| at < to);
-        let nodes = due.filter(move |&&(at, _)| at >= from).map(|&(_, node)| node);
-        nodes.filter(move |&node| self.get(node).is_some_and(is_suspect))
+        self.deadlines
+            .iter()
+            .skip_while(move |(deadline, _)| *deadline < from)
+            .take_while(move |(deadline, _)| *deadline < to)
+            .map(|(_, node)| *node)
+            .filter(|node| self.is_probed_suspect(*node))
+    }
+
+    fn is_probed_suspect(&self, node: NodeId) -> bool {
+        self.get(node).is_some_and(|member| member.is_probed_as(MemberStatus::Suspect))
     }
 
     /// The next higher node number whose member is probed and not a suspect. The lowest number
     /// follows the highest.
     pub(super) fn neighbour_of(&self, node: NodeId) -> Option<NodeId> {
         let higher = self.by_node.range((Bound::Excluded(node), Bound::Unbounded));
-        let mut ring = higher.chain(self.by_node.range(..node)).map(|(_, member)| member);
-        let neighbour =
-            ring.find(|member| member.is_probed && member.update.state == MemberStatus::Alive);
-        neighbour.map(|member| member.update.node)
+        let lower = self.by_node.range(..node);
+        for (_, member) in higher.chain(lower) {
+            if member.is_probed_as(MemberStatus::Alive) {
+                return Some(member.update.node);
+            }
+        }
+        None
     }
 
     /// Postpones the deadline of every suspect by this time.
     pub(super) fn postpone_suspicions(&mut self, by: Duration) {
-        let is_suspect = |member: &&KnownMember| member.update.state == MemberStatus::Suspect;
-        let suspects = self.iter().filter(is_suspect);
-        let moved: Vec<(NodeId, Option<Mono>)> = suspects
-            .map(|member| (member.update.node, member.deadline.map(|at| at + by)))
-            .collect();
-        for (node, deadline) in moved {
-            self.set_deadline(node, deadline);
+        for (&node, member) in &mut self.by_node {
+            if member.update.state == MemberStatus::Suspect
+                && let Some(old) = member.deadline
+            {
+                let new = old + by;
+                member.deadline = Some(new);
+                self.deadlines.remove(&(old, node));
+                self.deadlines.insert((new, node));
+            }
         }
     }
 
@@ -173,9 +205,11 @@ impl Members {
     /// Up to `count` members without a description. Starts after the node number `after`. The
     /// lowest number follows the highest.
     pub(super) fn undescribed_after(&self, after: Option<NodeId>, count: usize) -> Vec<NodeId> {
-        let is_behind = |node: &&NodeId| after.is_none_or(|after| **node > after);
-        let (first, second): (Vec<NodeId>, Vec<NodeId>) =
-            self.undescribed.iter().partition(is_behind);
-        first.into_iter().chain(second).take(count).collect()
+        let Some(after) = after else {
+            return self.undescribed.iter().copied().take(count).collect();
+        };
+        let higher = self.undescribed.range((Bound::Excluded(after), Bound::Unbounded));
+        let lower = self.undescribed.range(..=after);
+        higher.chain(lower).copied().take(count).collect()
     }
 }

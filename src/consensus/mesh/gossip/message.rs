@@ -48,15 +48,18 @@ mod leader {
     use super::{DecodeError, Decoded, Decoder, Encoder, Epoch, NodeId};
 
     pub(super) fn encode(leader: &Option<(Epoch, NodeId)>, out: &mut Encoder) {
-        let (epoch, node) = leader.map_or((0, 0), |(epoch, node)| (epoch.0, node.get()));
-        out.u64(epoch).u32(node);
+        match leader {
+            Some((epoch, node)) => out.u64(epoch.0).u32(node.get()),
+            None => out.u64(0).u32(0),
+        };
     }
 
     pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<Option<(Epoch, NodeId)>> {
-        let (epoch, node): (Epoch, u32) = input.get()?;
-        match NodeId::new(node) {
-            None if epoch != Epoch(0) => Err(DecodeError::Invalid("leader")),
-            node => Ok(node.map(|node| (epoch, node))),
+        let epoch: Epoch = input.get()?;
+        match NodeId::new(input.u32()?) {
+            Some(node) => Ok(Some((epoch, node))),
+            None if epoch == Epoch(0) => Ok(None),
+            None => Err(DecodeError::Invalid("leader")),
         }
     }
 }
@@ -111,14 +114,16 @@ mod short_list {
     use super::{Codec, DecodeError, Decoded, Decoder, Encoder, QUERY_MAX};
 
     pub(super) fn encode<T: Codec>(values: &[T], out: &mut Encoder) {
-        T::encode_all(values, out.u8(values.len() as u8));
+        out.u8(values.len() as u8);
+        T::encode_all(values, out);
     }
 
     pub(super) fn decode<T: Codec>(input: &mut Decoder<'_>) -> Decoded<Vec<T>> {
-        match usize::from(input.u8()?) {
-            count if count > QUERY_MAX => Err(DecodeError::Invalid("count")),
-            count => T::decode_all(count, input),
+        let count = usize::from(input.u8()?);
+        if count > QUERY_MAX {
+            return Err(DecodeError::Invalid("count"));
         }
+        T::decode_all(count, input)
     }
 }
 
@@ -156,23 +161,34 @@ pub struct List {
     pub entries: Vec<(Update, Option<Description>)>,
 }
 
-fn begin(kind: u8, header: &GossipHeader) -> Encoder {
+fn encode_header(kind: u8, header: &GossipHeader) -> Encoder {
     let mut out = Encoder::with_capacity(PAYLOAD_BYTES_MAX);
     out.u8(VERSION).u8(kind).put(header);
     out
 }
 
-/// Reads the kind and the header of a message of at most `max` bytes.
-fn read_header<'a>(bytes: &'a [u8], max: usize) -> Decoded<(u8, GossipHeader, Decoder<'a>)> {
+/// A message that is decoded up to its body.
+struct MessageStart<'a> {
+    kind: u8,
+    header: GossipHeader,
+    rest: Decoder<'a>,
+}
+
+fn decode_header(bytes: &[u8], max_bytes: usize) -> Decoded<MessageStart<'_>> {
     let mut input = Decoder::new(bytes);
-    let (version, kind, header): (u8, u8, GossipHeader) = input.get()?;
-    let is_possible = matches!(header.sender.state, MemberStatus::Alive | MemberStatus::Left);
-    match (version, is_possible) {
-        _ if bytes.len() > max => Err(DecodeError::Invalid("length")),
-        (VERSION, true) => Ok((kind, header, input)),
-        (VERSION, false) => Err(DecodeError::Invalid("sender")),
-        _ => Err(DecodeError::Invalid("version")),
+    let version = input.u8()?;
+    let kind = input.u8()?;
+    let header: GossipHeader = input.get()?;
+    if bytes.len() > max_bytes {
+        return Err(DecodeError::Invalid("length"));
     }
+    if version != VERSION {
+        return Err(DecodeError::Invalid("version"));
+    }
+    if !matches!(header.sender.state, MemberStatus::Alive | MemberStatus::Left) {
+        return Err(DecodeError::Invalid("sender"));
+    }
+    Ok(MessageStart { kind, header, rest: input })
 }
 
 impl Datagram {
@@ -181,7 +197,7 @@ impl Datagram {
     /// # Panics
     /// When the datagram has too many updates, see [`updates_that_fit`].
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = begin(self.body.kind(), &self.header);
+        let mut out = encode_header(self.body.kind(), &self.header);
         self.body.encode_fields(&mut out);
         Update::encode_all(&self.updates, &mut out);
         assert!(out.len() <= PAYLOAD_BYTES_MAX, "no more updates are added than fit");
@@ -193,12 +209,16 @@ impl Datagram {
     /// # Errors
     /// When it is longer than [`PAYLOAD_BYTES_MAX`], or invalid.
     pub fn decode(bytes: &[u8]) -> Decoded<Self> {
-        let (kind, header, mut input) = read_header(bytes, PAYLOAD_BYTES_MAX)?;
-        let body = GossipBody::decode_fields(kind, &mut input)?;
+        let MessageStart { kind, header, mut rest } = decode_header(bytes, PAYLOAD_BYTES_MAX)?;
+        let body = GossipBody::decode_fields(kind, &mut rest)?;
         if let GossipBody::Descriptions(descriptions) = &body {
-            descriptions.iter().try_for_each(Description::check)?;
+            for description in descriptions {
+                description.check()?;
+            }
         }
-        let updates = Update::decode_all(input.remaining().div_ceil(UPDATE_BYTES), &mut input)?;
+        // Rounding up makes an incomplete last update an error.
+        let count = rest.remaining().div_ceil(UPDATE_BYTES);
+        let updates = Update::decode_all(count, &mut rest)?;
         Ok(Self { header, body, updates })
     }
 }
@@ -213,14 +233,20 @@ pub fn updates_that_fit(body: &GossipBody) -> usize {
 impl List {
     /// The address on which the sender listens. The stream itself comes from another port.
     pub fn sender_address(&self) -> Option<SocketAddr> {
-        let mut descriptions = self.entries.iter().filter_map(|(_, one)| one.as_ref());
-        let own = descriptions.find(|one| one.node == self.header.sender.node);
-        own.map(|own| own.meta.address)
+        for (_, description) in &self.entries {
+            if let Some(description) = description
+                && description.node == self.header.sender.node
+            {
+                return Some(description.meta.address);
+            }
+        }
+        None
     }
 
     /// The bytes, before they are sealed.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = begin(if self.is_answer { LIST_RESPONSE } else { LIST }, &self.header);
+        let kind = if self.is_answer { LIST_RESPONSE } else { LIST };
+        let mut out = encode_header(kind, &self.header);
         out.put(&self.entries);
         assert!(out.len() <= LIST_BYTES_MAX, "the longest list fits");
         out.into_bytes()
@@ -232,19 +258,19 @@ impl List {
     /// When it is longer than [`LIST_BYTES_MAX`], has more than [`LIST_MAX`] entries, or is
     /// invalid.
     pub fn decode(bytes: &[u8]) -> Decoded<Self> {
-        let (kind, header, mut input) = read_header(bytes, LIST_BYTES_MAX)?;
+        let MessageStart { kind, header, mut rest } = decode_header(bytes, LIST_BYTES_MAX)?;
         if !matches!(kind, LIST | LIST_RESPONSE) {
             return Err(DecodeError::Invalid("kind"));
         }
-        let entries: Vec<(Update, Option<Description>)> = input.get()?;
-        input.finish()?;
+        let entries: Vec<(Update, Option<Description>)> = rest.get()?;
+        rest.finish()?;
         if entries.len() > LIST_MAX {
             return Err(DecodeError::Invalid("count"));
         }
         for (update, description) in &entries {
             let Some(description) = description else { continue };
             description.check()?;
-            if (description.node, description.boot) != (update.node, update.boot) {
+            if description.node != update.node || description.boot != update.boot {
                 return Err(DecodeError::Invalid("description"));
             }
         }
