@@ -10,7 +10,7 @@ use bellwether_base::ident::Index;
 use super::error::{OpenError, WriteError};
 use super::frame::LogPosition;
 use super::log_file::LogFile;
-use super::recovery::{remove_kept_pieces, replace_log};
+use super::recovery::{remove_torn_files, replace_log};
 use super::snapshot::{
     SNAPSHOT_BESIDE, SNAPSHOT_FILE, SnapshotMeta, SnapshotOrigin, SnapshotReader, SnapshotWriter,
 };
@@ -210,7 +210,7 @@ impl Journal {
                 self.older.clear();
                 self.bytes_since_snapshot = 0;
             }
-            remove_kept_pieces(storage, meta.position.index)
+            remove_torn_files(storage, meta.position.index)
         };
         complete().map_err(|error| self.poison.fail(error))?;
         self.snapshot = pending.writer.verified();

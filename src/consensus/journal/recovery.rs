@@ -42,13 +42,15 @@ impl Journal {
         settings: JournalSettings,
         visit: &mut Visit<'_>,
     ) -> Result<(Self, RecoveryReport), OpenError> {
-        let mut found = Inspection::begin(storage, settings.owner)?;
-        found.passes_all = false;
-        while let Some(part) = found.next(visit) {
-            part.wrong.map_or(Ok(()), Err)?;
+        let mut inspection = Inspection::begin(storage, settings.owner)?;
+        inspection.passes_all = false;
+        while let Some(part) = inspection.next(visit) {
+            if let Some(error) = part.wrong {
+                return Err(error);
+            }
         }
-        let Inspection { snapshot, segments: mut older, obsolete, is_mismatch, .. } = found;
-        let mut bytes_since_snapshot = found.bytes_since_snapshot;
+        let Inspection { snapshot, segments: mut older, obsolete, is_mismatch, .. } = inspection;
+        let mut bytes_since_snapshot = inspection.bytes_since_snapshot;
         for leftover in [SEGMENT.beside, SNAPSHOT_BESIDE, TORN_BESIDE] {
             remove_if_there(storage, leftover)?;
         }
@@ -67,14 +69,17 @@ impl Journal {
                 storage.sync_dir_of(SNAPSHOT_FILE)?;
                 older = Vec::new();
                 bytes_since_snapshot = 0;
-                let position = snapshot.map_or(LogPosition::default(), |found| found.meta.position);
+                let position = match snapshot {
+                    Some(snapshot) => snapshot.meta.position,
+                    None => LogPosition::default(),
+                };
                 replace_log(storage, settings.owner, position)?
             }
         };
         // Files that an earlier process created or removed may not be durable yet.
         storage.sync_dir_of(SNAPSHOT_FILE)?;
         storage.sync_dir_of(SEGMENT.beside)?;
-        report.kept = kept_pieces(storage)?.into_iter().map(|(name, _)| name).collect();
+        report.kept = torn_files(storage)?.into_iter().map(|file| file.name).collect();
         let journal = Self::with(storage, settings, newest)?;
         Ok((Self { older, snapshot, bytes_since_snapshot, ..journal }, report))
     }
@@ -98,20 +103,35 @@ fn torn_name(index: Index) -> String {
     format!("{TORN_PREFIX}{}", index.0)
 }
 
-/// The files with the bytes of torn groups, each with the index at which its group started.
-fn kept_pieces(storage: &dyn Storage) -> Stored<Vec<(String, Index)>> {
-    let named = |name: String| {
-        let index = Index(name.strip_prefix(TORN_PREFIX)?.parse().ok()?);
-        (torn_name(index) == name).then_some((name, index))
-    };
-    Ok(storage.list()?.into_iter().filter_map(named).collect())
+fn parse_torn_name(name: &str) -> Option<Index> {
+    let number = name.strip_prefix(TORN_PREFIX)?.parse().ok()?;
+    let index = Index(number);
+    // `parse` also accepts a sign and leading zeros.
+    if torn_name(index) == name { Some(index) } else { None }
+}
+
+/// A file with the bytes of a torn group.
+struct TornFile {
+    name: String,
+    /// The index at which the group started.
+    first: Index,
+}
+
+fn torn_files(storage: &dyn Storage) -> Stored<Vec<TornFile>> {
+    let mut files = Vec::new();
+    for name in storage.list()? {
+        if let Some(first) = parse_torn_name(&name) {
+            files.push(TornFile { name, first });
+        }
+    }
+    Ok(files)
 }
 
 /// Removes the saved bytes of torn groups up to the index `upto`, which a snapshot includes.
-pub(crate) fn remove_kept_pieces(storage: &mut dyn Storage, upto: Index) -> Stored<()> {
-    for (name, index) in kept_pieces(storage)? {
-        if index <= upto {
-            remove_if_there(storage, &name)?;
+pub(crate) fn remove_torn_files(storage: &mut dyn Storage, upto: Index) -> Stored<()> {
+    for file in torn_files(storage)? {
+        if file.first <= upto {
+            remove_if_there(storage, &file.name)?;
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use super::sim::{DiskFault, SimStorage, Survival};
 use super::*;
 
 /// A record as a test remembers it: epoch, kind and payload. Its index is its position in the list.
-type Entry = (u64, u8, Vec<u8>);
+type ModelRecord = (u64, u8, Vec<u8>);
 
 const OWNER: DirectoryOwner = DirectoryOwner { cluster: ClusterId(77), store: StoreId(99) };
 
@@ -86,7 +86,7 @@ const SCENARIO: &[Act] = &[
 struct Rig {
     disk: SimStorage,
     /// Every history that a restart may find. The last one is the current history.
-    journals: Vec<Vec<Entry>>,
+    journals: Vec<Vec<ModelRecord>>,
     runs: Vec<Vec<Vec<u8>>>,
     hards: Vec<Option<Hard>>,
     /// A counter that makes the contents of each record unique.
@@ -173,7 +173,7 @@ impl Rig {
         }
     }
 
-    fn now(&self) -> Vec<Entry> {
+    fn now(&self) -> Vec<ModelRecord> {
         self.journals.last().unwrap().clone()
     }
 
@@ -186,7 +186,7 @@ impl Rig {
     fn append(&mut self, o: &mut Open, count: u64, size: usize, epochs: u64) -> Result<(), String> {
         let before = self.now();
         let epoch = before.last().map_or(0, |entry| entry.0) + epochs;
-        let made: Vec<Entry> =
+        let made: Vec<ModelRecord> =
             (0..count).map(|n| (epoch, n as u8, self.bytes(size + n as usize))).collect();
         let first = before.len() as u64 + 1;
         self.journals.push([before, made.clone()].concat());
@@ -209,7 +209,7 @@ impl Rig {
         Ok(())
     }
 
-    fn chunks(&mut self, open: &mut Open, entries: &[Entry]) -> Result<(), String> {
+    fn chunks(&mut self, open: &mut Open, entries: &[ModelRecord]) -> Result<(), String> {
         let bytes = encode_entries(entries);
         let (one, two) = bytes.split_at(bytes.len() / 2);
         with_text_error(open.journal.snapshot_chunk(&mut self.disk, one))?;
@@ -304,7 +304,7 @@ fn run_record(payload: &[u8]) -> RawRecord<&[u8]> {
     RawRecord { kind: 1, schema: 1, payload, ..RawRecord::default() }
 }
 
-fn records(first: u64, entries: &[Entry]) -> Vec<RawRecord<&[u8]>> {
+fn records(first: u64, entries: &[ModelRecord]) -> Vec<RawRecord<&[u8]>> {
     (first..)
         .zip(entries)
         .map(|(index, (epoch, kind, payload))| RawRecord {
@@ -317,7 +317,7 @@ fn records(first: u64, entries: &[Entry]) -> Vec<RawRecord<&[u8]>> {
         .collect()
 }
 
-fn encode_entries(entries: &[Entry]) -> Vec<u8> {
+fn encode_entries(entries: &[ModelRecord]) -> Vec<u8> {
     let mut out = Encoder::new();
     out.list(entries.iter(), |out, (epoch, kind, payload)| {
         out.u64(*epoch).u8(*kind).bytes(payload);
@@ -325,7 +325,7 @@ fn encode_entries(entries: &[Entry]) -> Vec<u8> {
     out.into_bytes()
 }
 
-fn decode_entries(bytes: &[u8]) -> Vec<Entry> {
+fn decode_entries(bytes: &[u8]) -> Vec<ModelRecord> {
     let mut input = Decoder::new(bytes);
     let entries = input.list(|input| Ok((input.u64()?, input.u8()?, input.bytes()?.to_vec())));
     input.finish().unwrap();
@@ -334,7 +334,9 @@ fn decode_entries(bytes: &[u8]) -> Vec<Entry> {
 
 /// Opens the journal and rebuilds the history from the snapshot and the records. An inspection
 /// beforehand must give the same result.
-fn read_all(disk: &mut SimStorage) -> Result<(Journal, RecoveryReport, Vec<Entry>), OpenError> {
+fn read_all(
+    disk: &mut SimStorage,
+) -> Result<(Journal, RecoveryReport, Vec<ModelRecord>), OpenError> {
     let (wrong, torn) = inspect(disk);
     let read = open_all(disk);
     if !matches!(read, Err(OpenError::Storage(_))) {
@@ -368,7 +370,9 @@ fn kept_of(mut inspection: Inspection<'_>) -> LogPosition {
     inspection.kept()
 }
 
-fn open_all(disk: &mut SimStorage) -> Result<(Journal, RecoveryReport, Vec<Entry>), OpenError> {
+fn open_all(
+    disk: &mut SimStorage,
+) -> Result<(Journal, RecoveryReport, Vec<ModelRecord>), OpenError> {
     let mut chunks = Vec::new();
     let mut meta = None;
     let mut tail = Vec::new();
@@ -594,7 +598,13 @@ fn segments(disk: &SimStorage) -> Vec<String> {
 /// Opens the journal of a damaged disk. An error must name the place of the damage; without an
 /// error, only the last `torn` records may be missing.
 #[track_caller]
-fn check_damaged(mut disk: SimStorage, file: &str, all: &[Entry], torn: usize, scenario: &str) {
+fn check_damaged(
+    mut disk: SimStorage,
+    file: &str,
+    all: &[ModelRecord],
+    torn: usize,
+    scenario: &str,
+) {
     match read_all(&mut disk) {
         Err(OpenError::Damaged(damage)) => {
             assert_eq!(damage.file, file, "{scenario}");
