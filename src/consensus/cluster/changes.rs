@@ -29,34 +29,60 @@ impl Config {
         is_reachable: impl Fn(NodeId) -> bool,
         is_caught_up: impl Fn(NodeId) -> bool,
     ) -> Option<Self> {
-        let voters = self.voters.nodes();
-        let missing = wanted.iter().copied().filter(|&node| !self.voters.contains(node));
-        let missing: Vec<NodeId> = missing.collect();
-        let is_full = voters.len() >= VOTERS_MAX;
-        let is_carried = |next: &Self| next.voters.carried(&is_reachable);
-        let is_ready = |node: &&NodeId| self.learners.contains(node) && is_caught_up(**node);
-        if !is_full && let Some(&node) = missing.iter().find(is_ready) {
-            return self.with(node).filter(is_carried);
-        }
-        if missing.is_empty() || is_full {
-            let surplus = voters.iter().filter(|node| !wanted.contains(node));
-            if let Some(&node) = surplus.min_by_key(|&&node| node == me) {
-                return self.without(node).filter(is_carried);
+        let mut missing = wanted.to_vec();
+        missing.retain(|&node| !self.voters.contains(node));
+        let is_full = self.voters.nodes().len() >= VOTERS_MAX;
+        if !is_full {
+            for &node in &missing {
+                if self.learners.contains(&node) && is_caught_up(node) {
+                    return self.with_voter(node)?.if_majority(is_reachable);
+                }
             }
         }
+        if (missing.is_empty() || is_full)
+            && let Some(node) = self.next_to_remove(wanted, me)
+        {
+            return self.without_voter(node)?.if_majority(is_reachable);
+        }
         let learners = self.next_learners(&missing, servers);
-        (learners != self.learners).then(|| Self { voters: self.voters.clone(), learners })
+        if learners == self.learners {
+            return None;
+        }
+        Some(Self { voters: self.voters.clone(), learners })
     }
 
-    fn with(&self, node: NodeId) -> Option<Self> {
-        let voters = self.voters.nodes().iter().copied().chain([node]).collect();
-        let learners = self.learners.iter().copied().filter(|&other| other != node).collect();
+    /// `None` unless a majority of the voters is reachable.
+    fn if_majority(self, is_reachable: impl Fn(NodeId) -> bool) -> Option<Self> {
+        if self.voters.carried(is_reachable) { Some(self) } else { None }
+    }
+
+    /// The first voter that is not `wanted`, but the leader `me` only if there is no other.
+    fn next_to_remove(&self, wanted: &[NodeId], me: NodeId) -> Option<NodeId> {
+        let mut leader = None;
+        for &node in self.voters.nodes() {
+            if wanted.contains(&node) {
+                continue;
+            }
+            if node != me {
+                return Some(node);
+            }
+            leader = Some(me);
+        }
+        leader
+    }
+
+    fn with_voter(&self, node: NodeId) -> Option<Self> {
+        let mut voters = self.voters.nodes().to_vec();
+        voters.push(node);
+        let mut learners = self.learners.clone();
+        learners.retain(|&learner| learner != node);
         Some(Self { voters: Voters::new(voters)?, learners })
     }
 
-    fn without(&self, node: NodeId) -> Option<Self> {
-        let others = self.voters.nodes().iter().copied().filter(|&other| other != node).collect();
-        Some(Self { voters: Voters::new(others)?, learners: self.learners.clone() })
+    fn without_voter(&self, node: NodeId) -> Option<Self> {
+        let mut voters = self.voters.nodes().to_vec();
+        voters.retain(|&voter| voter != node);
+        Some(Self { voters: Voters::new(voters)?, learners: self.learners.clone() })
     }
 
     /// The nodes that should vote come first, then the present learners, then other servers.
@@ -86,13 +112,24 @@ impl Consensus {
             return None;
         }
         let config = self.configs.newest()?;
-        let is_reachable = |node| node == self.me || self.is_heard(node);
+        config.step(
+            wanted,
+            servers,
+            self.me,
+            |node| self.is_reachable(node),
+            |node| self.is_caught_up(node),
+        )
+    }
+
+    fn is_reachable(&self, node: NodeId) -> bool {
+        node == self.me || self.is_heard(node)
+    }
+
+    /// Whether `node` is reachable, and lacks at most [`LAG_MAX`] records.
+    fn is_caught_up(&self, node: NodeId) -> bool {
         let last = self.log.shape.last().index;
-        let is_caught_up = |node| {
-            let matched = self.matched(node).unwrap_or_default();
-            is_reachable(node) && matched.0 + LAG_MAX >= last.0
-        };
-        config.step(wanted, servers, self.me, is_reachable, is_caught_up)
+        let matched = self.matched(node).unwrap_or_default();
+        self.is_reachable(node) && matched.0 + LAG_MAX >= last.0
     }
 
     /// The voter that this leader should hand over to: of those that have responded lately, the one
@@ -100,29 +137,33 @@ impl Consensus {
     pub fn transfer_target(&self) -> Option<NodeId> {
         let leadership = self.log.leadership.as_ref()?;
         let voters = self.configs.voters()?;
-        let is_able = |node: &NodeId| voters.contains(*node) && self.is_heard(*node);
-        let able = leadership.followers.iter().filter(|(node, _)| is_able(node));
-        able.max_by_key(|(node, peer)| (peer.matched, **node)).map(|(&node, _)| node)
+        let (&target, _) = leadership
+            .followers
+            .iter()
+            .filter(|&(&node, _)| voters.contains(node) && self.is_heard(node))
+            .max_by_key(|&(&node, peer)| (peer.matched, node))?;
+        Some(target)
     }
 
     /// The next voter after this leader, in the order of ids, that has responded lately.
     pub fn next_voter(&self) -> Option<NodeId> {
-        let others = self.configs.voters()?.nodes().iter().copied();
-        let able = others.filter(|&node| node != self.me && self.is_heard(node));
-        able.min_by_key(|&node| (node < self.me, node))
+        let voters = self.configs.voters()?.nodes();
+        let higher = voters.iter().filter(|&&node| node > self.me);
+        let lower = voters.iter().filter(|&&node| node < self.me);
+        higher.chain(lower).copied().find(|&node| self.is_heard(node))
     }
 
     /// Begins to hand over to `to`. Returns false if this node does not lead, or `to` is no voter
     /// or lacks records.
     pub fn transfer(&mut self, to: NodeId) -> bool {
         let last = self.log.shape.last().index;
-        let until = self.now.mono + super::election::CANDIDACY;
-        let votes = self.configs.voters().is_some_and(|voters| voters.contains(to));
+        let deadline = self.now.mono + super::election::CANDIDACY;
+        let is_voter = self.configs.voters().is_some_and(|voters| voters.contains(to));
         let Some(leadership) = &mut self.log.leadership else { return false };
-        if !votes || leadership.followers.get(&to).is_none_or(|peer| peer.matched < last) {
+        if !is_voter || leadership.followers.get(&to).is_none_or(|peer| peer.matched < last) {
             return false;
         }
-        leadership.transfer = Some((to, until));
+        leadership.transfer_deadline = Some(deadline);
         let envelope = Envelope { epoch: leadership.epoch, message: Message::Transfer };
         self.out.push_back(ConsensusAction::Send(to, envelope));
         true
@@ -131,15 +172,17 @@ impl Consensus {
     /// Handles a restart of `node`. Its earlier acknowledgements no longer count, because its data
     /// directory may have been replaced with an older copy.
     pub fn began_anew(&mut self, node: NodeId) {
-        let leadership = self.log.leadership.as_mut();
-        if let Some(peer) = leadership.and_then(|leadership| leadership.followers.get_mut(&node)) {
+        if let Some(leadership) = &mut self.log.leadership
+            && let Some(peer) = leadership.followers.get_mut(&node)
+        {
             peer.began_anew();
         }
     }
 
     /// Whether this leader is handing over. Meanwhile, nothing new should be appended.
     pub fn is_handing_over(&self) -> bool {
-        self.log.leadership.as_ref().is_some_and(|leadership| leadership.transfer.is_some())
+        let Some(leadership) = &self.log.leadership else { return false };
+        leadership.transfer_deadline.is_some()
     }
 
     /// The last record that is known to be on the disk of a follower; `None` unless this node leads
@@ -151,8 +194,8 @@ impl Consensus {
 
     /// Whether this node leads, and a follower has responded lately.
     pub fn is_heard(&self, node: NodeId) -> bool {
-        let leadership = self.log.leadership.as_ref();
-        leadership.is_some_and(|leadership| leadership.has_heard(node, self.now.mono))
+        let Some(leadership) = &self.log.leadership else { return false };
+        leadership.has_heard(node, self.now.mono)
     }
 }
 

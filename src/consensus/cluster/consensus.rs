@@ -10,7 +10,7 @@ use bellwether_base::ident::{Epoch, Index, NodeId};
 use bellwether_base::time::{Mono, Now, Wall};
 
 use super::election::{Election, ElectionContext};
-use super::leadership::{Leadership, STALLED};
+use super::leadership::{DiskProgress, Leadership, STALLED};
 use super::message::{ConsensusAction, EntryId, Envelope, Message, PreVote, Promise};
 use super::replication::Replication;
 use super::rules::is_deposed;
@@ -155,9 +155,9 @@ impl Consensus {
         self.now = now;
         self.log.log_durable(last, generation);
         if let Some(leadership) = &mut self.log.leadership
-            && self.log.durable > leadership.written.0
+            && self.log.durable > leadership.written.durable
         {
-            leadership.written = (self.log.durable, now.mono);
+            leadership.written = DiskProgress { durable: self.log.durable, at: now.mono };
         }
         self.commit();
         self.settle();
@@ -177,7 +177,7 @@ impl Consensus {
         if let Some(leadership) = &mut self.log.leadership
             && self.log.durable == self.log.shape.last().index
         {
-            leadership.written = (self.log.durable, self.now.mono);
+            leadership.written = DiskProgress { durable: self.log.durable, at: self.now.mono };
         }
         self.log.append()
     }
@@ -409,7 +409,7 @@ impl Consensus {
         let Some(leadership) = &self.log.leadership else { return };
         let is_writing = self.log.durable < self.log.shape.last().index;
         let is_stalled = is_writing
-            && now.since(leadership.written.1) >= STALLED
+            && now.since(leadership.written.at) >= STALLED
             && voters.carried(|node| leadership.has_heard(node, now));
         if !leadership.is_confirmed(now) || is_stalled {
             self.election.resign(now);

@@ -36,19 +36,42 @@ pub(super) struct Leadership {
     /// The first record of the epoch.
     pub(super) first: Index,
     pub(super) followers: BTreeMap<NodeId, Follower>,
-    /// The newest heartbeat round. `unconfirmed` contains the start time of each unconfirmed round.
+    /// The number of the newest heartbeat round.
     pub(super) round: u64,
-    unconfirmed: VecDeque<(u64, Mono)>,
+    /// The rounds that no majority has confirmed yet, oldest first.
+    unconfirmed: VecDeque<Round>,
     /// When the newest round that a majority has confirmed began.
     pub(super) confirmed: Mono,
     heartbeat_at: Mono,
-    /// The waiting reads. Each has its number, the round that must be confirmed first, and the
-    /// commit index at its arrival.
-    reads: VecDeque<(u64, u64, Index)>,
-    /// The last durable record of this node, and when it changed or there was nothing to write.
-    pub(super) written: (Index, Mono),
-    /// The voter that this leader hands over to, and the deadline of the handover.
-    pub(super) transfer: Option<(NodeId, Mono)>,
+    reads: VecDeque<PendingRead>,
+    pub(super) written: DiskProgress,
+    /// When this leader gives up the handover that is in progress.
+    pub(super) transfer_deadline: Option<Mono>,
+}
+
+#[derive(Debug)]
+struct Round {
+    number: u64,
+    began_at: Mono,
+}
+
+/// A read that waits until a majority has confirmed the leader.
+#[derive(Debug)]
+struct PendingRead {
+    id: u64,
+    /// The round that must be confirmed first.
+    round: u64,
+    /// The commit index when the read arrived.
+    committed: Index,
+}
+
+/// How far the leader's own disk has written.
+#[derive(Debug)]
+pub(super) struct DiskProgress {
+    /// The last durable record.
+    pub(super) durable: Index,
+    /// When that changed, or there was nothing to write.
+    pub(super) at: Mono,
 }
 
 impl Leadership {
@@ -63,8 +86,8 @@ impl Leadership {
             confirmed: now,
             heartbeat_at: now,
             reads: VecDeque::new(),
-            written: (durable, now),
-            transfer: None,
+            written: DiskProgress { durable, at: now },
+            transfer_deadline: None,
         }
     }
 
@@ -81,14 +104,18 @@ impl Leadership {
         if self.followers.is_empty() {
             return None;
         }
-        let transfer = self.transfer.map(|(_, until)| until);
-        let deadlines = [Some(self.heartbeat_at), Some(self.confirmed + QUORUM), transfer];
-        deadlines.into_iter().flatten().min()
+        let mut timeout = self.heartbeat_at.min(self.confirmed + QUORUM);
+        if let Some(deadline) = self.transfer_deadline {
+            timeout = timeout.min(deadline);
+        }
+        Some(timeout)
     }
 
     /// Begins a heartbeat round and gives up a transfer, if it is time.
     pub(super) fn tick(&mut self, now: Mono) {
-        self.transfer = self.transfer.filter(|(_, until)| *until > now);
+        if self.transfer_deadline.is_some_and(|deadline| deadline <= now) {
+            self.transfer_deadline = None;
+        }
         if now < self.heartbeat_at || self.followers.is_empty() {
             return;
         }
@@ -107,16 +134,16 @@ impl Leadership {
             return false;
         }
         // Reads that arrive at the same time share a round.
-        if self.unconfirmed.back().is_none_or(|&(_, at)| at < now) {
+        if self.unconfirmed.back().is_none_or(|round| round.began_at < now) {
             self.begin_round(now);
         }
-        self.reads.push_back((id, self.round, committed));
+        self.reads.push_back(PendingRead { id, round: self.round, committed });
         true
     }
 
     /// Removes and returns all waiting reads, because this node stops leading.
     pub(super) fn end_reads(&mut self) -> impl Iterator<Item = u64> + '_ {
-        self.reads.drain(..).map(|(id, ..)| id)
+        self.reads.drain(..).map(|read| read.id)
     }
 
     /// Checks which rounds a majority has confirmed, and serves the reads that have waited for
@@ -127,28 +154,37 @@ impl Leadership {
         voters: &Voters,
         out: &mut VecDeque<ConsensusAction>,
     ) {
-        let responded = |node| {
-            if node == me {
-                Index(self.round)
-            } else {
-                Index(self.followers.get(&node).map_or(0, |peer| peer.round))
-            }
-        };
-        let round = voters.durable_on_majority(responded).0;
-        while let Some(&(_, at)) = self.unconfirmed.front().filter(|(begun, _)| *begun <= round) {
-            self.confirmed = self.confirmed.max(at);
+        // The majority is found as for the commit index, with rounds in place of records.
+        let confirmed = voters.durable_on_majority(|node| Index(self.round_of(node, me))).0;
+        while let Some(round) = self.unconfirmed.front()
+            && round.number <= confirmed
+        {
+            self.confirmed = self.confirmed.max(round.began_at);
             self.unconfirmed.pop_front();
         }
-        while let Some(&(id, _, index)) = self.reads.front().filter(|(_, of, _)| *of <= round) {
+        while let Some(read) = self.reads.front()
+            && read.round <= confirmed
+        {
+            out.push_back(ConsensusAction::ReadReady(read.id, read.committed));
             self.reads.pop_front();
-            out.push_back(ConsensusAction::ReadReady(id, index));
+        }
+    }
+
+    /// The newest round to which `node` has responded.
+    fn round_of(&self, node: NodeId, me: NodeId) -> u64 {
+        if node == me {
+            return self.round;
+        }
+        match self.followers.get(&node) {
+            Some(peer) => peer.round,
+            None => 0,
         }
     }
 
     /// Whether a follower has responded lately.
     pub(super) fn has_heard(&self, node: NodeId, now: Mono) -> bool {
-        let heard = self.followers.get(&node).and_then(|peer| peer.heard);
-        heard.is_some_and(|at| now.since(at) <= QUORUM)
+        let Some(peer) = self.followers.get(&node) else { return false };
+        peer.heard.is_some_and(|at| now.since(at) <= QUORUM)
     }
 
     /// Whether a majority has responded lately.
@@ -161,7 +197,7 @@ impl Leadership {
         self.heartbeat_at = now + HEARTBEAT;
         // If there are too many, the oldest ones are kept: they will be confirmed first.
         if self.unconfirmed.len() < ROUNDS_MAX {
-            self.unconfirmed.push_back((self.round, now));
+            self.unconfirmed.push_back(Round { number: self.round, began_at: now });
         }
         for peer in self.followers.values_mut() {
             peer.heartbeat_due = true;

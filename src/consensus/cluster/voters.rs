@@ -14,9 +14,11 @@ impl Voters {
     /// The voters `nodes`; `None` if there are none or too many, or if a node occurs twice.
     pub fn new(mut nodes: Vec<NodeId>) -> Option<Self> {
         nodes.sort_unstable();
-        let distinct = nodes.windows(2).all(|pair| pair[0] < pair[1]);
-        let sized = (1..=VOTERS_MAX).contains(&nodes.len());
-        (distinct && sized).then_some(Self(nodes))
+        let has_duplicate = nodes.windows(2).any(|pair| pair[0] == pair[1]);
+        if has_duplicate || nodes.is_empty() || nodes.len() > VOTERS_MAX {
+            return None;
+        }
+        Some(Self(nodes))
     }
 
     /// The voters, sorted by their numbers.
@@ -38,6 +40,11 @@ impl Voters {
     pub fn carried(&self, mut agrees: impl FnMut(NodeId) -> bool) -> bool {
         let count = self.0.iter().filter(|&&node| agrees(node)).count();
         count >= self.majority()
+    }
+
+    /// How many of these voters are not among the `others`.
+    fn count_not_in(&self, others: &Self) -> usize {
+        self.0.iter().filter(|&&node| !others.contains(node)).count()
     }
 
     /// The last record that a majority has on its disks. `durable` returns that of one voter.
@@ -76,10 +83,9 @@ impl Config {
     /// Whether every majority of this configuration has a voter in common with every majority of
     /// `next`. This is so if at most one voter is added or removed.
     pub fn may_become(&self, next: &Self) -> bool {
-        let lost = |from: &Voters, to: &Voters| {
-            from.nodes().iter().filter(|&&node| !to.contains(node)).count()
-        };
-        lost(&self.voters, &next.voters) + lost(&next.voters, &self.voters) <= 1
+        let removed = self.voters.count_not_in(&next.voters);
+        let added = next.voters.count_not_in(&self.voters);
+        removed + added <= 1
     }
 }
 
@@ -109,7 +115,10 @@ impl Configs {
 
     /// Its index.
     pub fn newest_at(&self) -> Index {
-        self.0.last().map(|&(index, _)| index).unwrap_or_default()
+        match self.0.last() {
+            Some((index, _)) => *index,
+            None => Index::default(),
+        }
     }
 
     /// Whether `node` may lead: it is a voter, or was one before changes that may not be committed.
@@ -117,8 +126,15 @@ impl Configs {
     /// The only node with such a change may be the leader that it removes. Then no other node can
     /// be elected, as its journal is not up to date (Raft's dissertation, section 4.2.2).
     pub(super) fn may_lead(&self, node: NodeId, committed: Index) -> bool {
-        let settled = self.0.iter().rposition(|&(at, _)| at <= committed).unwrap_or_default();
-        self.0.iter().skip(settled).any(|(_, config)| config.voters.contains(node))
+        for (index, config) in self.0.iter().rev() {
+            if config.voters.contains(node) {
+                return true;
+            }
+            if *index <= committed {
+                break;
+            }
+        }
+        false
     }
 
     pub(super) fn push(&mut self, index: Index, config: Config) {
@@ -139,7 +155,11 @@ impl Configs {
     /// A snapshot at `index` contains `config`. `is_kept` says whether the journal after it is
     /// still there.
     pub(super) fn replaced(&mut self, index: Index, config: Config, is_kept: bool) {
-        self.0.retain(|&(at, _)| is_kept && at > index);
+        if is_kept {
+            self.0.retain(|&(at, _)| at > index);
+        } else {
+            self.0.clear();
+        }
         self.0.insert(0, (index, config));
     }
 }
