@@ -21,17 +21,22 @@ const CLASSES_MAX: usize = 16;
 /// # Errors
 /// If it is invalid or too large, as a clause.
 pub fn compile(text: &str) -> Result<Regex, String> {
-    let compiled = |text: String| build(&text, COMPILED_MAX_BYTES).map_err(|it| it.to_string());
-    // Schemas before 7 have expressions in the syntax of regex-lite.
-    translated(text).and_then(compiled).or_else(|error| small(text).ok_or(error))
+    match compile_go(text, COMPILED_MAX_BYTES) {
+        Ok(expression) => Ok(expression),
+        // Schemas before 7 have expressions in the syntax of regex-lite.
+        Err(error) => small(text).ok_or(error),
+    }
 }
 
 /// Whether the expression `text` matches `body`; `None` if the search would take a leader too long.
 pub(super) fn search_briefly(text: &str, body: &str) -> Option<bool> {
     let affordable = SMALL_MAX_BYTES * TAIL_MAX_BYTES / body.len().max(1);
     let max_bytes = affordable.clamp(SMALL_MAX_BYTES, COMPILED_MAX_BYTES);
-    let expression = translated(text).ok().and_then(|text| build(&text, max_bytes).ok());
-    Some(expression.or_else(|| small(text))?.is_match(body))
+    let expression = match compile_go(text, max_bytes) {
+        Ok(expression) => expression,
+        Err(_) => small(text)?,
+    };
+    Some(expression.is_match(body))
 }
 
 /// The expression as nodes before schema 7 read it; `None` if they cannot.
@@ -42,98 +47,191 @@ pub(super) fn small(text: &str) -> Option<Regex> {
 /// The oldest schema of records whose servers can read `executor_config` with the stored value
 /// `json`. Before schema 7, they read only [`small`] expressions and values of `old_max_bytes`.
 pub(in crate::job) fn config_schema(json: &[u8], old_max_bytes: usize) -> u16 {
-    let key = b"\"expectBody\"";
-    if json.len() <= old_max_bytes && !json.windows(key.len()).any(|bytes| bytes == key) {
+    let needle = b"\"expectBody\"";
+    if json.len() <= old_max_bytes && !json.windows(needle.len()).any(|bytes| bytes == needle) {
         return 1;
     }
-    let is_new = |(key, text): (&String, &String)| {
-        text.len() > old_max_bytes
-            || key == "expectBody" && small(text).is_none() && compile(text).is_ok()
-    };
     let config: Texts = serde_json::from_slice(json).unwrap_or_default();
-    if config.iter().any(is_new) { 7 } else { 1 }
+    for (key, text) in config.iter() {
+        if text.len() > old_max_bytes {
+            return 7;
+        }
+        if key == "expectBody" && small(text).is_none() && compile(text).is_ok() {
+            return 7;
+        }
+    }
+    1
+}
+
+fn compile_go(text: &str, max_bytes: usize) -> Result<Regex, String> {
+    let translated = Translator::translate(text)?;
+    build(&translated, max_bytes).map_err(|error| error.to_string())
 }
 
 fn build(text: &str, max_bytes: usize) -> Result<Regex, Error> {
     RegexBuilder::new(text).size_limit(max_bytes).build()
 }
 
-/// `text` with escapes for the signs that stand for themselves in Go, but not in regex-lite,
-/// and with ranges for Unicode classes.
-fn translated(text: &str) -> Result<String, String> {
-    let mut classes = 0;
-    let mut out = String::new();
-    let mut rest = text;
-    let mut is_in_class = false;
-    while let Some(c) = rest.chars().next() {
-        let through = |end: &str| rest.find(end).map_or(rest.len(), |at| at + end.len());
-        let second = rest.chars().nth(1);
-        let (length, replacement) = match (c, second) {
-            ('\\', Some('Q')) => {
-                let literal = rest[2..].split("\\E").next().unwrap_or_default();
-                (through("\\E"), Some(regex_lite::escape(literal)))
-            }
-            ('\\', Some(sign @ ('<' | '>'))) => (2, Some(sign.to_string())),
-            ('\\', Some('p' | 'P')) => {
-                classes += 1;
-                if classes > CLASSES_MAX {
-                    return Err(format!("it has more than {CLASSES_MAX} Unicode classes"));
-                }
-                let (length, ranges) = unicode_class(rest)?;
-                match (is_in_class, rest[length..].starts_with('-')) {
-                    (true, true) => (length + 1, Some(format!("{ranges}\\-"))),
-                    (true, false) => (length, Some(ranges.to_owned())),
-                    (false, _) => (length, Some(format!("[{ranges}]"))),
-                }
-            }
-            ('\\', Some('x')) if rest[2..].starts_with('{') => (through("}"), None),
-            ('\\', Some('d' | 's' | 'w' | 'D' | 'S' | 'W'))
-                if is_in_class && rest[2..].starts_with('-') =>
-            {
-                (3, Some(format!("{}\\-", &rest[..2])))
-            }
-            ('\\', _) => (1 + second.map_or(0, char::len_utf8), None),
-            ('[', Some(':')) if is_in_class && rest.contains(":]") => (through(":]"), None),
-            ('[' | '&' | '~', _) if is_in_class => (1, Some(format!("\\{c}"))),
-            ('[', _) => {
-                is_in_class = true;
-                let open = if second == Some('^') { 2 } else { 1 };
-                (open + usize::from(rest[open..].starts_with(']')), None)
-            }
-            (']', _) => {
-                is_in_class = false;
-                (1, None)
-            }
-            ('{', _) if !is_repetition(rest) => (1, Some("\\{".into())),
-            _ => (c.len_utf8(), None),
-        };
-        out += replacement.as_deref().unwrap_or(&rest[..length]);
-        rest = &rest[length..];
+/// Translates Go's syntax to that of regex-lite: escapes the characters that are literal only in
+/// Go, and replaces Unicode classes by ranges.
+struct Translator<'a> {
+    /// What is not translated yet.
+    rest: &'a str,
+    out: String,
+    /// Whether `rest` begins between `[` and `]`.
+    is_in_class: bool,
+    unicode_classes: usize,
+}
+
+impl<'a> Translator<'a> {
+    fn translate(text: &'a str) -> Result<String, String> {
+        let mut translator =
+            Self { rest: text, out: String::new(), is_in_class: false, unicode_classes: 0 };
+        while let Some(first) = translator.rest.chars().next() {
+            translator.token(first)?;
+        }
+        Ok(translator.out)
     }
-    Ok(out)
+
+    /// Translates the next token, whose first character is `first`.
+    fn token(&mut self, first: char) -> Result<(), String> {
+        match first {
+            '\\' => self.escape_sequence()?,
+            '[' if self.is_in_class && self.rest.starts_with("[:") && self.rest.contains(":]") => {
+                self.copy_through(":]");
+            }
+            '[' | '&' | '~' if self.is_in_class => self.copy_escaped(),
+            '[' => {
+                self.is_in_class = true;
+                self.copy(1);
+                if self.rest.starts_with('^') {
+                    self.copy(1);
+                }
+                // As the first member, it does not close the class.
+                if self.rest.starts_with(']') {
+                    self.copy(1);
+                }
+            }
+            ']' => {
+                self.is_in_class = false;
+                self.copy(1);
+            }
+            '{' if !is_repetition(self.rest) => self.copy_escaped(),
+            _ => self.copy(first.len_utf8()),
+        }
+        Ok(())
+    }
+
+    fn escape_sequence(&mut self) -> Result<(), String> {
+        match self.rest.chars().nth(1) {
+            Some('Q') => {
+                self.skip(2);
+                let (literal, rest) = self.rest.split_once("\\E").unwrap_or((self.rest, ""));
+                self.out += &regex_lite::escape(literal);
+                self.rest = rest;
+            }
+            Some('<' | '>') => {
+                self.skip(1);
+                self.copy(1);
+            }
+            Some('p' | 'P') => self.unicode_class()?,
+            Some('x') if self.rest.starts_with("\\x{") => self.copy_through("}"),
+            Some('d' | 's' | 'w' | 'D' | 'S' | 'W') => {
+                self.copy(2);
+                self.escape_hyphen_in_class();
+            }
+            Some(other) => self.copy(1 + other.len_utf8()),
+            None => self.copy(1),
+        }
+        Ok(())
+    }
+
+    /// Translates a class such as `\pL` or `\P{^L}`.
+    fn unicode_class(&mut self) -> Result<(), String> {
+        self.unicode_classes += 1;
+        if self.unicode_classes > CLASSES_MAX {
+            return Err(format!("it has more than {CLASSES_MAX} Unicode classes"));
+        }
+        let is_upper_case = self.rest.starts_with("\\P");
+        self.skip(2);
+        let name = self.take_class_name();
+        let is_negated = is_upper_case != name.starts_with('^');
+        let Some(ranges) = unicode::ranges(name.strip_prefix('^').unwrap_or(name), is_negated)
+        else {
+            let name = quoted(name);
+            let known = unicode::NAMES.join(", ");
+            return Err(format!(
+                "the Unicode class {name} is not supported; use {known}, or a range"
+            ));
+        };
+        if self.is_in_class {
+            self.out += ranges;
+            self.escape_hyphen_in_class();
+        } else {
+            self.out += &format!("[{ranges}]");
+        }
+        Ok(())
+    }
+
+    /// Takes a name in braces, or else one ASCII character. Returns an empty name without either.
+    fn take_class_name(&mut self) -> &'a str {
+        if let Some(after_brace) = self.rest.strip_prefix('{')
+            && let Some((name, rest)) = after_brace.split_once('}')
+        {
+            self.rest = rest;
+            return name;
+        }
+        let name = self.rest.get(..1).unwrap_or_default();
+        self.skip(name.len());
+        name
+    }
+
+    /// In Go, the hyphen in `[\w-.]` is literal.
+    fn escape_hyphen_in_class(&mut self) {
+        if self.is_in_class && self.rest.starts_with('-') {
+            self.copy_escaped();
+        }
+    }
+
+    /// Copies one ASCII character with a backslash before it.
+    fn copy_escaped(&mut self) {
+        self.out.push('\\');
+        self.copy(1);
+    }
+
+    /// Copies up to and including `end`, or else all the rest.
+    fn copy_through(&mut self, end: &str) {
+        match self.rest.find(end) {
+            Some(at) => self.copy(at + end.len()),
+            None => self.copy(self.rest.len()),
+        }
+    }
+
+    fn copy(&mut self, bytes: usize) {
+        self.out += &self.rest[..bytes];
+        self.skip(bytes);
+    }
+
+    fn skip(&mut self, bytes: usize) {
+        self.rest = &self.rest[bytes..];
+    }
 }
 
-/// The length of the class such as `\pL` or `\P{^L}` with which `text` begins, and its ranges.
-fn unicode_class(text: &str) -> Result<(usize, &'static str), String> {
-    let (length, name) = match text[2..].strip_prefix('{').and_then(|it| it.split_once('}')) {
-        Some((name, _)) => (name.len() + 4, name),
-        None => (3, text.get(2..3).unwrap_or_default()),
-    };
-    let is_negated = text.starts_with("\\P") != name.starts_with('^');
-    let ranges = unicode::ranges(name.strip_prefix('^').unwrap_or(name), is_negated);
-    ranges.map(|ranges| (length, ranges)).ok_or_else(|| {
-        let name = quoted(name);
-        let known = unicode::NAMES.join(", ");
-        format!("the Unicode class {name} is not supported; use {known}, or a range")
-    })
-}
-
-/// Whether `text` begins with `{n}`, `{n,}` or `{n,m}`.
+/// Whether `text`, which begins with `{`, begins with `{n}`, `{n,}` or `{n,m}`.
 fn is_repetition(text: &str) -> bool {
-    let is_digit = |c: char| c.is_ascii_digit();
-    let after_min = text[1..].trim_start_matches(is_digit);
-    let end = after_min.strip_prefix(',').map_or(after_min, |max| max.trim_start_matches(is_digit));
-    text[1..].starts_with(is_digit) && end.starts_with('}')
+    let bounds = &text[1..];
+    let mut rest = skip_digits(bounds);
+    if rest.len() == bounds.len() {
+        return false;
+    }
+    if let Some(max) = rest.strip_prefix(',') {
+        rest = skip_digits(max);
+    }
+    rest.starts_with('}')
+}
+
+fn skip_digits(text: &str) -> &str {
+    text.trim_start_matches(|c: char| c.is_ascii_digit())
 }
 
 #[cfg(test)]

@@ -45,25 +45,67 @@ impl Limits {
     /// The oldest schema of records that has the limits in `json`.
     pub(in crate::job) fn schema(json: &[u8]) -> u16 {
         let mut limits = Self::default();
-        let _ = serde_json::from_slice(json).map(|json| limits.read(&json, &()));
+        if let Ok(json) = serde_json::from_slice(json) {
+            // After an error, the limits that were read before it count.
+            let _ = limits.read(&json, &());
+        }
         if limits.run == RunLimits::default() { 2 } else { Feature::RunLimits.schema() }
     }
 }
 
-/// A limit: its key, its place, and the allowed values.
-type LimitRow = (&'static str, fn(&mut Limits) -> &mut Option<u64>, RangeInclusive<u64>);
+/// A key of the object `limits`.
+struct Limit {
+    key: &'static str,
+    field: fn(&mut Limits) -> &mut Option<u64>,
+    range: RangeInclusive<u64>,
+}
 
 /// Sorted by key, like the objects that clients send.
-const LIMITS: [LimitRow; 8] = [
-    ("cpu_percent", |limits| &mut limits.run.cpu_percent, 1..=1_000_000),
-    ("cpu_seconds", |limits| &mut limits.process.cpu_seconds, 1..=365 * 86_400),
-    (MEMORY, |limits| &mut limits.process.memory, 1 << 20..=1 << 50),
-    ("nice", |limits| &mut limits.process.nice, 0..=NICE_MAX),
-    ("open_files", |limits| &mut limits.process.open_files, 3..=1 << 30),
-    ("processes", |limits| &mut limits.process.processes, 1..=1 << 22),
-    ("tasks", |limits| &mut limits.run.tasks, 1..=1 << 22),
-    (TOTAL_MEMORY, |limits| &mut limits.run.memory, 1 << 20..=1 << 50),
+const LIMITS: [Limit; 8] = [
+    Limit { key: "cpu_percent", field: |all| &mut all.run.cpu_percent, range: 1..=1_000_000 },
+    Limit {
+        key: "cpu_seconds",
+        field: |all| &mut all.process.cpu_seconds,
+        range: 1..=365 * 86_400,
+    },
+    Limit { key: MEMORY, field: |all| &mut all.process.memory, range: 1 << 20..=1 << 50 },
+    Limit { key: "nice", field: |all| &mut all.process.nice, range: 0..=NICE_MAX },
+    Limit { key: "open_files", field: |all| &mut all.process.open_files, range: 3..=1 << 30 },
+    Limit { key: "processes", field: |all| &mut all.process.processes, range: 1..=1 << 22 },
+    Limit { key: "tasks", field: |all| &mut all.run.tasks, range: 1..=1 << 22 },
+    Limit { key: TOTAL_MEMORY, field: |all| &mut all.run.memory, range: 1 << 20..=1 << 50 },
 ];
+
+impl Limit {
+    fn is_size(&self) -> bool {
+        [MEMORY, TOTAL_MEMORY].contains(&self.key)
+    }
+
+    /// Reads the value of this limit; `None` if it removes the limit.
+    fn read(&self, value: &Value) -> Result<Option<u64>, Invalid> {
+        if value.is_null() || value == "" {
+            return Ok(None);
+        }
+        let mut number = 0;
+        let result = if self.is_size()
+            && let Some(text) = value.as_str()
+            && let Some(bytes) = parse_size(text)
+        {
+            number.read(&Value::from(bytes), &self.range)
+        } else {
+            number.read(value, &self.range)
+        };
+        if result.is_ok() {
+            return Ok(Some(number));
+        }
+        let expected = if self.is_size() {
+            "a size of 1MiB to 1PiB, such as \"512MiB\"".to_owned()
+        } else {
+            u64::describe(&self.range)
+        };
+        Err(Invalid::in_part(self.key, format!("must be {expected}{}", instead(value))))
+    }
+}
 
 impl FieldType for Limits {
     type Bounds = ();
@@ -79,26 +121,12 @@ impl FieldType for Limits {
             return Ok(());
         };
         for (key, value) in object {
-            let refused = |why: String| Invalid::in_part(key, why);
-            let Some((_, slot, range)) = LIMITS.iter().find(|(name, ..)| name == key) else {
-                return Err(refused(format!("is not a limit; the limits are {}", names())));
+            let Some(limit) = LIMITS.iter().find(|limit| limit.key == key) else {
+                let why = format!("is not a limit; the limits are {}", names());
+                return Err(Invalid::in_part(key, why));
             };
-            if value.is_null() || value == "" {
-                *slot(self) = None;
-                continue;
-            }
-            let mut number = 0;
-            let size = if is_size(key) { value.as_str().and_then(parse_size) } else { None };
-            number.read(&size.map_or_else(|| value.clone(), Value::from), range).map_err(|_| {
-                let instead = instead(value);
-                let bounds = u64::describe(range);
-                if is_size(key) {
-                    refused(format!("must be a size of 1MiB to 1PiB, such as \"512MiB\"{instead}"))
-                } else {
-                    refused(format!("must be {bounds}{instead}"))
-                }
-            })?;
-            *slot(self) = Some(number);
+            let field = (limit.field)(self);
+            *field = limit.read(value)?;
         }
         Ok(())
     }
@@ -106,12 +134,13 @@ impl FieldType for Limits {
     fn write(&self, out: &mut Vec<u8>) {
         let mut limits = *self;
         let mut object = Object::begin(out);
-        for (key, slot, _) in &LIMITS {
-            match *slot(&mut limits) {
-                Some(bytes) if is_size(key) => object.text(key, &show_size(bytes)),
-                Some(number) => object.number(key, number),
-                None => continue,
-            };
+        for limit in &LIMITS {
+            let Some(number) = *(limit.field)(&mut limits) else { continue };
+            if limit.is_size() {
+                object.text(limit.key, &show_size(number));
+            } else {
+                object.number(limit.key, number);
+            }
         }
         object.end();
     }
@@ -121,22 +150,19 @@ impl FieldType for Limits {
     }
 
     fn json_schema((): &()) -> Value {
-        let limit = |(key, _, range): &LimitRow| ((*key).to_owned(), u64::json_schema(range));
-        let limits: Map<String, Value> = LIMITS.iter().map(limit).collect();
+        let mut limits = Map::new();
+        for limit in &LIMITS {
+            limits.insert(limit.key.to_owned(), u64::json_schema(&limit.range));
+        }
         json!({ "type": "object", "properties": limits, "additionalProperties": false })
     }
 }
 
-fn is_size(key: &str) -> bool {
-    [MEMORY, TOTAL_MEMORY].contains(&key)
-}
-
 fn names() -> String {
-    let names = LIMITS.map(|(name, ..)| name);
-    names.join(", ")
+    LIMITS.map(|limit| limit.key).join(", ")
 }
 
-/// The units of a size.
+/// The units of a size with their bytes, the largest first.
 const UNITS: [(&str, u64); 6] = [
     ("PiB", 1 << 50),
     ("TiB", 1 << 40),
@@ -149,26 +175,44 @@ const UNITS: [(&str, u64); 6] = [
 /// The number of bytes that a string such as `256MiB` or `1.5g` stands for, rounded down. `M`, `Mi`
 /// and `MB` mean `MiB` in any letter case, as in systemd, Kubernetes and Dkron.
 fn parse_size(text: &str) -> Option<u64> {
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
-    let unit = unit.trim_start();
-    let unit = if unit.eq_ignore_ascii_case("bytes") { "B" } else { unit };
-    let is_unit = |(name, _): &&(&str, u64)| {
-        let short = name.trim_end_matches('B');
-        let forms = [name, short, &name[..1], &name.replace('i', "")];
-        forms.iter().any(|form| !form.is_empty() && unit.eq_ignore_ascii_case(form))
-    };
-    let factor = u128::from(UNITS.iter().find(is_unit)?.1);
+    let unit_start = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
+    let (number, unit) = text.split_at(unit_start);
+    let factor = u128::from(parse_unit(unit.trim_start())?);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-    let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let decimals = u32::try_from(fraction.len()).ok()?;
+    let scale = 10_u128.checked_pow(decimals)?;
     let whole: u64 = whole.parse().ok()?;
     let fraction: u64 = fraction.parse().ok()?;
-    (u128::from(whole) * factor + u128::from(fraction) * factor / scale).try_into().ok()
+    let bytes = u128::from(whole) * factor + u128::from(fraction) * factor / scale;
+    u64::try_from(bytes).ok()
+}
+
+/// The number of bytes in a unit.
+fn parse_unit(unit: &str) -> Option<u64> {
+    if unit.eq_ignore_ascii_case("bytes") {
+        return Some(1);
+    }
+    if unit.is_empty() {
+        return None;
+    }
+    for (name, factor) in UNITS {
+        // For example MiB, Mi, M and MB.
+        let spellings = [name, name.trim_end_matches('B'), &name[..1], &name.replace('i', "")];
+        if spellings.iter().any(|spelling| unit.eq_ignore_ascii_case(spelling)) {
+            return Some(factor);
+        }
+    }
+    None
 }
 
 /// The text for a number of bytes, with the largest unit that needs no fraction.
 pub(in crate::job) fn show_size(bytes: u64) -> String {
-    let unit = UNITS.iter().find(|(.., factor)| bytes.is_multiple_of(*factor));
-    unit.map_or_else(String::new, |(name, factor)| format!("{}{name}", bytes / factor))
+    for (name, factor) in UNITS {
+        if bytes.is_multiple_of(factor) {
+            return format!("{}{name}", bytes / factor);
+        }
+    }
+    format!("{bytes}B")
 }
 
 #[cfg(test)]
