@@ -51,7 +51,7 @@ pub fn claimed_spec(fire: &Fire) -> Option<Spec> {
 /// a retry, and of a run that was queued, begins when it may start.
 pub fn run_time_left(fire: &Fire, run: &Run, spec: &Spec, now: Wall) -> Duration {
     let since = run.not_before.unwrap_or(fire.claimed);
-    wait_left(run, now) + left(since, start_within(fire, run, spec), now)
+    wait_left(run, now) + remaining(since, start_within(fire, run, spec), now)
 }
 
 /// The start deadline of `run`. A retry after a shutdown waits for the reboot, as long as the run
@@ -60,8 +60,11 @@ fn start_within(fire: &Fire, run: &Run, spec: &Spec) -> Duration {
     if !run.is_retry() || !spec.lock.is_empty() {
         return spec.start_deadline;
     }
-    let before = RunId { attempt: run.attempt - 1, ..fire.run_id(run) };
-    if fire.run(before).and_then(Run::outcome).is_some_and(|ending| ending.is_interrupted()) {
+    let previous_id = RunId { attempt: run.attempt - 1, ..fire.run_id(run) };
+    if let Some(previous) = fire.run(previous_id)
+        && let Some(ending) = previous.outcome()
+        && ending.is_interrupted()
+    {
         spec.start_deadline.max(rules::lost_after(Some(spec)))
     } else {
         spec.start_deadline
@@ -74,16 +77,22 @@ pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
     let since = run.not_before.unwrap_or(fire.claimed);
     match run.state {
         RunState::Queued(Queue::Offset) => {
-            let longest = Spread::of(&fire.spec).map_or(Duration::ZERO, |spread| spread.0);
+            let longest = match Spread::of(&fire.spec) {
+                Some(spread) => spread.0,
+                None => Duration::ZERO,
+            };
             Some(time_until(since, now).min(longest))
         }
         RunState::Queued(Queue::Lock) => {
-            Some(wait_left(run, now) + left(since, Lock::timeout_of(&fire.spec)?, now))
+            let timeout = Lock::timeout_of(&fire.spec)?;
+            Some(wait_left(run, now) + remaining(since, timeout, now))
         }
         RunState::Queued(Queue::Job) if !fire.kind.is_serial() => {
-            let spec =
-                claimed_spec(fire).filter(|spec| spec.concurrency == Concurrency::Replace)?;
-            Some(left(since, spec.kill_grace + spec.start_deadline, now))
+            let spec = claimed_spec(fire)?;
+            if spec.concurrency != Concurrency::Replace {
+                return None;
+            }
+            Some(remaining(since, spec.kill_grace + spec.start_deadline, now))
         }
         RunState::Open | RunState::Queued(Queue::Job) | RunState::Ended(_) => None,
     }
@@ -92,9 +101,8 @@ pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
 /// How long after `now` a retry may start, if the leader that decided it still leads.
 pub fn retry_time_left(state: &State, job: JobId, run: RunId, now: Wall) -> Duration {
     let Some(fire) = state.fire(job, run.group) else { return Duration::ZERO };
-    let (Some(spec), Some(run)) = (claimed_spec(fire), fire.run(run)) else {
-        return Duration::ZERO;
-    };
+    let Some(spec) = claimed_spec(fire) else { return Duration::ZERO };
+    let Some(run) = fire.run(run) else { return Duration::ZERO };
     run_time_left(fire, run, &spec, now)
 }
 
@@ -118,14 +126,17 @@ pub fn late_time_left(
 ) -> Duration {
     let Some(fire) = state.fire(job, run.group) else { return Duration::ZERO };
     let Some(spec) = claimed_spec(fire) else { return Duration::ZERO };
-    let Some(kept) = fire.run(run) else { return Duration::ZERO };
-    let usual = run_time_left(fire, kept, &spec, now);
-    let caught_up = || {
-        let window = scheduler.catchup_window(state.job(job)?, &spec, fire.due?)?;
-        let window = Duration::from_secs(u64::try_from(window).ok()?);
-        Some(left(fire.due?.wall(), window, now))
-    };
-    caught_up().map_or(usual, |late| usual.max(late))
+    let Some(run) = fire.run(run) else { return Duration::ZERO };
+    let usual = run_time_left(fire, run, &spec, now);
+    if let Some(job) = state.job(job)
+        && let Some(due) = fire.due
+        && let Some(window_seconds) = scheduler.catchup_window(job, &spec, due)
+        && let Ok(window_seconds) = u64::try_from(window_seconds)
+    {
+        let window = Duration::from_secs(window_seconds);
+        return usual.max(remaining(due.wall(), window, now));
+    }
+    usual
 }
 
 /// The order to start the process of `run`. `spec` is the definition of its job. The worker fills
@@ -133,39 +144,25 @@ pub fn late_time_left(
 pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option<SpawnOrder> {
     let fire = state.fire(job, run.group)?;
     let job = state.job_or_deleted(job)?;
-    let (program, input) = match (spec.executor, &spec.shell) {
-        _ if !spec.unit.is_empty() => (Program::Words(Vec::new()), String::new()),
-        (Executor::Http, _) => {
-            let is_new = Feature::Request.is_in(schema_of(state, run.node));
-            let secrets = secret_options(&spec.secrets);
-            let wraps = !secrets.is_empty()
-                || http::needs_more_than_curl(spec) && (is_new || !http::works_with_curl(spec));
-            (
-                Program::of(if wraps { &REQUEST } else { &CURL }),
-                http::options(spec).ok()? + &secrets,
-            )
-        }
-        (Executor::Shell, Shell::Standard) => {
-            (Program::Shell(spec.command.clone()), spec.payload.clone())
-        }
-        (Executor::Shell, Shell::None | Shell::At(_)) => {
-            (Program::Words(spec.argv().ok()?), spec.payload.clone())
-        }
-    };
+    let Invocation { program, input } = invocation(state, run.node, spec)?;
     let tail_max = (TAILS_PER_FIRE_BYTES / fire.targets().max(1)).max(TAIL_MIN_BYTES);
+    let cwd = if spec.cwd.is_empty() { None } else { Some(spec.cwd.clone()) };
+    let mut output_limit = None;
+    if spec.output_limit != OUTPUT_KEPT_BYTES && schema_of(state, run.node) > 1 {
+        output_limit = Some(spec.output_limit);
+    }
     Some(SpawnOrder {
         run,
         instance: Instance(0),
         program,
         env: environment(spec, job, fire, run, state),
-        cwd: Some(spec.cwd.clone()).filter(|cwd| !cwd.is_empty()),
+        cwd,
         timeout_ms: spec.timeout.map_or(0, millis),
         kill_grace_ms: millis(spec.kill_grace),
         tail_max_bytes: tail_max.min(TAIL_MAX_BYTES) as u32,
         extras: Box::new(SpawnExtras {
             input,
-            output_limit: Some(spec.output_limit)
-                .filter(|&limit| limit != OUTPUT_KEPT_BYTES && schema_of(state, run.node) > 1),
+            output_limit,
             limits: spec.limits.process,
             user: spec.run_as_user.clone(),
             run_limits: spec.limits.run,
@@ -175,6 +172,44 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
             unit: spec.unit.clone(),
         }),
     })
+}
+
+/// A program with its standard input.
+struct Invocation {
+    program: Program,
+    input: String,
+}
+
+/// What `node` executes for a run; `None` if the definition names no program.
+fn invocation(state: &State, node: NodeId, spec: &Spec) -> Option<Invocation> {
+    if !spec.unit.is_empty() {
+        return Some(Invocation { program: Program::Words(Vec::new()), input: String::new() });
+    }
+    match spec.executor {
+        Executor::Http => http_invocation(state, node, spec),
+        Executor::Shell => {
+            let program = match spec.shell {
+                Shell::Standard => Program::Shell(spec.command.clone()),
+                Shell::None | Shell::At(_) => Program::Words(spec.argv().ok()?),
+            };
+            Some(Invocation { program, input: spec.payload.clone() })
+        }
+    }
+}
+
+fn http_invocation(state: &State, node: NodeId, spec: &Spec) -> Option<Invocation> {
+    let secrets = secret_options(&spec.secrets);
+    let wraps_curl = if !secrets.is_empty() {
+        true
+    } else if http::needs_more_than_curl(spec) {
+        // An older node gets plain curl, if the job works with that.
+        Feature::Request.is_in(schema_of(state, node)) || !http::works_with_curl(spec)
+    } else {
+        false
+    };
+    let program = Program::of(if wraps_curl { &REQUEST } else { &CURL });
+    let input = http::options(spec).ok()? + &secrets;
+    Some(Invocation { program, input })
 }
 
 /// Whether the node of the run can read the order.
@@ -193,13 +228,13 @@ pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
 /// that runs that failed together are not retried together. Every node computes the same.
 pub(super) fn retry_wait(first: Duration, run: RunId) -> Duration {
     let doublings = run.attempt.saturating_sub(1).min(31);
-    let whole = first.saturating_mul(1 << doublings).min(RETRY_WAIT_MAX);
-    let mut name = [0; 16];
-    name[..8].copy_from_slice(&run.group.0.to_le_bytes());
-    name[8..12].copy_from_slice(&run.node.get().to_le_bytes());
-    name[12..].copy_from_slice(&run.attempt.to_le_bytes());
-    let thousandths = 900 + (stable_hash(&name) % 201) as u32;
-    (whole * thousandths / 1_000).min(RETRY_WAIT_MAX)
+    let backoff = first.saturating_mul(1 << doublings).min(RETRY_WAIT_MAX);
+    let mut key = [0; 16];
+    key[..8].copy_from_slice(&run.group.0.to_le_bytes());
+    key[8..12].copy_from_slice(&run.node.get().to_le_bytes());
+    key[12..].copy_from_slice(&run.attempt.to_le_bytes());
+    let thousandths = 900 + (stable_hash(&key) % 201) as u32;
+    (backoff * thousandths / 1_000).min(RETRY_WAIT_MAX)
 }
 
 /// The node for the next attempt after `run`. It is the same node if that can start runs, as
@@ -214,14 +249,14 @@ pub(super) fn retry_node(
     may_stay: bool,
     is_free: &dyn Fn(NodeId) -> bool,
 ) -> NodeId {
-    if may_stay && !state.is_drained(run.node) || spec.runs_on_each() {
+    if (may_stay && !state.is_drained(run.node)) || spec.runs_on_each() {
         return run.node;
     }
     // If a fire has several targets, no node may get the runs of two targets.
-    let is_only = fire.targets() == 1;
-    let is_free = |node| is_free(node) && (is_only || !fire.has_run_on(node));
+    let has_one_target = fire.targets() == 1;
+    let is_eligible = |node| is_free(node) && (has_one_target || !fire.has_run_on(node));
     let salt = i64::from(run.attempt);
-    choose_other(state, spec, job, salt, &is_free).unwrap_or(run.node)
+    choose_other(state, spec, job, salt, &is_eligible).unwrap_or(run.node)
 }
 
 /// The id of an execution for users: the claim, the name of the node at that time, and the attempt.
@@ -231,7 +266,10 @@ pub fn execution_id(state: &State, run: RunId) -> String {
 
 /// The name that the node of `run` had when the run was claimed, or the number of the node.
 pub fn node_name(state: &State, run: RunId) -> Cow<'_, str> {
-    state.name_at(run.node, run.group).map_or_else(|| run.node.to_string().into(), Cow::from)
+    match state.name_at(run.node, run.group) {
+        Some(name) => Cow::Borrowed(name),
+        None => Cow::Owned(run.node.to_string()),
+    }
 }
 
 /// The name of the node that has missed the due times of `skip`, whose entry has this `index`.
@@ -247,37 +285,33 @@ fn environment(
     run: RunId,
     state: &State,
 ) -> Vec<(String, String)> {
-    let name = &*job.name;
-    let mut scheduled_for = fire.due.map_or(fire.claimed, |due| due.wall());
-    if fire.is_rerun()
-        && let Some(original) = job.original_time(run)
-    {
-        scheduled_for = original;
-    }
-    let node = state.member(run.node).map_or("", |member| &member.name);
-    let trigger = if run.attempt > 1 { RETRY } else { fire.trigger.name() };
-    let execution = execution_id(state, run);
-    let file = spec.processors.file(&execution).map(|file| (OUTPUT_FILE.to_owned(), file));
-    let values = [
-        name.to_owned(),
-        civil::format_utc(scheduled_for),
-        trigger.to_owned(),
-        execution,
-        run.attempt.to_string(),
-        node.to_owned(),
-        name.to_owned(),
-    ];
-    let is_theirs = |key: &str| {
-        !RUN_VARIABLES.contains(&key) && ![OUTPUT_FILE, SUCCESS_CODES, SKIP_CODES].contains(&key)
-    };
-    let theirs = spec.env.iter().filter(|(key, _)| is_theirs(key));
     let mut all: Vec<(String, String)> = Vec::new();
     if let Shell::At(path) = &spec.shell {
         all.push(("SHELL".to_owned(), path.clone()));
     }
-    all.extend(theirs.map(|(key, value)| (key.clone(), value.clone())));
+    for (key, value) in spec.env.iter() {
+        if !is_reserved(key) {
+            all.push((key.clone(), value.clone()));
+        }
+    }
+    let execution = execution_id(state, run);
+    let output_file = spec.processors.file(&execution);
+    let trigger = if run.attempt > 1 { RETRY } else { fire.trigger.name() };
+    let node = state.member(run.node).map_or("", |member| &member.name);
+    // In the order of `RUN_VARIABLES`.
+    let values: [String; RUN_VARIABLES.len()] = [
+        String::from(&*job.name),
+        civil::format_utc(scheduled_for(job, fire, run)),
+        trigger.to_owned(),
+        execution,
+        run.attempt.to_string(),
+        node.to_owned(),
+        String::from(&*job.name),
+    ];
     all.extend(RUN_VARIABLES.into_iter().map(str::to_owned).zip(values));
-    all.extend(file);
+    if let Some(file) = output_file {
+        all.push((OUTPUT_FILE.to_owned(), file));
+    }
     if spec.success_codes != ExitCodes::ZERO {
         all.push((SUCCESS_CODES.to_owned(), spec.success_codes.to_string()));
     }
@@ -288,13 +322,33 @@ fn environment(
         for (name, value) in inputs.params() {
             all.push((format!("{VARIABLE_PREFIX}{name}"), value.clone()));
         }
-        all.extend(inputs.parent_due.map(|due| (PARENT_DUE.to_owned(), civil::format_utc(due))));
+        if let Some(due) = inputs.parent_due {
+            all.push((PARENT_DUE.to_owned(), civil::format_utc(due)));
+        }
     }
     all
 }
 
+/// Whether a job can't set the variable `key`.
+fn is_reserved(key: &str) -> bool {
+    RUN_VARIABLES.contains(&key) || [OUTPUT_FILE, SUCCESS_CODES, SKIP_CODES].contains(&key)
+}
+
+/// The time that `run` stands for. A rerun has that of the run which it repeats.
+fn scheduled_for(job: &Job, fire: &Fire, run: RunId) -> Wall {
+    if fire.is_rerun()
+        && let Some(original) = job.original_time(run)
+    {
+        return original;
+    }
+    match fire.due {
+        Some(due) => due.wall(),
+        None => fire.claimed,
+    }
+}
+
 /// How much of `wait`, which began at `since`, is left.
-fn left(since: Wall, wait: Duration, now: Wall) -> Duration {
+fn remaining(since: Wall, wait: Duration, now: Wall) -> Duration {
     time_until(since + wait, now).min(wait)
 }
 

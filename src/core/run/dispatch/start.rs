@@ -13,11 +13,13 @@ use crate::run::{launch, rules};
 use crate::schedule::Scheduler;
 use crate::store::{FinalState, Fire, Overlap, Queue, Reason, RunState, State};
 
-/// Whether runs have been queued behind other runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Waited {
-    No,
-    ForOthers,
+/// Runs of one fire that are to be ordered.
+struct Batch<'a> {
+    job: JobId,
+    fire: &'a Fire,
+    runs: Vec<RunId>,
+    /// Whether they have been queued behind other runs.
+    was_queued: bool,
 }
 
 impl Dispatch {
@@ -25,7 +27,7 @@ impl Dispatch {
     pub(super) fn claimed(&mut self, state: &State, scheduler: &Scheduler, job: JobId, now: Now) {
         let Some(fire) = state.fire(job, state.applied()) else { return };
         let runs = fire.started_runs().take(rules::targets_ordered()).collect();
-        self.start(state, scheduler, (job, fire), runs, Waited::No, now);
+        self.start(state, scheduler, Batch { job, fire, runs, was_queued: false }, now);
         for run in fire.runs_in(Queue::Offset) {
             self.limit_wait(state, job, run, now);
         }
@@ -42,9 +44,10 @@ impl Dispatch {
         now: Now,
     ) {
         if let Some(fire) = state.fire(job, run.group)
-            && fire.run(run).is_some_and(|run| run.state == RunState::Open)
+            && is_open(fire, run)
         {
-            self.start(state, scheduler, (job, fire), vec![run], Waited::No, now);
+            let batch = Batch { job, fire, runs: vec![run], was_queued: false };
+            self.start(state, scheduler, batch, now);
         }
         self.replace(state, job, [run], now);
     }
@@ -57,9 +60,10 @@ impl Dispatch {
         admitted: impl IntoIterator<Item = RunId>,
         now: Now,
     ) {
-        let Some(job) = state.job(job).filter(|job| job.facts.overlap == Overlap::Replace) else {
+        let Some(job) = state.job(job) else { return };
+        if job.facts.overlap != Overlap::Replace {
             return;
-        };
+        }
         self.retries.forget_cancelled(state, job.id);
         for run in admitted {
             self.limit_wait(state, job.id, run, now);
@@ -73,13 +77,18 @@ impl Dispatch {
     /// have forgotten that in a restart. The node needs it if the launcher was killed. The deadline
     /// of this order has always passed, so it can't start anything.
     pub(super) fn repeat_order(&mut self, state: &State, job: JobId, run: RunId) {
-        let tracked = self.runs.get_mut(&(run.node, run)).filter(|tracked| !tracked.is_ordered);
-        let Some(tracked) = tracked else { return };
+        let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
+        if tracked.is_ordered {
+            return;
+        }
         tracked.is_ordered = true;
-        let has_timeout = |fire: &&Fire| !SpecReader::new(&fire.spec).timeout().is_default();
-        let spec = state.fire(job, run.group).filter(has_timeout).and_then(launch::claimed_spec);
-        let spawn = spec.and_then(|spec| launch::spawn_order(state, job, run, &spec));
-        if let Some(spawn) = spawn.filter(|spawn| launch::can_be_read(state, spawn)) {
+        let Some(fire) = state.fire(job, run.group) else { return };
+        if SpecReader::new(&fire.spec).timeout().is_default() {
+            return;
+        }
+        let Some(spec) = launch::claimed_spec(fire) else { return };
+        let Some(spawn) = launch::spawn_order(state, job, run, &spec) else { return };
+        if launch::can_be_read(state, &spawn) {
             let order = Order { epoch: self.epoch, deadline: Mono(0), spawn };
             let message = SessionBody::Order(Box::new(order));
             self.tasks.push_back(DispatchTask::Send(run.node, message));
@@ -87,15 +96,8 @@ impl Dispatch {
     }
 
     /// Orders these runs of a fire, which are new or were queued until now.
-    fn start(
-        &mut self,
-        state: &State,
-        scheduler: &Scheduler,
-        (job, fire): (JobId, &Fire),
-        runs: Vec<RunId>,
-        waited: Waited,
-        now: Now,
-    ) {
+    fn start(&mut self, state: &State, scheduler: &Scheduler, batch: Batch<'_>, now: Now) {
+        let Batch { job, fire, runs, was_queued } = batch;
         if runs.is_empty() {
             return;
         }
@@ -103,31 +105,34 @@ impl Dispatch {
         // a fire.
         let spec = launch::claimed_spec(fire);
         let manual = fire.is_requested();
+        let has_spread = spec.as_ref().is_some_and(|spec| spec.spread.is_some());
+        let has_lock = spec.as_ref().is_some_and(|spec| !spec.lock.is_empty());
         // The offsets may have passed while there was no leader, or while its disk was full.
-        let is_inherited = fire.group <= self.inherited.max(self.held_up)
-            && spec.as_ref().is_some_and(|it| it.spread.is_some());
+        let is_inherited = has_spread && fire.group <= self.inherited.max(self.held_up);
+        let may_be_late = is_inherited || state.applied() <= self.held_up;
         for run in runs {
             // One record can both create a run and take it from a queue.
             if self.runs.contains_key(&(run.node, run)) {
                 continue;
             }
-            let Some(kept) = fire.run(run) else { continue };
-            let left = if is_inherited || state.applied() <= self.held_up {
+            let Some(stored) = fire.run(run) else { continue };
+            let time_left = if may_be_late {
                 launch::late_time_left(state, scheduler, job, run, now.wall)
+            } else if let Some(spec) = &spec {
+                launch::run_time_left(fire, stored, spec, now.wall)
             } else {
-                let left = |spec| launch::run_time_left(fire, kept, spec, now.wall);
-                spec.as_ref().map_or(Duration::ZERO, left)
+                Duration::ZERO
             };
-            let has_waited_for_lock =
-                waited == Waited::ForOthers && spec.as_ref().is_some_and(|it| !it.lock.is_empty());
-            let not_before = now.mono + launch::wait_left(kept, now.wall);
-            let mut tracked = Tracked::new(RunContact::Unsent, manual, not_before, now.mono + left);
+            let not_before = now.mono + launch::wait_left(stored, now.wall);
+            let deadline = now.mono + time_left;
+            let mut tracked = Tracked::new(RunContact::Unsent, manual, not_before, deadline);
             // Each waiter on a failed or unable node would otherwise keep the lock for its start
             // deadline.
-            if has_waited_for_lock {
-                tracked.deadline = now.mono + left.saturating_sub(self.unable_for(run.node, now));
-                let left = left.saturating_sub(self.silent_for(run.node, now));
-                tracked.session_deadline = Some(now.mono + left);
+            if was_queued && has_lock {
+                let unable_for = self.unable_for(run.node, now);
+                let silent_for = self.silent_for(run.node, now);
+                tracked.deadline = now.mono + time_left.saturating_sub(unable_for);
+                tracked.session_deadline = Some(now.mono + time_left.saturating_sub(silent_for));
             }
             let waits_until = tracked.waits_until();
             self.track(run, tracked);
@@ -152,11 +157,13 @@ impl Dispatch {
             let Some(&(job, RunId { group, .. })) = of_fire.first() else { continue };
             let Some(fire) = state.fire(job, group) else { continue };
             // The same record may have ended some of them.
-            let runs = of_fire.iter().map(|&(_, run)| run);
-            let is_started =
-                |run: &RunId| fire.run(*run).is_some_and(|run| run.state == RunState::Open);
-            let runs = runs.filter(is_started).collect();
-            self.start(state, scheduler, (job, fire), runs, Waited::ForOthers, now);
+            let runs =
+                of_fire.iter().map(|&(_, run)| run).filter(|&run| is_open(fire, run)).collect();
+            self.start(state, scheduler, Batch { job, fire, runs, was_queued: true }, now);
         }
     }
+}
+
+fn is_open(fire: &Fire, run: RunId) -> bool {
+    fire.run(run).is_some_and(|run| run.state == RunState::Open)
 }

@@ -37,7 +37,7 @@ pub struct LeaderSession {
     next_received: u64,
     /// An upper bound of this node's clock minus the leader's, in nanoseconds.
     offset: Option<i128>,
-    received: Mono,
+    received_at: Mono,
     beat: Duration,
     /// How often in a row the leader has refused this node.
     refusals: u32,
@@ -51,12 +51,16 @@ pub struct LeaderSession {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum SessionPhase {
-    /// The node greets at this time.
-    Away(Mono),
-    /// The node has greeted, and waits for the response until then.
-    Greeting(Mono),
-    /// The session is open; the next beat is due then.
-    Open(Mono),
+    Closed {
+        greet_at: Mono,
+    },
+    /// The node has greeted, and waits for the response.
+    Greeting {
+        deadline: Mono,
+    },
+    Open {
+        beat_at: Mono,
+    },
 }
 
 impl LeaderSession {
@@ -66,11 +70,11 @@ impl LeaderSession {
             rng: Rng::new(seed),
             leader: None,
             session: 0,
-            phase: SessionPhase::Away(Mono(0)),
+            phase: SessionPhase::Closed { greet_at: Mono(0) },
             next_sent: 0,
             next_received: 0,
             offset: None,
-            received: Mono(0),
+            received_at: Mono(0),
             beat: BEAT_MIN,
             refusals: 0,
             is_condition_wanted: false,
@@ -87,13 +91,13 @@ impl LeaderSession {
         self.leader = leader;
         self.offset = None;
         self.refusals = 0;
-        self.phase = SessionPhase::Away(now);
+        self.phase = SessionPhase::Closed { greet_at: now };
         true
     }
 
     /// Greets again at once, because the registration of this node has changed.
     pub fn greet_again(&mut self, now: Mono) {
-        self.phase = SessionPhase::Away(now);
+        self.phase = SessionPhase::Closed { greet_at: now };
     }
 
     /// Ends the session if `node`, whose connection has closed, is the leader.
@@ -105,7 +109,7 @@ impl LeaderSession {
 
     /// Whether the session is open.
     pub fn is_open(&self) -> bool {
-        self.leader.is_some() && matches!(self.phase, SessionPhase::Open(_))
+        self.leader.is_some() && matches!(self.phase, SessionPhase::Open { .. })
     }
 
     /// Whether the leader has responded, by a session or a refusal.
@@ -117,9 +121,10 @@ impl LeaderSession {
     pub fn poll_timeout(&self) -> Option<Mono> {
         self.leader?;
         match self.phase {
-            SessionPhase::Away(at) | SessionPhase::Greeting(at) => Some(at),
-            SessionPhase::Open(beat_at) => {
-                Some(beat_at.min(self.received + self.beat * BEATS_UNTIL_OVER))
+            SessionPhase::Closed { greet_at } => Some(greet_at),
+            SessionPhase::Greeting { deadline } => Some(deadline),
+            SessionPhase::Open { beat_at } => {
+                Some(beat_at.min(self.received_at + self.beat * BEATS_UNTIL_OVER))
             }
         }
     }
@@ -133,28 +138,32 @@ impl LeaderSession {
         now: Mono,
     ) -> Option<(NodeId, SessionMessage)> {
         match self.phase {
-            SessionPhase::Away(at) if at <= now && may_greet => {
+            SessionPhase::Closed { greet_at } if greet_at <= now && may_greet => {
                 self.session = self.rng.next_u64();
                 self.next_sent = 0;
                 self.next_received = 0;
-                self.phase = SessionPhase::Greeting(now + GREETING_WAIT);
-                self.received = now;
+                self.phase = SessionPhase::Greeting { deadline: now + GREETING_WAIT };
+                self.received_at = now;
                 self.message(SessionBody::Greeting(Box::new(me.clone())))
             }
-            SessionPhase::Greeting(at) if at <= now => {
+            SessionPhase::Greeting { deadline } if deadline <= now => {
                 self.refusals = 0;
-                self.phase = SessionPhase::Away(now);
+                self.phase = SessionPhase::Closed { greet_at: now };
                 None
             }
-            SessionPhase::Open(_) if now.since(self.received) >= self.beat * BEATS_UNTIL_OVER => {
+            SessionPhase::Open { .. }
+                if now.since(self.received_at) >= self.beat * BEATS_UNTIL_OVER =>
+            {
                 self.close(now);
                 None
             }
-            SessionPhase::Open(at) if at <= now => {
-                self.phase = SessionPhase::Open(self.next_beat(now));
+            SessionPhase::Open { beat_at } if beat_at <= now => {
+                self.phase = SessionPhase::Open { beat_at: self.next_beat(now) };
                 self.message(SessionBody::Beat(now, self.beat))
             }
-            SessionPhase::Away(_) | SessionPhase::Greeting(_) | SessionPhase::Open(_) => None,
+            SessionPhase::Closed { .. }
+            | SessionPhase::Greeting { .. }
+            | SessionPhase::Open { .. } => None,
         }
     }
 
@@ -171,7 +180,7 @@ impl LeaderSession {
         {
             *ending = readable_in(*ending, Feature::SystemdReasons.schema() - 1);
         }
-        if self.is_open() { self.message(SessionBody::Report(run, report)) } else { None }
+        self.deliver(SessionBody::Report(run, report))
     }
 
     /// The message that delivers the files or the report of this node; `None` without a session.
@@ -181,7 +190,7 @@ impl LeaderSession {
 
     /// The number of the session, while it is open.
     pub fn number(&self) -> Option<u64> {
-        self.is_open().then_some(self.session)
+        if self.is_open() { Some(self.session) } else { None }
     }
 
     /// Whether a leader has said that every server reads the condition of this node.
@@ -200,7 +209,7 @@ impl LeaderSession {
 
     /// What the leader has said in the open session.
     pub fn briefing(&self) -> Option<&Briefing> {
-        self.briefing.as_ref().filter(|_| self.is_open())
+        if self.is_open() { self.briefing.as_ref() } else { None }
     }
 
     /// The message that tells the leader what is wrong with this node. It has no number.
@@ -224,40 +233,46 @@ impl LeaderSession {
             let is_order = matches!(body, SessionBody::Order(_));
             return if is_order && !rules::order_needs_session() { Some(body) } else { None };
         }
-        if let SessionBody::Over(why) = body {
-            let wait = GREETING_WAIT * (1 << self.refusals.min(REFUSED_DOUBLINGS_MAX));
-            self.close(if why.is_some() { now + wait } else { now });
-            self.refusals += u32::from(why.is_some());
-            return Some(SessionBody::Over(why));
+        if let SessionBody::Over(refusal) = &body {
+            if refusal.is_some() {
+                let doublings = self.refusals.min(REFUSED_DOUBLINGS_MAX);
+                self.close(now + GREETING_WAIT * (1 << doublings));
+                self.refusals += 1;
+            } else {
+                self.close(now);
+            }
+            return Some(body);
         }
-        // A node that has stood still would take the delay for a difference between the clocks.
+        // A node that has stalled would take the delay for a difference between the clocks.
         let is_late = matches!(body, SessionBody::Welcome(..))
-            && now.since(self.received) > GREETING_WAIT * 2;
+            && now.since(self.received_at) > GREETING_WAIT * 2;
         if number != self.next_received || is_late {
             self.close(now);
             return None;
         }
         self.next_received += 1;
-        self.received = now;
+        self.received_at = now;
         if let SessionBody::Welcome(sent, beat) | SessionBody::Beat(sent, beat) = body {
             let offset = i128::from(now.0) - i128::from(sent.0);
-            self.offset = Some(self.offset.map_or(offset, |least| least.min(offset)));
+            if self.offset.is_none_or(|least| offset < least) {
+                self.offset = Some(offset);
+            }
             self.beat = beat.clamp(BEAT_MIN, BEAT_MIN * 60);
         }
-        match body {
+        match &mut body {
             SessionBody::Welcome(..) => {
-                self.phase = SessionPhase::Open(self.next_beat(now));
+                self.phase = SessionPhase::Open { beat_at: self.next_beat(now) };
                 self.refusals = 0;
                 self.briefing = None;
                 self.has_retired = false;
             }
-            SessionBody::Briefing(ref briefing) => self.briefing = Some((**briefing).clone()),
-            SessionBody::Beat(..) if self.is_open() => self.phase = SessionPhase::Open(now),
+            SessionBody::Briefing(briefing) => self.briefing = Some((**briefing).clone()),
+            SessionBody::Beat(..) if self.is_open() => {
+                self.phase = SessionPhase::Open { beat_at: now }
+            }
             SessionBody::ConditionWanted => self.is_condition_wanted = true,
+            SessionBody::Order(order) => order.deadline = self.local(order.deadline),
             _ => {}
-        }
-        if let SessionBody::Order(order) = &mut body {
-            order.deadline = self.local(order.deadline);
         }
         Some(body)
     }
@@ -273,9 +288,11 @@ impl LeaderSession {
         now + self.beat + self.beat / BEAT_SLACK_DIVISOR
     }
 
-    fn close(&mut self, now: Mono) {
-        let spread = u64::try_from(GREETING_SPREAD.as_nanos()).unwrap_or(u64::MAX);
-        self.phase = SessionPhase::Away(now + Duration::from_nanos(self.rng.below(spread)));
+    /// Ends the session. The node greets again at a random time soon after `earliest`.
+    fn close(&mut self, earliest: Mono) {
+        let spread_ns = u64::try_from(GREETING_SPREAD.as_nanos()).unwrap_or(u64::MAX);
+        let jitter = Duration::from_nanos(self.rng.below(spread_ns));
+        self.phase = SessionPhase::Closed { greet_at: earliest + jitter };
     }
 
     fn message(&mut self, body: SessionBody) -> Option<(NodeId, SessionMessage)> {
