@@ -17,6 +17,12 @@ pub const LAST: Second = Second(253_402_300_799);
 /// The length of the longest time in UTC.
 pub const UTC_MAX_BYTES: usize = "2026-01-02T03:04:05.006Z".len();
 
+/// The length of a date and time without fraction and offset.
+const DATE_TIME_BYTES: usize = "2026-01-02T03:04:05".len();
+
+/// The steps by which clocks are set forward or back, in seconds.
+const CLOCK_SHIFTS: [i64; 6] = [-7_200, -3_600, -1_800, 1_800, 3_600, 7_200];
+
 const EPOCH: DateTime = Date::constant(1970, 1, 1).to_datetime(Time::MIN);
 
 /// Formats a time in UTC: `2026-01-02T03:04:05Z`. Milliseconds (`.006`) are only written if they
@@ -29,15 +35,15 @@ pub fn format_utc(at: Wall) -> String {
 pub fn utc_in(at: Wall, buffer: &mut [u8; UTC_MAX_BYTES]) -> &[u8] {
     let last = Wall(LAST.wall().0 + MS_PER_SECOND - 1);
     let at = at.clamp(FIRST.wall(), last);
-    let (seconds, rest) = buffer.split_at_mut(19);
+    let (seconds, rest) = buffer.split_at_mut(DATE_TIME_BYTES);
     seconds.copy_from_slice(&digits_of(date_time(at.second().0)));
     let ms = at.0.rem_euclid(MS_PER_SECOND);
     if ms == 0 {
         rest[0] = b'Z';
-        return &buffer[..20];
+        return &buffer[..=DATE_TIME_BYTES];
     }
-    let ms = [ms / 100, ms / 10 % 10, ms % 10].map(|digit| b'0' + digit as u8);
-    rest.copy_from_slice(&[b'.', ms[0], ms[1], ms[2], b'Z']);
+    let digits = [ms / 100, ms / 10 % 10, ms % 10].map(|digit| b'0' + digit as u8);
+    rest.copy_from_slice(&[b'.', digits[0], digits[1], digits[2], b'Z']);
     buffer
 }
 
@@ -47,23 +53,24 @@ pub fn utc_in(at: Wall, buffer: &mut [u8; UTC_MAX_BYTES]) -> &[u8] {
 /// the same instant.
 pub fn format_in(at: Second, zone: &Zone) -> String {
     let at = at.clamp(FIRST, LAST);
-    let minutes = zone.span_at(at.0).offset / 60;
-    let local = date_time(at.0 + minutes * 60);
-    let sign = if minutes < 0 { '-' } else { '+' };
-    let minutes = minutes.abs();
-    let local = digits_of(local);
-    let local = String::from_utf8_lossy(&local);
-    format!("{local}{sign}{:02}:{:02}", minutes / 60, minutes % 60)
+    let offset_minutes = zone.span_at(at.0).offset / 60;
+    let digits = digits_of(date_time(at.0 + offset_minutes * 60));
+    let local = String::from_utf8_lossy(&digits);
+    let sign = if offset_minutes < 0 { '-' } else { '+' };
+    let hours = offset_minutes.abs() / 60;
+    let minutes = offset_minutes.abs() % 60;
+    format!("{local}{sign}{hours:02}:{minutes:02}")
 }
 
 /// The date and the time in `zone` for people, such as `2026-10-25 02:30`. The offset follows if
 /// the clocks show that time twice, and the name of the zone if the `reader` has another time.
 pub fn format_local(at: Second, zone: &Zone, reader: Option<&Zone>) -> String {
     let full = format_in(at, zone);
-    let (local, offset) = full.split_at_checked(19).unwrap_or((&full, ""));
+    let (local, offset) = full.split_at_checked(DATE_TIME_BYTES).unwrap_or((&full, ""));
     let mut text = local.strip_suffix(":00").unwrap_or(local).replace('T', " ");
-    let mut near = [-7_200, -3_600, -1_800, 1_800, 3_600, 7_200].into_iter();
-    if near.any(|shift| format_in(at.plus(shift), zone).starts_with(local)) {
+    let is_ambiguous =
+        CLOCK_SHIFTS.iter().any(|&shift| format_in(at.plus(shift), zone).starts_with(local));
+    if is_ambiguous {
         text += offset;
     }
     if reader.is_none_or(|reader| !format_in(at, reader).starts_with(local)) {
@@ -77,7 +84,7 @@ pub fn format_local(at: Second, zone: &Zone, reader: Option<&Zone>) -> String {
 /// for a text without an offset, and for the leap second 60.
 pub fn parse_rfc3339(text: &str) -> Option<Wall> {
     let bytes = text.as_bytes();
-    let (stamp, rest) = bytes.split_at_checked("2026-01-02T03:04:05".len())?;
+    let (stamp, rest) = bytes.split_at_checked(DATE_TIME_BYTES)?;
     let [y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1, b'T' | b't' | b' ', time @ ..] = stamp else {
         return None;
     };
@@ -85,13 +92,21 @@ pub fn parse_rfc3339(text: &str) -> Option<Wall> {
         return None;
     };
     let year = number(&[*y0, *y1, *y2, *y3])?;
-    let month = number(&[*m0, *m1])?;
-    let date = Date::new(year, i8::try_from(month).ok()?, two(*d0, *d1)?).ok()?;
-    let time = Time::new(two(*h0, *h1)?, two(*n0, *n1)?, two(*s0, *s1)?, 0).ok()?;
+    let month = two_digits(*m0, *m1)?;
+    let day = two_digits(*d0, *d1)?;
+    let hour = two_digits(*h0, *h1)?;
+    let minute = two_digits(*n0, *n1)?;
+    let second = two_digits(*s0, *s1)?;
+    let date = Date::new(year, month, day).ok()?;
+    let time = Time::new(hour, minute, second, 0).ok()?;
     let local = date.to_datetime(time).duration_since(EPOCH).as_secs();
-    let (ms, offset) = fraction(rest)?;
-    let second = Second(local - offset_seconds(offset.strip_prefix(b" ").unwrap_or(offset))?);
-    (FIRST..=LAST).contains(&second).then(|| Wall(second.wall().0 + ms))
+    let (ms, rest) = fraction(rest)?;
+    let offset = offset_seconds(rest.strip_prefix(b" ").unwrap_or(rest))?;
+    let utc = Second(local - offset);
+    if utc < FIRST || utc > LAST {
+        return None;
+    }
+    Some(Wall(utc.wall().0 + ms))
 }
 
 /// Like [`parse_rfc3339`], but only for the grammar of the RFC. Text that is stored as it was sent
@@ -109,7 +124,7 @@ pub(super) fn date_time(seconds: i64) -> DateTime {
 
 /// The date and time without the offset, as ASCII. It is made digit by digit because API responses
 /// have many times, and a format string takes ten times as long.
-fn digits_of(local: DateTime) -> [u8; 19] {
+fn digits_of(local: DateTime) -> [u8; DATE_TIME_BYTES] {
     let mut text = *b"0000-00-00T00:00:00";
     let date = local.date();
     let time = local.time();
@@ -134,10 +149,15 @@ fn fraction(bytes: &[u8]) -> Option<(i64, &[u8])> {
         return Some((0, bytes));
     };
     let len = digits.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    if len == 0 {
+        return None;
+    }
     let (digits, rest) = digits.split_at_checked(len)?;
-    let digit = |at: usize| digits.get(at).map_or(0, |byte| i64::from(byte - b'0'));
-    let ms = digit(0) * 100 + digit(1) * 10 + digit(2);
-    (len > 0).then_some((ms, rest))
+    let mut ms = 0;
+    for (digit, weight) in digits.iter().zip([100, 10, 1]) {
+        ms += i64::from(digit - b'0') * weight;
+    }
+    Some((ms, rest))
 }
 
 /// Parses `Z`, `+01:00`, `+0100` or `+01` to seconds ahead of UTC.
@@ -149,22 +169,29 @@ pub(super) fn offset_seconds(bytes: &[u8]) -> Option<i64> {
         _ => return None,
     };
     let (hours, minutes) = match *digits {
-        [h0, h1] => (two(h0, h1)?, 0),
-        [h0, h1, m0, m1] | [h0, h1, b':', m0, m1] => (two(h0, h1)?, two(m0, m1)?),
+        [h0, h1] => (two_digits(h0, h1)?, 0),
+        [h0, h1, m0, m1] | [h0, h1, b':', m0, m1] => (two_digits(h0, h1)?, two_digits(m0, m1)?),
         _ => return None,
     };
-    (hours < 24 && minutes < 60).then(|| sign * (i64::from(hours) * 60 + i64::from(minutes)) * 60)
+    if hours >= 24 || minutes >= 60 {
+        return None;
+    }
+    Some(sign * (i64::from(hours) * 3_600 + i64::from(minutes) * 60))
 }
 
-fn two(tens: u8, ones: u8) -> Option<i8> {
+fn two_digits(tens: u8, ones: u8) -> Option<i8> {
     i8::try_from(number(&[tens, ones])?).ok()
 }
 
 fn number(digits: &[u8]) -> Option<i16> {
-    digits.iter().try_fold(0, |sum: i16, &byte| {
-        let digit = char::from(byte).to_digit(10)?;
-        sum.checked_mul(10)?.checked_add(i16::try_from(digit).ok()?)
-    })
+    let mut sum: i16 = 0;
+    for &byte in digits {
+        if !byte.is_ascii_digit() {
+            return None;
+        }
+        sum = sum.checked_mul(10)?.checked_add(i16::from(byte - b'0'))?;
+    }
+    Some(sum)
 }
 
 #[cfg(test)]
