@@ -46,7 +46,7 @@ struct Resolver<'a> {
 
 impl Resolver<'_> {
     fn resolve(self, to: RecipientId, notified: NotifiedAlert) -> Option<Notification> {
-        if !notified.kind.is_alert() || !is_subscribed(self.state, self.rules, (self.job, to)) {
+        if !notified.kind.is_alert() || !is_subscribed(self.state, self.rules, self.job, to) {
             return None;
         }
         Some(Notification {

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bellwether_base::exec::order::{INPUT_MAX_BYTES, Program, TAIL_MAX_BYTES};
 use bellwether_base::ident::{Index, NotificationId};
 use bellwether_base::text::shortened;
+use bellwether_base::time::Wall;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::fields::http::{CURL, CurlOption, STATUS, config};
@@ -21,7 +22,7 @@ use super::facts::NotificationFacts;
 use super::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
 use super::message::{MessageLimits, NotificationMessage, output_record, relevant};
 use super::payload::{Payload, payload};
-use super::settings::{Heartbeat, NotificationSettings};
+use super::settings::{Heartbeat, NotificationSettings, WebhookFormat};
 use super::template::{Template, content_type};
 use super::{redirect, smtp};
 
@@ -50,8 +51,8 @@ const LIMITS: [MessageLimits; 4] = [
     MessageLimits { output: 0, note: 128, notifications: 3 },
 ];
 
-/// The process that tells `recipient` of `notices`, which are in order of their ids. `dropped`
-/// further notifications are only counted. `outputs` has what [`output_records`] has requested.
+/// The process that tells `recipient` of `notifications`, which are in order of their ids.
+/// `dropped` further ones are only counted. `outputs` has what [`output_records`] has requested.
 pub fn compose(
     context: &MessageContext<'_>,
     recipient: &Recipient,
@@ -59,32 +60,49 @@ pub fn compose(
     dropped: u32,
     outputs: &[(Index, Option<Vec<u8>>)],
 ) -> Delivery {
-    let outputs: BTreeMap<Index, &[u8]> = outputs
-        .iter()
-        .filter_map(|(record, output)| Some((*record, &**output.as_ref()?)))
-        .collect();
-    let output = |run: &Execution| outputs.get(&output_record(run)?).copied();
-    let facts = |(_, notification)| NotificationFacts::new(context, notification, output);
-    let id = notifications.first().map_or(NotificationId(0), |(id, _)| *id);
-    let facts: Vec<_> = relevant(notifications.to_vec()).into_iter().map(facts).collect();
+    let mut by_record = BTreeMap::<Index, &[u8]>::new();
+    for (record, output) in outputs {
+        if let Some(output) = output {
+            by_record.insert(*record, output);
+        }
+    }
+    let output_of = |run: &Execution| by_record.get(&output_record(run)?).copied();
+    let mut facts = Vec::new();
+    for (_, notification) in relevant(notifications.to_vec()) {
+        facts.push(NotificationFacts::new(context, notification, output_of));
+    }
+    let id = match notifications.first() {
+        Some((id, _)) => *id,
+        None => NotificationId(0),
+    };
     let message = NotificationMessage { context, id, facts: &facts, dropped, has_output: true };
     let is_report = message.single().is_some_and(|facts| facts.notification.report.is_some());
     let [usual, .., shortest] = LIMITS;
     // A report has all of the output that is kept, if that fits.
-    if is_report {
-        let limits = MessageLimits { output: TAIL_MAX_BYTES, ..usual };
-        let (delivery, fits) = deliver(&message, recipient, for_recipient(limits, recipient));
-        if fits {
-            return delivery;
-        }
+    let whole_output = MessageLimits { output: TAIL_MAX_BYTES, ..usual };
+    if is_report && let Some(delivery) = deliver_if_fits(&message, recipient, whole_output) {
+        return delivery;
     }
     for limits in LIMITS {
-        let (delivery, fits) = deliver(&message, recipient, for_recipient(limits, recipient));
-        if fits {
+        if let Some(delivery) = deliver_if_fits(&message, recipient, limits) {
             return delivery;
         }
     }
-    deliver(&message, recipient, shortest).0
+    deliver(&message, recipient, shortest)
+}
+
+/// The process that delivers `message`; `None` if its input is too long.
+fn deliver_if_fits(
+    message: &NotificationMessage<'_, '_>,
+    recipient: &Recipient,
+    limits: MessageLimits,
+) -> Option<Delivery> {
+    let delivery = deliver(message, recipient, for_recipient(limits, recipient));
+    let max_bytes = match recipient {
+        Recipient::Mail(_) if message.about_output().is_none() => MAIL_MAX_BYTES,
+        Recipient::Mail(_) | Recipient::Webhook(_) | Recipient::Command(_) => INPUT_MAX_BYTES,
+    };
+    if delivery.input.len() <= max_bytes { Some(delivery) } else { None }
 }
 
 /// The outbox gives a program only as many notifications as fit, so none need be left out.
@@ -97,41 +115,41 @@ fn for_recipient(limits: MessageLimits, recipient: &Recipient) -> MessageLimits 
     }
 }
 
-/// The process that delivers `message`, and whether its input is short enough.
+/// The process that delivers `message`.
 fn deliver(
     message: &NotificationMessage<'_, '_>,
     recipient: &Recipient,
     limits: MessageLimits,
-) -> (Delivery, bool) {
+) -> Delivery {
     let settings = message.context.settings;
-    let (program, input, max) = match recipient {
-        Recipient::Mail(addresses) => {
-            let is_output = message.about_output().is_some();
-            let text = match &settings.mail_template {
-                Some(template) if !is_output => filled_mail(template, message, limits),
-                _ => mail_text(message, limits),
-            };
-            let mail = NotificationMail::new(message, addresses, text);
-            let (program, input) = match &settings.mail_server {
-                Some(server) => {
-                    let limit = ("max-time", Some(SECONDS_MAX.into()));
-                    let options = smtp::options(server, &mail, addresses, message.context.attempt);
-                    curl(options.into_iter().chain([limit]))
-                }
-                None => (Program::of(&SENDMAIL), mail.to_message()),
-            };
-            (program, input, if is_output { INPUT_MAX_BYTES } else { MAIL_MAX_BYTES })
-        }
-        Recipient::Webhook(url) => {
-            let (program, input) = curl(post(message, url, limits));
-            (program, input, INPUT_MAX_BYTES)
-        }
+    match recipient {
+        Recipient::Mail(addresses) => send_mail(message, addresses, limits),
+        Recipient::Webhook(url) => run_curl(settings, post(message, url, limits)),
         Recipient::Command(command) => {
-            (program(command), payload(message, limits) + "\n", INPUT_MAX_BYTES)
+            run_command(settings, command, payload(message, limits) + "\n")
         }
+    }
+}
+
+fn send_mail(
+    message: &NotificationMessage<'_, '_>,
+    addresses: &str,
+    limits: MessageLimits,
+) -> Delivery {
+    let settings = message.context.settings;
+    let is_output = message.about_output().is_some();
+    let text = match &settings.mail_template {
+        Some(template) if !is_output => filled_mail(template, message, limits),
+        _ => mail_text(message, limits),
     };
-    let fits = input.len() <= max;
-    (Delivery { program, env: settings.env(), input }, fits)
+    let mail = NotificationMail::new(message, addresses, text);
+    let Some(server) = &settings.mail_server else {
+        let program = Program::of(&SENDMAIL);
+        return Delivery { program, env: settings.env(), input: mail.to_message() };
+    };
+    let mut options = smtp::options(server, &mail, addresses, message.context.attempt);
+    options.push(("max-time", Some(SECONDS_MAX.into())));
+    run_curl(settings, options)
 }
 
 /// `template`, filled once for each notification: its names are those of one run.
@@ -140,40 +158,43 @@ fn filled_mail(
     message: &NotificationMessage<'_, '_>,
     limits: MessageLimits,
 ) -> String {
-    let fill = |facts| {
+    let mut parts = Vec::new();
+    for facts in message.facts.chunks(1).take(limits.notifications) {
         let single = NotificationMessage { facts, dropped: 0, ..*message };
-        template.fill(BodyType::Plain, values(&single, template, limits))
-    };
-    let mut parts: Vec<String> =
-        message.facts.chunks(1).take(limits.notifications).map(fill).collect();
+        parts.push(template.fill(BodyType::Plain, values(&single, template, limits)));
+    }
     let others = message.facts.len() - parts.len() + message.dropped as usize;
     if others > 0 {
         parts.push(format!("and {others} more"));
     }
-    let lines = parts.iter().map(|part| format!("{}\n", part.trim_end_matches('\n')));
-    lines.collect::<Vec<_>>().join("\n")
+    let paragraphs: Vec<&str> = parts.iter().map(|part| part.trim_end_matches('\n')).collect();
+    if paragraphs.is_empty() { String::new() } else { paragraphs.join("\n\n") + "\n" }
 }
 
 /// The process that tells somebody else that the cluster works; `None` if nobody is to be notified.
 pub fn heartbeat(settings: &NotificationSettings) -> Option<Delivery> {
-    let (program, input) = match settings.heartbeat.as_ref()? {
-        Heartbeat::Command(command) => (program(command), String::new()),
+    match settings.heartbeat.as_ref()? {
+        Heartbeat::Command(command) => Some(run_command(settings, command, String::new())),
         Heartbeat::Url(url) => {
-            let follow = [("location", None), ("max-redirs", Some(redirect::REDIRECTS_MAX.into()))];
-            curl(request(url).into_iter().chain(follow))
+            let mut options = request(url);
+            options.push(("location", None));
+            options.push(("max-redirs", Some(redirect::REDIRECTS_MAX.into())));
+            Some(run_curl(settings, options))
         }
+    }
+}
+
+/// `command` is from a setting or a definition, and was checked when that was read.
+fn run_command(settings: &NotificationSettings, command: &str, input: String) -> Delivery {
+    let argv = match command_words(command) {
+        Ok(words) => words.into_argv(),
+        Err(_) => vec![command.to_owned()],
     };
-    Some(Delivery { program, env: settings.env(), input })
+    Delivery { program: Program::Words(argv), env: settings.env(), input }
 }
 
-/// The program in a setting or a definition, which was checked when it was read.
-fn program(command: &str) -> Program {
-    let words = command_words(command).map(|words| words.into_argv());
-    Program::Words(words.unwrap_or_else(|_| vec![command.to_owned()]))
-}
-
-fn curl(options: impl IntoIterator<Item = CurlOption>) -> (Program, String) {
-    (Program::of(&CURL), config(options))
+fn run_curl(settings: &NotificationSettings, options: Vec<CurlOption>) -> Delivery {
+    Delivery { program: Program::of(&CURL), env: settings.env(), input: config(options) }
 }
 
 /// The options of each request over HTTP.
@@ -197,15 +218,21 @@ fn post(
     url: &str,
     limits: MessageLimits,
 ) -> Vec<CurlOption> {
-    let settings = message.context.settings;
-    let are_starts =
-        message.facts.iter().all(|facts| facts.notification.kind == NotificationKind::Start);
-    let starts = if are_starts { settings.start_webhook.as_ref() } else { None };
-    let format = starts.into_iter().chain(&settings.webhook).find(|format| format.url == url);
-    let mut headers = format.map_or(Vec::new(), |format| format.headers.clone());
-    let template = format.and_then(|format| format.template.as_ref());
-    let body_type = template.map_or(BodyType::Json, |template| template.body_type(&headers));
-    let body = template.map(|template| template.fill(body_type, values(message, template, limits)));
+    let format = webhook_format(message, url);
+    let mut headers = Vec::new();
+    let mut template = None;
+    if let Some(format) = format {
+        headers.clone_from(&format.headers);
+        template = format.template.as_ref();
+    }
+    let body_type = match template {
+        Some(template) => template.body_type(&headers),
+        None => BodyType::Json,
+    };
+    let body = match template {
+        Some(template) => template.fill(body_type, values(message, template, limits)),
+        None => payload(message, limits),
+    };
     if content_type(&headers).is_none() {
         headers.push(format!("Content-Type: {}", body_type.name()));
     }
@@ -215,8 +242,25 @@ fn post(
     let mut options = request(url);
     options.extend(redirect::options());
     options.extend(headers.into_iter().map(|header| ("header", Some(header))));
-    options.push(("data-raw", Some(body.unwrap_or_else(|| payload(message, limits)))));
+    options.push(("data-raw", Some(body)));
     options
+}
+
+/// The format that the settings have for `message` to the webhook `url`, if any.
+fn webhook_format<'a>(
+    message: &NotificationMessage<'_, 'a>,
+    url: &str,
+) -> Option<&'a WebhookFormat> {
+    let settings = message.context.settings;
+    let are_starts =
+        message.facts.iter().all(|facts| facts.notification.kind == NotificationKind::Start);
+    if are_starts
+        && let Some(format) = &settings.start_webhook
+        && format.url == url
+    {
+        return Some(format);
+    }
+    settings.webhook.as_ref().filter(|format| format.url == url)
 }
 
 /// The function that gives a template its values.
@@ -240,25 +284,29 @@ fn value(
     limits: MessageLimits,
 ) -> TemplateValue {
     let single = message.single();
-    let ending = single.and_then(NotificationFacts::ending);
     let text = match name {
         "Report" => mail_text(message, limits),
-        "JobName" => Vec::from_iter(message.facts.iter().map(|facts| &*facts.name)).join(", "),
+        "JobName" => {
+            let names: Vec<&str> = message.facts.iter().map(|facts| &*facts.name).collect();
+            names.join(", ")
+        }
         "ReportingNode" => message.context.settings.node_name.clone(),
-        "StartTime" => {
-            let run = single.and_then(|facts| facts.execution);
-            let ordered = run.map(|run| run.run.not_before.unwrap_or(run.claimed));
-            ending.map(|ending| ending.started).or(ordered).map_or(ZERO_TIME.into(), format_utc)
-        }
-        "FinishedAt" => ending.map_or(ZERO_TIME.into(), |ending| format_utc(ending.finished)),
+        "StartTime" => match single.and_then(start_time) {
+            Some(started) => format_utc(started),
+            None => ZERO_TIME.into(),
+        },
+        "FinishedAt" => match single.and_then(NotificationFacts::ending) {
+            Some(ending) => format_utc(ending.finished),
+            None => ZERO_TIME.into(),
+        },
         "Success" => {
-            let is_good = |facts: &NotificationFacts<'_>| match facts.notification.kind {
-                NotificationKind::Output => facts.has_succeeded(),
-                kind => matches!(kind, NotificationKind::Recovery | NotificationKind::Success),
-            };
-            message.facts.iter().all(is_good).to_string()
+            let text = message.facts.iter().all(is_success).to_string();
+            return TemplateValue { json: Some(text.clone()), text };
         }
-        "NodeName" => single.map_or_else(String::new, |facts| facts.node.clone()),
+        "NodeName" => match single {
+            Some(facts) => facts.node.clone(),
+            None => String::new(),
+        },
         "Output" => {
             let output = single.and_then(|facts| facts.output).unwrap_or_default();
             let start = output.len().saturating_sub(limits.output);
@@ -266,6 +314,21 @@ fn value(
         }
         key => return Payload::new(message, limits).value(key),
     };
-    let json = if name == "Success" { Some(text.clone()) } else { None };
-    TemplateValue { text, json }
+    TemplateValue { text, json: None }
+}
+
+/// When the run has started or, if it has not ended, when it was ordered.
+fn start_time(facts: &NotificationFacts<'_>) -> Option<Wall> {
+    if let Some(ending) = facts.ending() {
+        return Some(ending.started);
+    }
+    let execution = facts.execution?;
+    Some(execution.run.not_before.unwrap_or(execution.claimed))
+}
+
+fn is_success(facts: &NotificationFacts<'_>) -> bool {
+    match facts.notification.kind {
+        NotificationKind::Output => facts.has_succeeded(),
+        kind => matches!(kind, NotificationKind::Recovery | NotificationKind::Success),
+    }
 }

@@ -55,13 +55,25 @@ impl MissEvent {
     pub(super) fn is_lost(&self) -> bool {
         self.count == 0
     }
+
+    /// Adds the missed due times of `other`.
+    fn absorb(&mut self, other: Self) {
+        self.count = self.count.saturating_add(other.count);
+        self.was_silenced |= other.was_silenced;
+        if let Some(first) = other.shared_from
+            && self.shared_from.is_none_or(|own| first < own)
+        {
+            self.shared_from = Some(first);
+        }
+    }
 }
 
 /// Adds the notifications about the `events` of the job `id` to the `new` ones. The alerts that
 /// these replace are added to `forgotten`.
 pub(super) fn notify_misses(
     state: &State,
-    (id, rules): (JobId, &[NotificationRule]),
+    id: JobId,
+    rules: &[NotificationRule],
     events: Vec<MissEvent>,
     new: &mut Vec<Notification>,
     forgotten: &mut Vec<(JobId, RecipientId)>,
@@ -72,8 +84,13 @@ pub(super) fn notify_misses(
     }
     for event in merge_misses(state.job(id), events) {
         for notification in notifications_of(id, rules, event, new) {
-            if is_new_to_recipient(state, rules, (&notification, event), new, forgotten) {
-                new.push(notification);
+            match novelty(state, rules, &notification, event, new, forgotten) {
+                Novelty::Known => {}
+                Novelty::New => new.push(notification),
+                Novelty::Replaces(subject, recipient) => {
+                    forgotten.push((subject, recipient));
+                    new.push(notification);
+                }
             }
         }
     }
@@ -86,8 +103,11 @@ pub(super) fn missed_in_silence(job: &Job, since: Wall) -> Vec<MissEvent> {
         let mut has_runs = false;
         for (execution, _) in due.runs.iter().filter(|(_, role)| *role != Role::Superseded) {
             has_runs = true;
-            let ending = execution.run.outcome();
-            events.extend(ending.and_then(|it| MissEvent::of_run(it.finished, execution)));
+            if let Some(ending) = execution.run.outcome()
+                && let Some(event) = MissEvent::of_run(ending.finished, execution)
+            {
+                events.push(event);
+            }
         }
         if !has_runs
             && let Some((_, wall, skip)) = due.skip
@@ -106,34 +126,43 @@ pub(super) fn missed_in_silence(job: &Job, since: Wall) -> Vec<MissEvent> {
 /// `events` with one for all due times that `job` has missed. It names a node that has just begun
 /// to miss, if there is one: the recipient may know of the others.
 fn merge_misses(job: Option<&Job>, events: Vec<MissEvent>) -> Vec<MissEvent> {
-    let job = job.filter(|job| job.facts.per_node);
-    let is_first =
-        |run: Option<RunId>| job.zip(run).is_some_and(|(job, run)| is_first_miss(job, run));
     let mut merged: Vec<MissEvent> = Vec::new();
     for event in events {
-        match merged.iter_mut().find(|first| !event.is_lost() && !first.is_lost()) {
-            Some(first) => {
-                if !is_first(first.run) && is_first(event.run) {
-                    first.run = event.run;
-                }
-                first.count = first.count.saturating_add(event.count);
-                first.was_silenced |= event.was_silenced;
-                first.shared_from = first.shared_from.into_iter().chain(event.shared_from).min();
+        if !event.is_lost()
+            && let Some(misses) = merged.iter_mut().find(|earlier| !earlier.is_lost())
+        {
+            if let Some(job) = job
+                && job.facts.per_node
+                && !is_first_miss(job, misses)
+                && is_first_miss(job, &event)
+            {
+                misses.run = event.run;
             }
-            None => merged.push(event),
+            misses.absorb(event);
+        } else {
+            merged.push(event);
         }
     }
     merged
 }
 
-/// Whether the node of the missed `run` has not missed the due time before it.
-fn is_first_miss(job: &Job, run: RunId) -> bool {
-    let earlier =
-        job.newest_executions().filter(|it| it.run.node == run.node && it.group < run.group);
-    let mut ends =
-        earlier.filter(|it| it.trigger != FireTrigger::Rerun).filter_map(|it| it.run.outcome());
-    let last = ends.find(|ending| ending.end == FinalState::Missed || shows_working_node(ending));
-    last.is_none_or(|ending| ending.end != FinalState::Missed)
+/// Whether `event` has a run, whose node has not missed the due time before it.
+fn is_first_miss(job: &Job, event: &MissEvent) -> bool {
+    let Some(run) = event.run else { return false };
+    for execution in job.newest_executions() {
+        let is_earlier = execution.run.node == run.node && execution.group < run.group;
+        if !is_earlier || execution.trigger == FireTrigger::Rerun {
+            continue;
+        }
+        let Some(ending) = execution.run.outcome() else { continue };
+        if ending.end == FinalState::Missed {
+            return false;
+        }
+        if shows_working_node(&ending) {
+            return true;
+        }
+    }
+    true
 }
 
 /// A lost run has the same cause as the misses around it.
@@ -141,59 +170,95 @@ fn shows_working_node(ending: &Ending) -> bool {
     ending.was_tried() && ending.end != FinalState::Lost
 }
 
-/// Whether `notification` tells its recipient something new, or a reminder is due. The old alert
-/// is then added to `forgotten`.
-fn is_new_to_recipient(
-    state: &State,
-    rules: &[NotificationRule],
-    (notification, event): (&Notification, MissEvent),
-    new: &[Notification],
-    forgotten: &mut Vec<(JobId, RecipientId)>,
-) -> bool {
-    let Notification { job, recipient, at, .. } = *notification;
-    if event.is_lost() {
-        return true;
-    }
-    let known = state.notifications().notified_misses(job).find(|((_, to), _)| *to == recipient);
-    let Some((key, notified)) = known else {
-        let ends = |new: &Notification| new.recipient == recipient && new.kind.ends_alert();
-        return state.supports(Feature::Outcomes)
-            || forgotten.contains(&(job, recipient))
-            || new.iter().any(ends)
-            || !has_missed_before(state, (job, recipient), event);
-    };
-    if forgotten.contains(&key) {
-        return true;
-    }
-    let own = rules.iter().filter(|rule| recipients(rule).any(|to| to.id() == recipient));
-    let is_due = own.filter_map(|rule| rule.remind).any(|remind| notified.at + remind <= at);
-    let has_new_cause = || {
-        let job = state.job(job).filter(|_| state.supports(Feature::OwedWork));
-        job.is_some_and(|job| has_begun_to_miss(job, event, notified.at))
-    };
-    let is_new = is_due || event.was_silenced && notified.at <= event.at || has_new_cause();
-    if is_new {
-        forgotten.push(key);
-    }
-    is_new
+/// What a notification about misses means to its recipient.
+enum Novelty {
+    /// The recipient knows of the cause.
+    Known,
+    New,
+    /// It is a reminder or has a new cause, and replaces the open alert with this key.
+    Replaces(JobId, RecipientId),
 }
 
-/// Whether a node that had done its work has begun to miss due times of `job` after `since`.
-fn has_begun_to_miss(job: &Job, event: MissEvent, since: Wall) -> bool {
-    let Some(run) = event.run.filter(|run| job.execution(*run).is_some()) else {
-        let is_on_all_nodes = job.skips().next_back().is_some_and(|(_, at, _)| *at >= event.at);
-        return is_on_all_nodes && job.counts().last_success > Some(since);
+fn novelty(
+    state: &State,
+    rules: &[NotificationRule],
+    notification: &Notification,
+    event: MissEvent,
+    new: &[Notification],
+    forgotten: &[(JobId, RecipientId)],
+) -> Novelty {
+    let Notification { job, recipient, at, .. } = *notification;
+    if event.is_lost() {
+        return Novelty::New;
+    }
+    let open = state.notifications().notified_misses(job).find(|((_, to), _)| *to == recipient);
+    let Some(((subject, _), alert)) = open else {
+        let is_new = state.supports(Feature::Outcomes)
+            || forgotten.contains(&(job, recipient))
+            || new.iter().any(|other| other.recipient == recipient && other.kind.ends_alert())
+            || !has_missed_before(state, job, recipient, event);
+        return if is_new { Novelty::New } else { Novelty::Known };
     };
-    if !job.facts.per_node || job.execution(run).is_some_and(|it| it.trigger.is_requested()) {
+    if forgotten.contains(&(subject, recipient)) {
+        return Novelty::New;
+    }
+    if is_reminder_due(rules, recipient, alert.at, at)
+        || (event.was_silenced && alert.at <= event.at)
+        || has_new_cause(state, job, event, alert.at)
+    {
+        return Novelty::Replaces(subject, recipient);
+    }
+    Novelty::Known
+}
+
+fn is_reminder_due(
+    rules: &[NotificationRule],
+    recipient: RecipientId,
+    notified_at: Wall,
+    now: Wall,
+) -> bool {
+    for rule in rules {
+        if let Some(interval) = rule.remind
+            && recipients(rule).any(|to| to.id() == recipient)
+            && notified_at + interval <= now
+        {
+            return true;
+        }
+    }
+    false
+}
+
+/// Whether a node that had done its work has begun to miss due times of the job after `since`.
+fn has_new_cause(state: &State, id: JobId, event: MissEvent, since: Wall) -> bool {
+    if !state.supports(Feature::OwedWork) {
         return false;
     }
-    // The earlier misses of a job with one node are entries without runs.
-    let mut own = job.newest_executions().filter(|it| it.run.node == run.node);
-    let worked = own.find(|it| it.run.outcome().is_some_and(|it| shows_working_node(&it)));
-    let worked = worked.map(|execution| execution.group);
-    if job.skips().any(|(index, _, skip)| skip.node == Some(run.node) && Some(*index) > worked) {
-        return false;
+    let Some(job) = state.job(id) else { return false };
+    if let Some(run) = event.run
+        && let Some(execution) = job.execution(run)
+    {
+        return job.facts.per_node
+            && !execution.trigger.is_requested()
+            && !has_skip_since_last_work(job, run.node)
+            && has_new_streak(job, since);
     }
+    let is_on_all_nodes = job.skips().next_back().is_some_and(|(_, at, _)| *at >= event.at);
+    is_on_all_nodes && job.counts().last_success.is_some_and(|success| success > since)
+}
+
+/// The earlier misses of a job with one node are entries without runs.
+fn has_skip_since_last_work(job: &Job, node: NodeId) -> bool {
+    let last_work = job.newest_executions().find(|execution| {
+        execution.run.node == node
+            && execution.run.outcome().is_some_and(|ending| shows_working_node(&ending))
+    });
+    job.skips().any(|(index, _, skip)| {
+        skip.node == Some(node) && last_work.as_ref().is_none_or(|work| *index > work.group)
+    })
+}
+
+/// Whether a node has begun a streak of misses after `since`.
+fn has_new_streak(job: &Job, since: Wall) -> bool {
     // For each node, the fire with which its present misses have begun.
     let mut streaks = BTreeMap::<NodeId, Option<Index>>::new();
     let mut begun = BTreeSet::<Index>::new();
@@ -203,10 +268,13 @@ fn has_begun_to_miss(job: &Job, event: MissEvent, since: Wall) -> bool {
         let node = execution.run.node;
         if ending.end == FinalState::Missed {
             let may_be_older = job.has_full_history() && !streaks.contains_key(&node);
-            let first = *streaks.entry(node).or_default().get_or_insert(execution.group);
-            let fires =
-                if ending.finished > since && !may_be_older { &mut begun } else { &mut known };
-            fires.insert(first);
+            let streak = streaks.entry(node).or_default();
+            let first = *streak.get_or_insert(execution.group);
+            if ending.finished > since && !may_be_older {
+                begun.insert(first);
+            } else {
+                known.insert(first);
+            }
         } else if shows_working_node(&ending) {
             streaks.insert(node, None);
         }
@@ -217,12 +285,16 @@ fn has_begun_to_miss(job: &Job, event: MissEvent, since: Wall) -> bool {
 
 /// Whether a job has missed due times before `event`, while the recipient knew of its alert. With
 /// an older server, the state keeps only that alert, so the history must tell.
-fn has_missed_before(state: &State, (id, to): (JobId, RecipientId), event: MissEvent) -> bool {
-    let alert = state.notifications().notified(id).find(|(other, _)| *other == to);
-    let (Some(job), Some((_, alert))) = (state.job(id), alert) else { return false };
+fn has_missed_before(state: &State, id: JobId, recipient: RecipientId, event: MissEvent) -> bool {
+    let Some(job) = state.job(id) else { return false };
+    let mut alerts = state.notifications().notified(id);
+    let Some((_, alert)) = alerts.find(|(to, _)| *to == recipient) else { return false };
     let mut due_times = job.due_times().take(SEARCHED_MAX);
     let success = due_times.find(|due| due.outcome() == Some(FinalState::Succeeded));
-    let since = success.and_then(|due| due.finished()).unwrap_or(job.created);
+    let since = match success {
+        Some(due) => due.finished().unwrap_or(job.created),
+        None => job.created,
+    };
     let misses = missed_since(state, job, since.min(alert.since));
     let all: u64 = misses.iter().map(|miss| u64::from(miss.count)).sum();
     let decided = state.notifications().until();
@@ -238,27 +310,32 @@ fn notifications_of(
 ) -> Vec<Notification> {
     let MissEvent { at, count, run, .. } = event;
     let kind = NotificationKind::Missed;
-    let wanted = rules.iter().filter(|rule| rule.on.contains(&kind));
-    let to = wanted.flat_map(|rule| recipients(rule).map(|recipient| recipient.id()));
-    let knows = |recipient| {
-        let says_so = |new: &Notification| {
-            new.kind == NotificationKind::Failure && run.is_some() && new.run == run
-        };
-        new.iter().any(|new| new.recipient == recipient && says_so(new))
-    };
-    let notification = |recipient| Notification {
-        job,
-        recipient,
-        kind,
-        at,
-        since: at,
-        count,
-        run,
-        report: None,
-        first: None,
-    };
-    let to: BTreeSet<RecipientId> = to.collect();
-    to.into_iter().filter(|to| !knows(*to)).map(notification).collect()
+    let mut wanted = BTreeSet::<RecipientId>::new();
+    for rule in rules {
+        if rule.on.contains(&kind) {
+            wanted.extend(recipients(rule).map(|recipient| recipient.id()));
+        }
+    }
+    for other in new {
+        if other.kind == NotificationKind::Failure && run.is_some() && other.run == run {
+            wanted.remove(&other.recipient);
+        }
+    }
+    let mut notifications = Vec::new();
+    for recipient in wanted {
+        notifications.push(Notification {
+            job,
+            recipient,
+            kind,
+            at,
+            since: at,
+            count,
+            run,
+            report: None,
+            first: None,
+        });
+    }
+    notifications
 }
 
 /// What the history of `job` says about missed due times and lost runs after `since`.
@@ -266,13 +343,16 @@ pub(super) fn missed_since(state: &State, job: &Job, since: Wall) -> Vec<MissEve
     let skips = job.skips().rev().take_while(|(_, wall, _)| *wall > since);
     let mut events = Vec::new();
     for (_, wall, skip) in skips.filter(|(.., skip)| is_notified(state, skip)) {
-        let shared_from = (skip.count > 1).then(|| skip.first.wall());
+        let shared_from = if skip.count > 1 { Some(skip.first.wall()) } else { None };
         events.push(MissEvent { shared_from, ..MissEvent::new(*wall, skip.count, None) });
     }
     // A run may have ended after those that began later.
     for execution in job.newest_executions() {
-        if let Some(ending) = execution.run.outcome().filter(|ending| ending.finished > since) {
-            events.extend(MissEvent::of_run(ending.finished, &execution));
+        if let Some(ending) = execution.run.outcome()
+            && ending.finished > since
+            && let Some(event) = MissEvent::of_run(ending.finished, &execution)
+        {
+            events.push(event);
         }
     }
     events

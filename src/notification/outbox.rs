@@ -184,14 +184,23 @@ impl OpenMessage {
         DeliveryId { first, count: self.notifications.len(), attempt: self.attempt }.run_on(node)
     }
 
-    /// The notifications that it shows, and how many more it counts.
-    pub fn content<'s>(&self, state: &'s State) -> (Vec<(NotificationId, &'s Notification)>, u32) {
-        let notifications = state.notifications();
-        let to = self.queue;
-        let shown = self.notifications.iter().take(SHOWN_MAX);
-        let shown = shown.filter_map(|id| Some((*id, notifications.get(to, *id)?))).collect();
-        let dropped = self.dropped.saturating_add(self.unshown() as u32);
-        (shown, if self.packing == Packing::Gathered { dropped } else { 0 })
+    /// The notifications that it shows.
+    pub fn shown<'s>(&self, state: &'s State) -> Vec<(NotificationId, &'s Notification)> {
+        let mut shown = Vec::new();
+        for &id in self.notifications.iter().take(SHOWN_MAX) {
+            if let Some(notification) = state.notifications().get(self.queue, id) {
+                shown.push((id, notification));
+            }
+        }
+        shown
+    }
+
+    /// How many further notifications it counts without showing them.
+    pub fn only_counted(&self) -> u32 {
+        match self.packing {
+            Packing::Gathered => self.dropped.saturating_add(self.unshown() as u32),
+            Packing::Report | Packing::EachRun => 0,
+        }
     }
 
     fn unshown(&self) -> usize {
@@ -233,48 +242,126 @@ impl OpenMessage {
     }
 }
 
+/// The notifications from which the next message is made.
+struct Candidates<'s> {
+    packing: Packing,
+    /// The oldest first.
+    waiting: Vec<(NotificationId, &'s Notification)>,
+}
+
+impl Candidates<'_> {
+    /// Who gets the message; `None` if the job or its recipients have changed.
+    fn recipient(&self, context: &MessageContext<'_>, id: RecipientId) -> Option<Recipient> {
+        let mut notifications = self.waiting.iter().map(|(_, notification)| *notification);
+        match self.packing {
+            Packing::Gathered => notifications.find_map(|one| recipient_of(context, id, one)),
+            Packing::Report | Packing::EachRun => recipient_of(context, id, notifications.next()?),
+        }
+    }
+
+    /// Those that are given up if there is no [`Candidates::recipient`].
+    fn without_recipient(
+        &self,
+        context: &MessageContext<'_>,
+        id: RecipientId,
+    ) -> Vec<NotificationId> {
+        let mut given_up = Vec::new();
+        for &(notification_id, notification) in &self.waiting {
+            if self.packing != Packing::Gathered
+                && recipient_of(context, id, notification).is_some()
+            {
+                break;
+            }
+            given_up.push(notification_id);
+        }
+        given_up
+    }
+
+    /// Those that share one message to `recipient`. A `resumed` message keeps its size.
+    fn batch(
+        &self,
+        context: &MessageContext<'_>,
+        recipient: &Recipient,
+        resumed: Option<DeliveryId>,
+    ) -> Vec<NotificationId> {
+        let waiting = self.waiting.iter().copied();
+        match recipient {
+            Recipient::Mail(_) => {
+                let count = resumed.map_or(usize::MAX, |delivery| delivery.count);
+                waiting.take(count).map(|(id, _)| id).collect()
+            }
+            Recipient::Command(_) | Recipient::Webhook(_) => {
+                let count = match resumed {
+                    Some(delivery) => delivery.count,
+                    None => capacity(context, compatible(context, waiting.clone())),
+                };
+                compatible(context, waiting).take(count).map(|(id, _)| id).collect()
+            }
+        }
+    }
+}
+
 impl Mailbox {
-    /// The candidates for the next message, oldest first; `None` if all must wait.
+    /// The candidates for the next message; `None` if all must wait.
     fn next<'s>(
         &mut self,
         context: &MessageContext<'s>,
         id: RecipientId,
         listed: &[RunId],
         now: Mono,
-    ) -> Option<(Packing, Vec<(NotificationId, &'s Notification)>)> {
-        let waiting = || context.state.notifications().waiting(id);
+    ) -> Option<Candidates<'s>> {
+        let state = context.state;
         let each_run = context.settings.rules.iter().filter(|rule| rule.each_run);
         if each_run.flat_map(recipients).any(|to| to.id() == id) {
-            return Some((Packing::EachRun, waiting().take(SHOWN_MAX).collect()));
+            let waiting = state.notifications().waiting(id).take(SHOWN_MAX).collect();
+            return Some(Candidates { packing: Packing::EachRun, waiting });
         }
-        let reports = || waiting().filter(|(_, one)| one.report.is_some());
-        let gathered = || waiting().filter(|(_, one)| one.report.is_none());
-        let newest = waiting().next_back()?.0;
-        let report = reports().next().map(|(first, _)| first);
-        let is_resumed = report.is_some_and(|first| resumed(listed, first).is_some());
-        let has_end = || gathered().any(|(_, one)| one.kind.ends_alert());
-        if !is_resumed && let Some((first, _)) = gathered().next() {
-            if first > self.released && self.open_at <= now {
-                self.open_at = now + GATHERED;
-                self.went_early = false;
-                self.released = newest;
-            } else if first > self.released && !self.went_early && has_end() {
-                self.went_early = true;
-                self.released = newest;
+        let (newest, _) = state.notifications().waiting(id).next_back()?;
+        let first_report = waiting_reports(state, id).next();
+        let resumes_report =
+            first_report.is_some_and(|(first, _)| resumed(listed, first).is_some());
+        if !resumes_report && let Some((first, _)) = waiting_gathered(state, id).next() {
+            if first > self.released {
+                self.release_if_due(state, id, newest, now);
             }
             if first <= self.released {
-                return Some((Packing::Gathered, gathered().take(MESSAGE_MAX).collect()));
+                let waiting = waiting_gathered(state, id).take(MESSAGE_MAX).collect();
+                return Some(Candidates { packing: Packing::Gathered, waiting });
             }
         }
-        if report.is_none() {
+        if first_report.is_none() {
             self.seen = newest;
             return None;
         }
-        Some((Packing::Report, reports().take(SHOWN_MAX).collect()))
+        let waiting = waiting_reports(state, id).take(SHOWN_MAX).collect();
+        Some(Candidates { packing: Packing::Report, waiting })
+    }
+
+    /// Releases the notifications up to `newest` if the minute is over, or early for a recovery.
+    fn release_if_due(
+        &mut self,
+        state: &State,
+        id: RecipientId,
+        newest: NotificationId,
+        now: Mono,
+    ) {
+        if self.open_at <= now {
+            self.open_at = now + GATHERED;
+            self.went_early = false;
+            self.released = newest;
+        } else if !self.went_early
+            && waiting_gathered(state, id).any(|(_, notification)| notification.kind.ends_alert())
+        {
+            self.went_early = true;
+            self.released = newest;
+        }
     }
 
     fn is_failing(&self) -> bool {
-        self.message.as_ref().map_or(self.is_failing, |message| message.is_failing)
+        match &self.message {
+            Some(message) => message.is_failing,
+            None => self.is_failing,
+        }
     }
 }
 
@@ -282,16 +369,19 @@ impl Outbox {
     /// The recipients for whom a message may begin.
     pub fn ready(&mut self, state: &State, now: Mono) -> Vec<RecipientId> {
         let notifications = state.notifications();
-        let is_used = |mailbox: &Mailbox| mailbox.message.is_some() || mailbox.open_at > now;
-        self.mailboxes
-            .retain(|id, mailbox| is_used(mailbox) || notifications.waiting(*id).next().is_some());
-        let is_ready = |id: &RecipientId| {
-            let mailbox = self.mailboxes.entry(*id).or_default();
-            let newest = notifications.waiting(*id).next_back();
-            let has_events = newest.is_some_and(|(newest, _)| newest > mailbox.seen);
-            mailbox.message.is_none() && (has_events || mailbox.open_at <= now)
-        };
-        notifications.recipients().filter(is_ready).collect()
+        self.mailboxes.retain(|id, mailbox| {
+            mailbox.message.is_some() || mailbox.open_at > now || has_waiting(state, *id)
+        });
+        let mut ready = Vec::new();
+        for id in notifications.recipients() {
+            let mailbox = self.mailboxes.entry(id).or_default();
+            let newest = notifications.waiting(id).next_back();
+            let has_unseen = newest.is_some_and(|(newest, _)| newest > mailbox.seen);
+            if mailbox.message.is_none() && (has_unseen || mailbox.open_at <= now) {
+                ready.push(id);
+            }
+        }
+        ready
     }
 
     /// Begins a message to one of the [`Outbox::ready`] recipients, unless its notifications must
@@ -304,44 +394,42 @@ impl Outbox {
         listed: &[RunId],
         now: Mono,
     ) -> Option<SettledNotifications> {
-        let (packing, waiting) = self.mailboxes.get_mut(&id)?.next(context, id, listed, now)?;
-        let &(first, oldest) = waiting.first()?;
-        let dropped = context.state.notifications().dropped(id);
-        let address = |(_, one): &(_, &Notification)| {
-            context.state.recipient(&context.settings.rules, (one.job, id), one.kind.ends_alert())
-        };
-        let is_unmerged = packing != Packing::Gathered;
-        let candidates = if is_unmerged { &waiting[..1] } else { &waiting };
-        let Some(recipient) = candidates.iter().find_map(address) else {
-            let unwanted = waiting.iter().take_while(|one| !is_unmerged || address(one).is_none());
-            let recipient = id;
-            let notifications = unwanted.map(|(id, _)| *id).collect();
-            let delivered = false;
-            return Some(SettledNotifications { recipient, notifications, dropped, delivered });
-        };
-        let age = if is_unmerged { between(oldest.at, context.now) } else { Duration::ZERO };
-        let must_wait = age < ORDER_TIMEOUT && self.overtakes_start(context, first, oldest);
         let mailbox = self.mailboxes.get_mut(&id)?;
-        if must_wait && packing == Packing::EachRun {
+        let candidates = mailbox.next(context, id, listed, now)?;
+        let packing = candidates.packing;
+        let &(first, oldest) = candidates.waiting.first()?;
+        let dropped = context.state.notifications().dropped(id);
+        let Some(recipient) = candidates.recipient(context, id) else {
+            return Some(SettledNotifications {
+                recipient: id,
+                notifications: candidates.without_recipient(context, id),
+                dropped,
+                delivered: false,
+            });
+        };
+        let age = match packing {
+            Packing::Gathered => Duration::ZERO,
+            Packing::Report | Packing::EachRun => between(oldest.at, context.now),
+        };
+        let must_wait = packing == Packing::EachRun
+            && age < ORDER_TIMEOUT
+            && self.overtakes_start(context, first, oldest);
+        let mailbox = self.mailboxes.get_mut(&id)?;
+        if must_wait {
             mailbox.open_at = now + ORDER_EVERY;
             return None;
         }
         let resumed = resumed(listed, first);
-        let count = resumed.map(|delivery| delivery.count);
-        let notifications: Vec<_> = match recipient {
-            _ if is_unmerged => vec![(first, oldest)],
-            Recipient::Mail(_) => waiting.into_iter().take(count.unwrap_or(usize::MAX)).collect(),
-            Recipient::Command(_) | Recipient::Webhook(_) => {
-                let batch = || compatible(context, waiting.iter().copied());
-                batch().take(count.unwrap_or_else(|| capacity(context, batch()))).collect()
-            }
+        let notifications = match packing {
+            Packing::Gathered => candidates.batch(context, &recipient, resumed),
+            Packing::Report | Packing::EachRun => vec![first],
         };
         mailbox.seen = NotificationId(0);
         mailbox.message = Some(OpenMessage {
             recipient,
             queue: id,
             deferred: None,
-            notifications: notifications.into_iter().map(|(id, _)| id).collect(),
+            notifications,
             dropped,
             attempt: resumed.map_or(1, |delivery| delivery.attempt),
             packing,
@@ -361,11 +449,16 @@ impl Outbox {
     ) -> bool {
         let Some(format) = &context.settings.start_webhook else { return false };
         let to = Recipient::Webhook(format.url.clone()).id();
-        let earlier = context.state.notifications().waiting(to).take_while(|(one, _)| *one < id);
-        let mut starts = earlier.filter(|(_, one)| one.kind == NotificationKind::Start);
-        notification.kind != NotificationKind::Start
-            && !self.mailboxes.get(&to).is_some_and(Mailbox::is_failing)
-            && starts.any(|(_, start)| start.run == notification.run)
+        if notification.kind == NotificationKind::Start
+            || self.mailboxes.get(&to).is_some_and(Mailbox::is_failing)
+        {
+            return false;
+        }
+        let waiting = context.state.notifications().waiting(to);
+        let mut earlier = waiting.take_while(|(other_id, _)| *other_id < id);
+        earlier.any(|(_, other)| {
+            other.kind == NotificationKind::Start && other.run == notification.run
+        })
     }
 
     /// The notifications in a message that was given up which must wait again: the alerts that
@@ -376,26 +469,24 @@ impl Outbox {
         settled: &SettledNotifications,
         now: Wall,
     ) -> Vec<Notification> {
-        let message = self.mailboxes.get(&settled.recipient).and_then(|one| one.message.as_ref());
-        let is_given_up = |it: &&OpenMessage| !settled.delivered && it.packing == Packing::Gathered;
-        let Some(message) = message.filter(is_given_up) else { return Vec::new() };
-        let known = state.notifications();
+        let Some(message) = self.message_to(settled.recipient) else { return Vec::new() };
+        if settled.delivered || message.packing != Packing::Gathered {
+            return Vec::new();
+        }
         let is_mail = matches!(message.recipient, Recipient::Mail(_));
         let mut repeated = Vec::new();
-        for (id, one) in message.content(state).0 {
-            let alert = known.notified(one.job).find(|(to, _)| *to == one.recipient);
-            let is_current = if one.kind.ends_alert() {
-                !is_mail && alert.is_none() && between(one.at, now) < END_TIMEOUT
+        for (id, notification) in message.shown(state) {
+            let is_current = if notification.kind.ends_alert() {
+                !is_mail
+                    && open_alert(state, notification).is_none()
+                    && between(notification.at, now) < END_TIMEOUT
             } else {
-                let misses = known.notified_misses(one.job).map(|((_, to), it)| (to, it));
-                let is_begun_by_it = |(to, it): (RecipientId, &NotifiedAlert)| {
-                    to == settled.recipient && it.first == id && it.kind == one.kind
-                };
-                let is_silenced = state.job(one.job).is_some_and(|it| it.silence_at(now).is_some());
-                alert.into_iter().chain(misses).any(is_begun_by_it) && !is_silenced
+                let job = state.job(notification.job);
+                let is_silenced = job.is_some_and(|job| job.silence_at(now).is_some());
+                !is_silenced && has_begun_open_alert(state, settled.recipient, id, notification)
             };
             if is_current {
-                repeated.push(one.clone());
+                repeated.push(notification.clone());
             }
         }
         repeated
@@ -403,8 +494,12 @@ impl Outbox {
 
     /// The change by which a delivered mail waits again for its deferred addresses, if it has any.
     pub fn deferral(&self, settled: &SettledNotifications) -> Option<AddressChange> {
-        let message = self.mailboxes.get(&settled.recipient)?.message.as_ref()?;
+        let message = self.message_to(settled.recipient)?;
         Some(AddressChange::Deferred(settled.recipient, message.deferred.clone()?))
+    }
+
+    fn message_to(&self, id: RecipientId) -> Option<&OpenMessage> {
+        self.mailboxes.get(&id)?.message.as_ref()
     }
 
     /// Counts notifications that are not sent.
@@ -424,7 +519,8 @@ impl Outbox {
             if dropped == 0 {
                 continue;
             }
-            let new = dropped.saturating_sub(self.counted.insert(*id, dropped).unwrap_or(0));
+            let counted = self.counted.insert(*id, dropped).unwrap_or(0);
+            let new = dropped.saturating_sub(counted);
             if new > 0 {
                 found.push((message.recipient.label(), new));
             }
@@ -450,56 +546,69 @@ impl Outbox {
 
     /// The message that has been due for the longest time, unless too many are being delivered.
     pub fn next_due(&mut self, now: Mono) -> Option<&mut OpenMessage> {
-        let (_, id) = self.first_attempt().filter(|(at, _)| *at <= now)?;
+        let (due_at, id) = self.first_attempt()?;
+        if due_at > now {
+            return None;
+        }
         self.mailboxes.get_mut(&id)?.message.as_mut()
     }
 
     /// The earliest attempt for which there is room. Recipients that fail may do so slowly, so they
     /// get only a part of it.
     fn first_attempt(&self) -> Option<(Mono, RecipientId)> {
-        let all =
-            || self.mailboxes.iter().filter_map(|(id, one)| Some((id, one.message.as_ref()?)));
-        let busy = all().filter(|(_, message)| {
-            matches!(message.step, DeliveryStep::Reads(_) | DeliveryStep::Runs(..))
-        });
-        let (busy, failing) = busy.fold((0, 0), |(busy, failing), (_, message)| {
-            (busy + 1, failing + usize::from(message.is_failing))
-        });
-        let has_room = |message: &OpenMessage| {
-            busy < DELIVERIES_MAX && (!message.is_failing || failing < RETRIES_MAX)
-        };
-        let due = all().filter_map(|(id, message)| match message.step {
-            DeliveryStep::Due(at) if has_room(message) => Some((at, *id)),
-            _ => None,
-        });
-        due.min()
+        let mut busy = 0;
+        let mut busy_failing = 0;
+        for mailbox in self.mailboxes.values() {
+            if let Some(message) = &mailbox.message
+                && matches!(message.step, DeliveryStep::Reads(_) | DeliveryStep::Runs(..))
+            {
+                busy += 1;
+                busy_failing += usize::from(message.is_failing);
+            }
+        }
+        if busy >= DELIVERIES_MAX {
+            return None;
+        }
+        let mut first = None;
+        for (&id, mailbox) in &self.mailboxes {
+            if let Some(message) = &mailbox.message
+                && let DeliveryStep::Due(due_at) = message.step
+                && (!message.is_failing || busy_failing < RETRIES_MAX)
+                && first.is_none_or(|(first_at, _)| due_at < first_at)
+            {
+                first = Some((due_at, id));
+            }
+        }
+        first
     }
 
     /// The messages that were delivered or given up, for the next record.
     pub fn settled(&self) -> Vec<SettledNotifications> {
-        let ended = self.mailboxes.iter().filter_map(|(id, mailbox)| {
-            let message = mailbox.message.as_ref()?;
-            let DeliveryStep::Ended { delivered } = message.step else { return None };
-            let notifications = message.notifications.clone();
-            let dropped = message.dropped;
-            Some(SettledNotifications { recipient: *id, notifications, dropped, delivered })
-        });
-        ended.collect()
+        let mut settled = Vec::new();
+        for (&recipient, mailbox) in &self.mailboxes {
+            if let Some(message) = &mailbox.message
+                && let DeliveryStep::Ended { delivered } = message.step
+            {
+                let notifications = message.notifications.clone();
+                let dropped = message.dropped;
+                settled.push(SettledNotifications { recipient, notifications, dropped, delivered });
+            }
+        }
+        settled
     }
 
     /// Forgets a message that an applied record has settled, and counts its notifications.
     pub fn forget(&mut self, settled: &SettledNotifications) -> Option<OpenMessage> {
         let id = settled.recipient;
         let count = settled.notifications.len() as u64;
-        let left = self.counted.remove(&id).map(|counted| counted.saturating_sub(settled.dropped));
-        if let Some(left) = left
-            && left > 0
+        if let Some(counted) = self.counted.remove(&id)
+            && counted > settled.dropped
         {
-            self.counted.insert(id, left);
+            self.counted.insert(id, counted - settled.dropped);
         }
         let mailbox = self.mailboxes.entry(id).or_default();
-        let is_settled = |message: &mut OpenMessage| message.notifications == settled.notifications;
-        let Some(message) = mailbox.message.take_if(is_settled) else {
+        let message = mailbox.message.take_if(|open| open.notifications == settled.notifications);
+        let Some(message) = message else {
             self.count_dropped(DropCause::NoRecipient, count);
             return None;
         };
@@ -526,10 +635,67 @@ impl Outbox {
 
     /// When [`Outbox::ready`] or [`Outbox::take_dropped`] must be called.
     pub fn next_opening(&self, state: &State) -> Option<Mono> {
-        let closed = self.mailboxes.iter().filter(|(_, mailbox)| mailbox.message.is_none());
-        let waiting = closed.filter(|(id, _)| state.notifications().waiting(**id).next().is_some());
-        waiting.map(|(_, mailbox)| mailbox.open_at).chain(self.log.due()).min()
+        self.mailboxes
+            .iter()
+            .filter(|&(&id, mailbox)| mailbox.message.is_none() && has_waiting(state, id))
+            .map(|(_, mailbox)| mailbox.open_at)
+            .chain(self.log.due())
+            .min()
     }
+}
+
+fn has_waiting(state: &State, id: RecipientId) -> bool {
+    state.notifications().waiting(id).next().is_some()
+}
+
+fn waiting_reports(
+    state: &State,
+    id: RecipientId,
+) -> impl Iterator<Item = (NotificationId, &Notification)> {
+    state.notifications().waiting(id).filter(|(_, notification)| notification.report.is_some())
+}
+
+/// The waiting notifications that may share a message: all but reports.
+fn waiting_gathered(
+    state: &State,
+    id: RecipientId,
+) -> impl Iterator<Item = (NotificationId, &Notification)> {
+    state.notifications().waiting(id).filter(|(_, notification)| notification.report.is_none())
+}
+
+/// The address for a notification that waits under `id`.
+fn recipient_of(
+    context: &MessageContext<'_>,
+    id: RecipientId,
+    notification: &Notification,
+) -> Option<Recipient> {
+    let ends_alert = notification.kind.ends_alert();
+    context.state.recipient(&context.settings.rules, (notification.job, id), ends_alert)
+}
+
+/// The alert about the job of `notification` that is open for its recipient, apart from misses.
+fn open_alert<'s>(state: &'s State, notification: &Notification) -> Option<&'s NotifiedAlert> {
+    let mut alerts = state.notifications().notified(notification.job);
+    let (_, alert) = alerts.find(|(to, _)| *to == notification.recipient)?;
+    Some(alert)
+}
+
+/// Whether the notification `id` has begun an alert that is still open for `recipient`.
+fn has_begun_open_alert(
+    state: &State,
+    recipient: RecipientId,
+    id: NotificationId,
+    notification: &Notification,
+) -> bool {
+    let began_with_it =
+        |alert: &NotifiedAlert| alert.first == id && alert.kind == notification.kind;
+    if notification.recipient == recipient
+        && open_alert(state, notification).is_some_and(began_with_it)
+    {
+        return true;
+    }
+    let mut misses = state.notifications().notified_misses(notification.job);
+    misses.any(|((_, to), alert)| to == recipient && began_with_it(alert))
 }
 
 /// The last attempt for the message from `first` on, if this node was sending it before a restart.

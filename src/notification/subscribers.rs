@@ -18,12 +18,18 @@ const LABEL_MAX_BYTES: usize = 100;
 pub(super) fn is_subscribed(
     state: &State,
     rules: [&[NotificationRule]; 2],
-    (job, to): (JobId, RecipientId),
+    job: JobId,
+    to: RecipientId,
 ) -> bool {
-    let kept = state.notifications().subscription((job, to));
-    state.supports(Feature::Reports)
-        && (kept.and_then(Subscription::recipient).is_some()
-            || rules.into_iter().flat_map(subscribers).any(|one| one.id() == to))
+    if !state.supports(Feature::Reports) {
+        return false;
+    }
+    if let Some(subscription) = state.notifications().subscription((job, to))
+        && subscription.recipient().is_some()
+    {
+        return true;
+    }
+    rules.into_iter().flat_map(subscribers).any(|subscriber| subscriber.id() == to)
 }
 
 /// The subscriptions that the state lacks for the open and the `new` alerts of a job or a node.
@@ -35,16 +41,16 @@ pub(super) fn subscriptions(
 ) -> Vec<AddressChange> {
     let notifications = state.notifications();
     let job = state.job(subject);
-    let known = notifications.notified(subject).map(|(to, notified)| (to, notified.kind));
-    let alerts = known.chain(new.iter().map(|one| (one.recipient, one.kind)));
-    let alerted: Vec<RecipientId> =
-        alerts.filter(|(_, kind)| kind.is_alert()).map(|(to, _)| to).collect();
+    let alerted = alerted_recipients(state, subject, new);
     let exists = job.is_some() || is_about_cluster(subject);
     let has_room = notifications.subscriptions() < SUBSCRIPTIONS_MAX;
     if alerted.is_empty() || !exists || !has_room || !state.supports(Feature::Reports) {
         return Vec::new();
     }
-    let own = job.map_or_else(Vec::new, |job| own_rules(&job.spec));
+    let own = match job {
+        Some(job) => own_rules(&job.spec),
+        None => Vec::new(),
+    };
     let mut changes = Vec::new();
     for recipient in subscribers(rules) {
         let to = recipient.id();
@@ -57,13 +63,32 @@ pub(super) fn subscriptions(
             Recipient::Webhook(url) if is_own => Subscriber::Webhook(url),
             other => Subscriber::Settings(shortened(&other.label(), LABEL_MAX_BYTES).into()),
         };
-        let job_name = job.map_or_else(String::new, |job| job.name.to_string());
+        let job_name = match job {
+            Some(job) => job.name.to_string(),
+            None => String::new(),
+        };
         let subscription = Subscription { job_name, subscriber };
         if notifications.subscription((subject, to)) != Some(&subscription) {
             changes.push(AddressChange::Subscribed(subject, to, subscription));
         }
     }
     changes
+}
+
+/// The recipients of the open and the `new` alerts about `subject`.
+fn alerted_recipients(state: &State, subject: JobId, new: &[Notification]) -> Vec<RecipientId> {
+    let mut alerted = Vec::new();
+    for (recipient, notified) in state.notifications().notified(subject) {
+        if notified.kind.is_alert() {
+            alerted.push(recipient);
+        }
+    }
+    for notification in new {
+        if notification.kind.is_alert() {
+            alerted.push(notification.recipient);
+        }
+    }
+    alerted
 }
 
 /// Those of the `forgotten` alerts that stay open in a program, because that has left the settings:
@@ -78,16 +103,23 @@ pub fn abandoned_alerts(
         let Some(kept) = state.notifications().subscription((subject, to)) else { continue };
         let Subscriber::Settings(label) = &kept.subscriber else { continue };
         if defaults.iter().flat_map(recipients).all(|one| one.id() != to) {
-            let node = subject_node(subject).and_then(|node| state.last_name(node));
-            let name = match (node, subject_problem(subject)) {
-                (Some(node), _) => format!("node {node}"),
-                (None, Some(problem)) => format!("problem {problem}"),
-                (None, None) => kept.job_name.clone(),
-            };
+            let name = subject_name(state, subject, kept);
             found.entry(label.clone()).or_default().push(name);
         }
     }
     found
+}
+
+fn subject_name(state: &State, subject: JobId, subscription: &Subscription) -> String {
+    if let Some(node) = subject_node(subject)
+        && let Some(name) = state.last_name(node)
+    {
+        return format!("node {name}");
+    }
+    match subject_problem(subject) {
+        Some(problem) => format!("problem {problem}"),
+        None => subscription.job_name.clone(),
+    }
 }
 
 /// The commands and webhooks whose rules name `recovery`.

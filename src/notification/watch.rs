@@ -180,7 +180,7 @@ impl Watch {
             let mut new = findings.notifications;
             let mut forgotten = findings.forgotten;
             let events = self.unsilenced(state, id, events, now);
-            notify_misses(state, (id, &rules), events, &mut new, &mut forgotten);
+            notify_misses(state, id, &rules, events, &mut new, &mut forgotten);
             let added = subscriptions(state, id, &rules, &new);
             address_bytes += added.iter().map(|one| one.to_bytes().len()).sum::<usize>();
             changes.addresses.extend(added);

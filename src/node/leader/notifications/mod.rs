@@ -365,7 +365,7 @@ impl Leader {
                 message.set_step(DeliveryStep::Runs(launcher, now + UNHEARD));
                 continue;
             }
-            let (notifications, _) = message.content(cx.replica.state());
+            let notifications = message.shown(cx.replica.state());
             let notifications: Vec<&Notification> =
                 notifications.into_iter().map(|(_, notification)| notification).collect();
             let records = notification::output_records(cx.replica.state(), &notifications);
@@ -544,7 +544,8 @@ fn deliver(
     let Some(launcher) = cx.runner.worker().launcher_instance() else {
         return message.set_step(DeliveryStep::Due(now.mono));
     };
-    let (notifications, dropped) = message.content(cx.replica.state());
+    let notifications = message.shown(cx.replica.state());
+    let dropped = message.only_counted();
     let view = cx.requests.api_view(cx.view(), Some(leads));
     let mut groups = Vec::new();
     for job in notification::grouped_jobs(view.state, &notifications) {
