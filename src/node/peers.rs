@@ -26,7 +26,7 @@ const SERVERS_MAX: usize = 16;
 const SEARCH_INTERVAL: Duration = Duration::from_secs(3);
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// How long a response counts if it does not result in a session.
-const BELIEVED: Duration = Duration::from_secs(10);
+const NAMED_LEADER_TTL: Duration = Duration::from_secs(10);
 /// How long a server counts as responding after a message of the consensus. A leader and its
 /// followers exchange several each second. Without a leader, elections pause for up to 8 seconds.
 const HEARD_FOR: Duration = Duration::from_secs(2);
@@ -54,11 +54,12 @@ pub(crate) struct Peers {
 /// What a node knows for its search for the leader.
 struct LeaderSearch {
     rng: Rng,
-    turn: usize,
+    /// The position of the server that was asked last.
+    last_asked: usize,
     ask_at: Mono,
-    /// The leader and its epoch according to a server. The next field says when this was last
-    /// confirmed.
+    /// The leader and its epoch according to a server.
     named: Option<(NodeId, Epoch)>,
+    /// When that was last confirmed.
     named_at: Mono,
 }
 
@@ -74,7 +75,7 @@ impl Peers {
             last_heard: LastHeard::default(),
             heard_until: BTreeMap::new(),
             early_messages: Vec::new(),
-            search: LeaderSearch { rng, turn: 0, ask_at: now, named: None, named_at: now },
+            search: LeaderSearch { rng, last_asked: 0, ask_at: now, named: None, named_at: now },
         }
     }
 
@@ -140,10 +141,10 @@ impl Peers {
         peer: &NodeIdentity,
         registered: Option<&Member>,
     ) -> Result<bool, &'static str> {
-        let known = registered.map(|&Member { store, boot, refused, .. }| KnownStarts {
-            store,
-            boot,
-            refused,
+        let known = registered.map(|member| KnownStarts {
+            store: member.store,
+            boot: member.boot,
+            refused: member.refused,
         });
         self.starts.meet(peer, known)
     }
@@ -167,8 +168,8 @@ impl Peers {
     /// The leader and its epoch, if a server or the session has confirmed them recently. A node
     /// that the leader rejects hears from it less often.
     pub(crate) fn named_leader(&self, is_rejected: bool, now: Mono) -> Option<(NodeId, Epoch)> {
-        let named = self.search.named?;
-        (now.since(self.search.named_at) < BELIEVED || is_rejected).then_some(named)
+        let is_recent = now.since(self.search.named_at) < NAMED_LEADER_TTL;
+        if is_recent || is_rejected { self.search.named } else { None }
     }
 
     /// Handles the response of a server that was asked for the leader. `known` is the leader so
@@ -180,8 +181,9 @@ impl Peers {
         named: (NodeId, Epoch),
         now: Mono,
     ) {
-        let is_newer = known.is_none_or(|(_, epoch)| named.1 > epoch);
-        if is_newer && named.0 != me {
+        let (leader, epoch) = named;
+        let is_newer = known.is_none_or(|(_, known_epoch)| epoch > known_epoch);
+        if is_newer && leader != me {
             self.search.named = Some(named);
         }
         if self.search.named == Some(named) {
@@ -203,7 +205,7 @@ impl Peers {
 
     /// When [`Peers::look_for_leader`] must be called at the latest, while the leader is wanted.
     pub(crate) fn search_timeout(&self) -> Option<Mono> {
-        (!self.servers.is_empty()).then_some(self.search.ask_at)
+        if self.servers.is_empty() { None } else { Some(self.search.ask_at) }
     }
 
     /// Asks the next server for the leader, if that is due.
@@ -212,10 +214,11 @@ impl Peers {
         if search.ask_at > now || self.servers.is_empty() {
             return;
         }
-        let spread = u64::try_from(ASK_EVERY.as_nanos() / 2).unwrap_or(u64::MAX);
-        search.ask_at = now + ASK_EVERY + Duration::from_nanos(search.rng.below(spread));
-        search.turn = (search.turn + 1) % self.servers.len();
-        let (to, _) = self.servers[search.turn];
+        let spread_ns = u64::try_from(ASK_EVERY.as_nanos() / 2).unwrap_or(u64::MAX);
+        let jitter = Duration::from_nanos(search.rng.below(spread_ns));
+        search.ask_at = now + ASK_EVERY + jitter;
+        search.last_asked = (search.last_asked + 1) % self.servers.len();
+        let (to, _) = self.servers[search.last_asked];
         effects.send(to, PeerMessage::WhoLeads);
     }
 }

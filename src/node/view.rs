@@ -41,6 +41,19 @@ pub(crate) struct View<'a> {
     pub(crate) own_epoch: Option<Epoch>,
 }
 
+/// A reason why a node may not be ready.
+pub(crate) struct ReadinessCheck {
+    /// The code for `/ready`.
+    pub(crate) code: &'static str,
+    pub(crate) fails: bool,
+}
+
+impl ReadinessCheck {
+    fn new(code: &'static str, fails: bool) -> Self {
+        Self { code, fails }
+    }
+}
+
 impl<'a> View<'a> {
     pub(crate) fn state(&self) -> &'a State {
         self.replica.state()
@@ -61,11 +74,15 @@ impl<'a> View<'a> {
 
     /// The newest leader that this node knows, apart from itself.
     pub(crate) fn other_leader(&self) -> Option<(NodeId, Epoch)> {
-        let elected = self.replica.consensus().election().leader();
-        let elected = elected.filter(|&(node, _)| node != self.local.me());
         let is_rejected = self.health.has_problem(ProblemKind::Rejected);
         let named = self.peers.named_leader(is_rejected, self.now.mono);
-        [elected, named].into_iter().flatten().max_by_key(|&(_, epoch)| epoch)
+        if let Some((elected, epoch)) = self.replica.consensus().election().leader()
+            && elected != self.local.me()
+            && named.is_none_or(|(_, named_epoch)| epoch > named_epoch)
+        {
+            return Some((elected, epoch));
+        }
+        named
     }
 
     /// What this node gets from its cluster at the moment.
@@ -74,7 +91,10 @@ impl<'a> View<'a> {
             return Contact::Complete;
         }
         if !self.runner.session().is_open() {
-            return self.missing_majority().map_or(Contact::Missing, Contact::NoMajority);
+            return match self.missing_majority() {
+                Some(voters) => Contact::NoMajority(voters),
+                None => Contact::Missing,
+            };
         }
         let settings = &self.local.settings;
         // A server that stops or cannot write has its own reasons.
@@ -95,19 +115,26 @@ impl<'a> View<'a> {
         {
             return None;
         }
-        let responds = |node| node == self.local.me() || self.peers.live().contains(&node);
         let voters = &self.replica.consensus().config()?.voters;
-        if voters.carried(responds) {
+        if voters.carried(|node| self.is_alive(node)) {
             return None;
         }
-        let missing = voters.nodes().iter().filter(|node| !responds(**node));
-        let name = |node: &NodeId| match self.replica.registered(*node) {
-            Some(member) => member.name.clone(),
-            None => format!("node {node}"),
-        };
-        let mut names: Vec<String> = missing.map(name).collect();
+        let mut names = Vec::new();
+        for &node in voters.nodes() {
+            if self.is_alive(node) {
+                continue;
+            }
+            match self.replica.registered(node) {
+                Some(member) => names.push(member.name.clone()),
+                None => names.push(format!("node {node}")),
+            }
+        }
         names.sort_unstable();
         Some(all_of(names))
+    }
+
+    fn is_alive(&self, node: NodeId) -> bool {
+        node == self.local.me() || self.peers.live().contains(&node)
     }
 
     /// Whether a leader may decide what is due.
@@ -130,12 +157,16 @@ impl<'a> View<'a> {
     /// kept for the commands that stop work.
     pub(crate) fn lacks_writers(&self) -> bool {
         let Some(config) = self.replica.consensus().config() else { return false };
-        let cause_of = |node| self.state().condition(node).map(|condition| condition.cause);
-        let is_other = |node| node != self.local.me();
-        let is_full = |node| is_other(node) && cause_of(node) == Some(Impairment::DiskFull);
-        let is_silent = |node| is_other(node) && cause_of(node) == Some(Impairment::NoResponse);
+        let is_full = |node| self.is_peer_impaired(node, Impairment::DiskFull);
+        let is_silent = |node| self.is_peer_impaired(node, Impairment::NoResponse);
         config.voters.nodes().iter().any(|&node| is_full(node))
             && !config.voters.carried(|node| !is_full(node) && !is_silent(node))
+    }
+
+    /// Whether `node` is another node, and the state has this `cause` for it.
+    fn is_peer_impaired(&self, node: NodeId, cause: Impairment) -> bool {
+        node != self.local.me()
+            && self.state().condition(node).is_some_and(|condition| condition.cause == cause)
     }
 
     /// Whether a leader may claim or skip due times.
@@ -184,11 +215,21 @@ impl<'a> View<'a> {
             refused: self.refused_start(identity.node),
             state: if has_left { MemberState::Left } else { MemberState::Registered },
         };
-        // Until its launcher is connected, the node keeps the jobs that choose it by its method.
-        let earlier = || self.replica.registered(identity.node).and_then(tracking::tagged);
-        let method = self.runner.tracking().or_else(earlier).unwrap_or(Tracking::Session);
-        tracking::register(&mut member, method);
+        tracking::register(&mut member, self.tracking_method());
         member
+    }
+
+    fn tracking_method(&self) -> Tracking {
+        if let Some(method) = self.runner.tracking() {
+            return method;
+        }
+        // Until its launcher is connected, the node keeps the jobs that choose it by its method.
+        if let Some(member) = self.replica.registered(self.local.identity.node)
+            && let Some(method) = tracking::tagged(member)
+        {
+            return method;
+        }
+        Tracking::Session
     }
 
     /// Whether this node may greet its leader.
@@ -203,8 +244,10 @@ impl<'a> View<'a> {
 
     /// What keeps this node from working, or soon will.
     pub(crate) fn impairment(&self) -> Option<Impairment> {
+        if !rules::impairment_is_reported() {
+            return None;
+        }
         match self.health.space() {
-            _ if !rules::impairment_is_reported() => None,
             DiskSpace::Full => Some(Impairment::DiskFull),
             _ if !self.runner.worker().has_launcher() => Some(Impairment::NoLauncher),
             DiskSpace::Low => Some(Impairment::DiskLow),
@@ -216,44 +259,48 @@ impl<'a> View<'a> {
     /// `/ready`. Empty if the node is healthy.
     pub(crate) fn not_ready(&self) -> Vec<&'static str> {
         let mut codes = Vec::new();
-        for (holds, code) in self.readiness() {
-            if holds {
-                codes.push(code);
+        for check in self.readiness() {
+            if check.fails {
+                codes.push(check.code);
             }
         }
         codes
     }
 
-    /// All codes of [`Self::not_ready`], each with whether it holds.
-    pub(crate) fn readiness(&self) -> [(bool, &'static str); 15] {
-        let problem = |kind: ProblemKind| (self.health.has_problem(kind), kind.code());
-        let knows_leader = self.known_leader().is_some() && !self.is_leader_hearsay();
+    /// The checks behind [`Self::not_ready`], including those that pass.
+    pub(crate) fn readiness(&self) -> [ReadinessCheck; 15] {
+        let knows_leader = self.known_leader().is_some() && !self.is_leader_unconfirmed();
         let is_starting = self.local.settings.server && self.replica.is_starting();
         // Such a node cannot know whether there is a leader.
         let is_turned_away = self.health.has_problem(ProblemKind::TurnedAway);
         let has_journal = !self.health.has_problem(ProblemKind::NoJournal);
+        let is_unregistered = is_turned_away || (knows_leader && has_journal && !self.is_known());
         [
-            (!self.leads() && is_starting, api::STARTING),
-            (!knows_leader && !is_turned_away, "no_leader"),
-            (is_turned_away || knows_leader && has_journal && !self.is_known(), NOT_REGISTERED),
-            problem(ProblemKind::NoJournal),
-            (!self.runner.worker().has_launcher(), "no_launcher"),
-            problem(ProblemKind::PolicyInvalid),
-            problem(ProblemKind::DefaultUserUnavailable),
-            (!self.clock.is_trusted(), "clock"),
-            (self.scheduler.waiting_for_zone() > 0, "zone_missing"),
-            (self.scheduler.unreadable_jobs() > 0, DEFINITION_UNREADABLE),
-            (self.undecided_for() > OVERDUE, "overdue"),
-            (self.health.space() != DiskSpace::Enough, api::DISK_FULL),
-            (self.commits_nothing(), api::NO_COMMIT),
-            (self.lifecycle.is_leaving(), "leaving"),
-            problem(ProblemKind::Superseded),
+            ReadinessCheck::new(api::STARTING, !self.leads() && is_starting),
+            ReadinessCheck::new("no_leader", !knows_leader && !is_turned_away),
+            ReadinessCheck::new(NOT_REGISTERED, is_unregistered),
+            self.problem_check(ProblemKind::NoJournal),
+            ReadinessCheck::new("no_launcher", !self.runner.worker().has_launcher()),
+            self.problem_check(ProblemKind::PolicyInvalid),
+            self.problem_check(ProblemKind::DefaultUserUnavailable),
+            ReadinessCheck::new("clock", !self.clock.is_trusted()),
+            ReadinessCheck::new("zone_missing", self.scheduler.waiting_for_zone() > 0),
+            ReadinessCheck::new(DEFINITION_UNREADABLE, self.scheduler.unreadable_jobs() > 0),
+            ReadinessCheck::new("overdue", self.undecided_for() > OVERDUE),
+            ReadinessCheck::new(api::DISK_FULL, self.health.space() != DiskSpace::Enough),
+            ReadinessCheck::new(api::NO_COMMIT, self.commits_nothing()),
+            ReadinessCheck::new("leaving", self.lifecycle.is_leaving()),
+            self.problem_check(ProblemKind::Superseded),
         ]
+    }
+
+    fn problem_check(&self, kind: ProblemKind) -> ReadinessCheck {
+        ReadinessCheck::new(kind.code(), self.health.has_problem(kind))
     }
 
     /// Whether this server has only been told of its leader. The others may not have noticed yet
     /// that it is gone.
-    fn is_leader_hearsay(&self) -> bool {
+    fn is_leader_unconfirmed(&self) -> bool {
         self.local.settings.server
             && !self.leads()
             && self.replica.consensus().election().leader().is_none()
@@ -265,7 +312,7 @@ impl<'a> View<'a> {
         let follows = self.local.settings.server && self.other_leader().is_some() && !self.leads();
         self.health.is_stalled(self.now.mono)
             || self.lacks_writers()
-            || follows && self.health.space() == DiskSpace::Full
+            || (follows && self.health.space() == DiskSpace::Full)
     }
 
     /// How long the oldest of the runs has been waiting that this node is to decide on or to start.

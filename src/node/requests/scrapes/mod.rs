@@ -124,7 +124,7 @@ impl Responder<'_> {
 
     fn write_node_metrics(&self, out: &mut Vec<u8>) {
         LEADS.single(out, flag(self.view.leads()));
-        let reasons = self.view.readiness().map(|(holds, code)| (code, flag(holds)));
+        let reasons = self.view.readiness().map(|check| (check.code, flag(check.fails)));
         NOT_READY.by(out, "reason", reasons);
         RUNS.single(out, self.view.runner.worker().processes() as f64);
         self.view.replica.syncs().write(&SYNCS, out);
