@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use bellwether_api::{self as api, ApiError, ErrorCode, ReadStep, Restore, Uploader};
 use bellwether_base::english::counted;
-use bellwether_base::ident::{Index, JobId, NodeId, RequestId};
+use bellwether_base::ident::{Index, JobId, RequestId};
 use bellwether_base::time::Mono;
 use bellwether_core::audit::{AuditTask, NodeAction, NodeEvent};
 use bellwether_core::store::{Record, RestoreCommit, RestorePart, Restored, StateChange};
@@ -22,6 +22,7 @@ use super::changes::has_undecided_due_times;
 use super::{Context, Leader, NO_LONGER_LEADS};
 use crate::PIECE_WAIT;
 use crate::effect::{DiskSpace, Effect, Level};
+use crate::requests::PeerRequest;
 use crate::unavailable::{clock_untrusted, disk_full, no_leader, overloaded_by, stopping};
 use crate::view::View;
 
@@ -230,7 +231,7 @@ impl Leader {
     pub(crate) fn receive_forwarded_piece(
         &mut self,
         cx: &mut Context<'_>,
-        sender: (NodeId, u64),
+        sender: PeerRequest,
         at: u64,
         piece: Option<BodyPiece>,
     ) {

@@ -19,7 +19,7 @@ mod scrapes;
 mod streams;
 mod table;
 
-pub(crate) use table::ClientRequest;
+pub(crate) use table::{ClientRequest, PeerRequest};
 
 use std::collections::BTreeMap;
 

@@ -10,11 +10,11 @@
 use std::time::Duration;
 
 use bellwether_api as api;
-use bellwether_base::ident::{Epoch, Index, NodeId, RequestId, StreamId};
+use bellwether_base::ident::{Epoch, Index, RequestId, StreamId};
 use bellwether_base::time::Mono;
 use bellwether_http::{Body, BodyPiece, Response};
 
-use super::table::ClientRequest;
+use super::table::{ClientRequest, PeerRequest};
 use super::{Requests, Responder, Stream};
 use crate::effect::{Effect, Level, PeerMessage, Produced};
 use crate::unavailable::{no_leader, overloaded_by, stepped_down};
@@ -44,9 +44,10 @@ pub(super) struct LongBodies {
 
 #[derive(Debug)]
 struct SentRestore {
-    number: u64,
     request: RequestId,
-    leader: (NodeId, Epoch),
+    to: PeerRequest,
+    /// The epoch of the leader.
+    epoch: Epoch,
     /// The number of pieces that were sent to the leader.
     pieces: u64,
     /// Whether the whole body was sent, so that the restore may take effect.
@@ -54,12 +55,19 @@ struct SentRestore {
     late_at: Mono,
 }
 
+/// What a long response belongs to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum BodyKind {
+    /// It is right only while the node that produces it leads.
+    Read,
+    Restore,
+}
+
 /// A body that this node gets from the leader, and passes on to its client.
 #[derive(Debug)]
 pub(super) struct PassedBody {
-    /// The leader, and the number of the request.
-    from: (NodeId, u64),
-    is_read: bool,
+    from: PeerRequest,
+    kind: BodyKind,
     /// The number of pieces that have arrived.
     pieces: u64,
     next: NextPiece,
@@ -81,10 +89,8 @@ struct KeptBody {
     /// What is produced and not sent yet, and the stream that produces the rest, if there is any.
     bytes: Vec<u8>,
     stream: Option<StreamId>,
-    /// The node that asks for them, and its number for the request.
-    to: (NodeId, u64),
-    /// Whether they are right only while this node leads.
-    is_read: bool,
+    to: PeerRequest,
+    kind: BodyKind,
     /// Whether the other node waits for the next piece.
     is_wanted: bool,
     /// The number of pieces that were sent.
@@ -99,14 +105,18 @@ impl LongBodies {
     }
 
     /// The leader that has the restore `id`, and the number of the request there.
-    pub(super) fn sent_to(&self, id: RequestId) -> Option<(NodeId, u64)> {
+    pub(super) fn sent_to(&self, id: RequestId) -> Option<PeerRequest> {
         let sent = self.sent.iter().find(|sent| sent.request == id)?;
-        Some((sent.leader.0, sent.number))
+        Some(sent.to)
     }
 
     /// For how many requests this node keeps results for another node.
     pub(super) fn kept(&self) -> usize {
         self.kept.len()
+    }
+
+    fn kept_bytes(&self) -> usize {
+        self.kept.iter().map(|kept| kept.bytes.len()).sum()
     }
 }
 
@@ -129,9 +139,10 @@ impl Responder<'_> {
         // The body of a request with an unusual spelling of the path is complete.
         let request = client.id;
         let is_whole = !client.request.body.is_empty();
-        if let Some((number, leader)) = self.send_to_leader(&client) {
+        if let Some((number, (leader, epoch))) = self.send_to_leader(&client) {
+            let to = PeerRequest { node: leader, number };
             let late_at = self.view.now.mono + PIECE_WAIT;
-            let sent = SentRestore { number, request, leader, pieces: 0, is_whole, late_at };
+            let sent = SentRestore { request, to, epoch, pieces: 0, is_whole, late_at };
             self.requests.bodies.sent.push(sent);
         }
     }
@@ -140,23 +151,21 @@ impl Responder<'_> {
     /// node that has forwarded the request.
     pub(crate) fn read_body(&mut self, id: RequestId, at: u64) {
         match self.requests.forwarder(id) {
-            Some((to, number)) => self.effects.send(to, PeerMessage::BodyWanted(number, at)),
+            Some(to) => self.effects.send(to.node, PeerMessage::BodyWanted(to.number, at)),
             None => self.effects.push(Effect::ReadBody(id)),
         }
     }
 
     /// Handles the leader's question for a piece of a body.
-    pub(crate) fn body_wanted(&mut self, (from, number): (NodeId, u64), at: u64) {
-        let is_meant = |sent: &&mut SentRestore| {
-            (sent.leader.0, sent.number, sent.pieces) == (from, number, at)
-        };
-        match self.requests.bodies.sent.iter_mut().find(is_meant) {
+    pub(crate) fn body_wanted(&mut self, from: PeerRequest, at: u64) {
+        let all = &mut self.requests.bodies.sent;
+        match all.iter_mut().find(|sent| sent.to == from && sent.pieces == at) {
             Some(sent) => {
                 sent.late_at = self.view.now.mono + PIECE_WAIT;
                 self.effects.push(Effect::ReadBody(sent.request));
             }
             // This node has given up the restore. The leader need not wait for it.
-            None => self.effects.send(from, PeerMessage::BodyPiece(number, at, None)),
+            None => self.effects.send(from.node, PeerMessage::BodyPiece(from.number, at, None)),
         }
     }
 
@@ -164,13 +173,11 @@ impl Responder<'_> {
     pub(crate) fn pass_body(&mut self, id: RequestId, piece: Option<BodyPiece>) {
         let mut all = self.requests.bodies.sent.iter_mut();
         let Some(sent) = all.find(|sent| sent.request == id) else { return };
-        let (to, _) = sent.leader;
-        let number = sent.number;
         let at = sent.pieces;
         sent.pieces += 1;
         sent.is_whole = piece.as_ref().is_some_and(|piece| piece.is_last);
         sent.late_at = self.view.now.mono + PIECE_WAIT;
-        self.effects.send(to, PeerMessage::BodyPiece(number, at, piece));
+        self.effects.send(sent.to.node, PeerMessage::BodyPiece(sent.to.number, at, piece));
     }
 
     /// Ends the forwarded restore `id` if the leader lacks a part of its body, so that it cannot
@@ -181,50 +188,54 @@ impl Responder<'_> {
             return false;
         };
         let sent = all.remove(at);
-        self.effects.send(sent.leader.0, PeerMessage::BodyPiece(sent.number, sent.pieces, None));
+        self.cancel_body(&sent);
         true
+    }
+
+    /// Tells the leader that the next piece of the body does not come.
+    fn cancel_body(&mut self, sent: &SentRestore) {
+        self.effects.send(sent.to.node, PeerMessage::BodyPiece(sent.to.number, sent.pieces, None));
     }
 
     /// Handles the leader's response to a restore. A response without a body has the results of all
     /// jobs, which are still with the leader.
     pub(super) fn restore_responded(
         &mut self,
-        from: (NodeId, u64),
+        from: PeerRequest,
         until: Index,
         mut response: Response,
     ) {
         let bodies = &mut self.requests.bodies;
-        let is_meant = |sent: &SentRestore| (sent.leader.0, sent.number) == from;
-        let Some(at) = bodies.sent.iter().position(is_meant) else { return };
+        let Some(at) = bodies.sent.iter().position(|sent| sent.to == from) else { return };
         let SentRestore { request, .. } = bodies.sent.remove(at);
         if response.body == Body::Empty {
-            response.body = self.pass_results_of(from, false);
+            response.body = self.pass_results_of(from, BodyKind::Restore);
         }
         let late_at = self.view.now.mono + OUTCOME_WAIT;
         self.requests.hold(request, response, until, late_at);
     }
 
     /// The client's response for the leader's response to a read.
-    pub(super) fn pass_read(&mut self, from: (NodeId, u64), mut response: Response) -> Response {
+    pub(super) fn pass_read(&mut self, from: PeerRequest, mut response: Response) -> Response {
         if response.body == Body::Empty && response.status != 304 {
-            response.body = self.pass_results_of(from, true);
+            response.body = self.pass_results_of(from, BodyKind::Read);
         }
         response
     }
 
     /// The body for results that are still with the leader.
-    fn pass_results_of(&mut self, from: (NodeId, u64), is_read: bool) -> Body {
-        let passed = PassedBody { from, is_read, pieces: 0, next: NextPiece::NotWanted };
+    fn pass_results_of(&mut self, from: PeerRequest, kind: BodyKind) -> Body {
+        let passed = PassedBody { from, kind, pieces: 0, next: NextPiece::NotWanted };
         Body::Stream(self.requests.streams.open(Stream::Passed(passed)))
     }
 
     /// Keeps the results of a restore until the other node has requested all of them.
-    pub(super) fn keep_results(&mut self, to: (NodeId, u64), stream: StreamId) {
-        self.keep(to, false, Vec::new(), Some(stream));
+    pub(super) fn keep_results(&mut self, to: PeerRequest, stream: StreamId) {
+        self.keep(to, BodyKind::Restore, Vec::new(), Some(stream));
     }
 
     /// The response to the read of another node. A long body is kept until that node asks for it.
-    pub(super) fn keep_read(&mut self, to: (NodeId, u64), mut response: Response) -> Response {
+    pub(super) fn keep_read(&mut self, to: PeerRequest, mut response: Response) -> Response {
         // A list may have been found in steps, of which the last ones came too late.
         if self.view.replica.elected().is_none() {
             if let Body::Stream(stream) = response.body {
@@ -233,32 +244,26 @@ impl Responder<'_> {
             return stepped_down();
         }
         match std::mem::replace(&mut response.body, Body::Empty) {
-            Body::Stream(stream) => self.keep(to, true, Vec::new(), Some(stream)),
+            Body::Stream(stream) => self.keep(to, BodyKind::Read, Vec::new(), Some(stream)),
             Body::Bytes(bytes) if bytes.len() > WHOLE_MAX_BYTES => {
-                let kept = self.requests.bodies.kept.iter().map(|kept| kept.bytes.len());
-                if kept.sum::<usize>() + bytes.len() > KEPT_MAX_BYTES {
+                if self.requests.bodies.kept_bytes() + bytes.len() > KEPT_MAX_BYTES {
                     return overloaded_by("too many long responses are being read");
                 }
-                self.keep(to, true, bytes, None);
+                self.keep(to, BodyKind::Read, bytes, None);
             }
             body @ (Body::Bytes(_) | Body::Empty) => response.body = body,
         }
         response
     }
 
-    fn keep(&mut self, to: (NodeId, u64), is_read: bool, bytes: Vec<u8>, stream: Option<StreamId>) {
+    fn keep(&mut self, to: PeerRequest, kind: BodyKind, bytes: Vec<u8>, stream: Option<StreamId>) {
         let late_at = self.view.now.mono + PIECE_WAIT;
-        let kept = KeptBody { bytes, stream, to, is_read, is_wanted: false, pieces: 0, late_at };
+        let kept = KeptBody { bytes, stream, to, kind, is_wanted: false, pieces: 0, late_at };
         self.requests.bodies.kept.push(kept);
     }
 
     /// Handles the leader's next piece of the results.
-    pub(crate) fn piece_received(
-        &mut self,
-        from: (NodeId, u64),
-        at: u64,
-        piece: Option<BodyPiece>,
-    ) {
+    pub(crate) fn piece_received(&mut self, from: PeerRequest, at: u64, piece: Option<BodyPiece>) {
         for (stream, passed) in self.requests.streams.passed_mut() {
             if passed.from == from
                 && passed.pieces == at
@@ -301,21 +306,29 @@ impl Responder<'_> {
     /// Asks for the pieces that clients want, as far as there is room for them.
     fn ask_for_pieces(&mut self) {
         let streams = &mut self.requests.streams;
-        let wanted = streams.passed().filter(|passed| matches!(passed.next, NextPiece::Wanted(_)));
-        let room = PIECES_AT_ONCE.saturating_sub(wanted.count());
-        let queued =
-            streams.passed_mut().filter(|(_, passed)| matches!(passed.next, NextPiece::Queued));
-        for (_, passed) in queued.take(room) {
-            let wait = if passed.is_read { OUTCOME_WAIT } else { PIECE_WAIT };
+        let mut in_flight =
+            streams.passed().filter(|passed| matches!(passed.next, NextPiece::Wanted(_))).count();
+        for (_, passed) in streams.passed_mut() {
+            if in_flight >= PIECES_AT_ONCE {
+                break;
+            }
+            if !matches!(passed.next, NextPiece::Queued) {
+                continue;
+            }
+            let wait = match passed.kind {
+                BodyKind::Read => OUTCOME_WAIT,
+                BodyKind::Restore => PIECE_WAIT,
+            };
             passed.next = NextPiece::Wanted(self.view.now.mono + wait);
-            let (leader, number) = passed.from;
+            let PeerRequest { node: leader, number } = passed.from;
             self.effects.send(leader, PeerMessage::ResponseWanted(number, passed.pieces));
+            in_flight += 1;
         }
     }
 
     /// Lets the leader drop a body that the client no longer wants.
     pub(super) fn abandon(&mut self, passed: &PassedBody) {
-        let (leader, number) = passed.from;
+        let PeerRequest { node: leader, number } = passed.from;
         if self.checks_epoch(leader) {
             self.effects.send(leader, PeerMessage::ResponseWanted(number, NO_PIECE));
         }
@@ -327,13 +340,14 @@ impl Responder<'_> {
         let now = self.view.now.mono;
         let leader = self.view.other_leader();
         let bodies = &mut self.requests.bodies;
-        let kept = bodies.kept.extract_if(.., |kept| kept.late_at <= now);
-        for stream in kept.filter_map(|kept| kept.stream) {
-            self.requests.streams.remove(stream);
+        for kept in bodies.kept.extract_if(.., |kept| kept.late_at <= now) {
+            if let Some(stream) = kept.stream {
+                self.requests.streams.remove(stream);
+            }
         }
         for (stream, passed) in self.requests.streams.passed_mut() {
             if let NextPiece::Wanted(late_at) = &mut passed.next
-                && leader.is_none_or(|(leader, _)| leader != passed.from.0)
+                && leader.is_none_or(|(leader, _)| leader != passed.from.node)
             {
                 *late_at = (*late_at).min(now + FORMER_LEADER_WAIT);
             }
@@ -342,13 +356,16 @@ impl Responder<'_> {
                 self.effects.push(Effect::StreamReady(stream));
             }
         }
-        let is_over = |sent: &mut SentRestore| sent.late_at <= now || leader != Some(sent.leader);
-        let over: Vec<SentRestore> = bodies.sent.extract_if(.., is_over).collect();
+        let over: Vec<SentRestore> = bodies
+            .sent
+            .extract_if(.., |sent| {
+                sent.late_at <= now || leader != Some((sent.to.node, sent.epoch))
+            })
+            .collect();
         self.ask_for_pieces();
         for sent in over {
             // The leader may still lead, and keeps the restore while it waits for a piece.
-            let piece = PeerMessage::BodyPiece(sent.number, sent.pieces, None);
-            self.effects.send(sent.leader.0, piece);
+            self.cancel_body(&sent);
             let response = if sent.is_whole {
                 api::outcome_unknown()
             } else {
@@ -359,19 +376,24 @@ impl Responder<'_> {
     }
 
     /// Handles the question of another node for the piece `at` of the results of its request.
-    pub(crate) fn piece_wanted(&mut self, to: (NodeId, u64), at: u64) {
+    pub(crate) fn piece_wanted(&mut self, to: PeerRequest, at: u64) {
         let all = &mut self.requests.bodies.kept;
-        let position = all.iter().position(|kept| kept.to == to);
-        match position.map(|position| all.remove(position)) {
-            Some(kept) if kept.pieces == at => self.send_piece(kept),
-            other => self.cut_results(to, at, other.and_then(|kept| kept.stream)),
+        let Some(position) = all.iter().position(|kept| kept.to == to) else {
+            return self.cut_results(to, at, None);
+        };
+        let kept = all.remove(position);
+        if kept.pieces == at {
+            self.send_piece(kept);
+        } else {
+            self.cut_results(to, at, kept.stream);
         }
     }
 
     /// Sends the pieces that have waited for outputs from the disk.
     pub(crate) fn send_waiting_pieces(&mut self) {
-        let wanted = self.requests.bodies.kept.extract_if(.., |kept| kept.is_wanted);
-        for kept in wanted.collect::<Vec<_>>() {
+        let wanted: Vec<KeptBody> =
+            self.requests.bodies.kept.extract_if(.., |kept| kept.is_wanted).collect();
+        for kept in wanted {
             self.send_piece(kept);
         }
     }
@@ -381,7 +403,7 @@ impl Responder<'_> {
         let to = kept.to;
         let at = kept.pieces;
         let produced = match kept.stream {
-            Some(_) if kept.is_read && !self.view.leads() => Produced::Cut,
+            Some(_) if kept.kind == BodyKind::Read && !self.view.leads() => Produced::Cut,
             Some(stream) if kept.bytes.is_empty() => self.produce(stream, &mut kept.bytes),
             Some(_) | None => Produced::More,
         };
@@ -397,7 +419,7 @@ impl Responder<'_> {
             let bytes = std::mem::replace(&mut kept.bytes, rest);
             let is_last = kept.bytes.is_empty() && kept.stream.is_none();
             let piece = Some(BodyPiece { bytes, is_last });
-            self.effects.send(to.0, PeerMessage::ResponsePiece(to.1, at, piece));
+            self.effects.send(to.node, PeerMessage::ResponsePiece(to.number, at, piece));
             if is_last {
                 return;
             }
@@ -408,10 +430,10 @@ impl Responder<'_> {
     }
 
     /// Drops the rest of the results, and says that the piece `at` does not come.
-    fn cut_results(&mut self, to: (NodeId, u64), at: u64, stream: Option<StreamId>) {
+    fn cut_results(&mut self, to: PeerRequest, at: u64, stream: Option<StreamId>) {
         if let Some(stream) = stream {
             self.close_stream(stream);
         }
-        self.effects.send(to.0, PeerMessage::ResponsePiece(to.1, at, None));
+        self.effects.send(to.node, PeerMessage::ResponsePiece(to.number, at, None));
     }
 }

@@ -6,11 +6,11 @@
 //! restore continues with its next step. A change that is in the journal gets its usual response.
 
 use bellwether_api as api;
-use bellwether_base::ident::{NodeId, RequestId};
+use bellwether_base::ident::RequestId;
 use bellwether_core::store::Feature;
 use bellwether_http::Response;
 
-use super::{Requests, Responder};
+use super::{PeerRequest, Requests, Responder};
 use crate::effect::PeerMessage;
 
 impl Requests {
@@ -20,9 +20,14 @@ impl Requests {
     }
 
     /// The leader that has the request `id`, and the number of the request there.
-    fn sent_to(&self, id: RequestId) -> Option<(NodeId, u64)> {
-        let sent = self.forwards.sent.iter().find(|(_, sent)| sent.id == id);
-        sent.map(|(number, sent)| (sent.leader.0, *number)).or_else(|| self.bodies.sent_to(id))
+    fn sent_to(&self, id: RequestId) -> Option<PeerRequest> {
+        for (&number, sent) in &self.forwards.sent {
+            if sent.id == id {
+                let (node, _) = sent.leader;
+                return Some(PeerRequest { node, number });
+            }
+        }
+        self.bodies.sent_to(id)
     }
 }
 
@@ -31,7 +36,7 @@ impl Responder<'_> {
     pub(crate) fn revoke(&mut self, id: RequestId, refusal: Box<Response>) {
         let Some(open) = self.requests.table.get_mut(id) else { return };
         open.revoked = Some(refusal);
-        if let Some((leader, number)) = self.requests.sent_to(id)
+        if let Some(PeerRequest { node: leader, number }) = self.requests.sent_to(id)
             && self.view.state().member(leader).is_some_and(|it| it.supports(Feature::Revocation))
         {
             self.effects.send(leader, PeerMessage::Revoked(number));
@@ -43,7 +48,7 @@ impl Responder<'_> {
     }
 
     /// Does the same with the request that a node has forwarded with its number.
-    pub(crate) fn revoke_forwarded(&mut self, sender: (NodeId, u64)) {
+    pub(crate) fn revoke_forwarded(&mut self, sender: PeerRequest) {
         if let Some(id) = self.requests.table.forwarded_by(sender) {
             self.revoke(id, Box::new(api::revoked()));
         }

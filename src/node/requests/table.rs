@@ -53,6 +53,15 @@ pub(super) struct Attempt {
     pub(super) line: RequestLine,
 }
 
+/// A forwarded request as one of its two nodes identifies it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct PeerRequest {
+    /// The other node: the leader, or the node that has forwarded the request.
+    pub(crate) node: NodeId,
+    /// The number that the forwarding node has given to the request.
+    pub(crate) number: u64,
+}
+
 /// The node that has forwarded a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Forwarder {
@@ -63,6 +72,12 @@ pub(super) struct Forwarder {
     pub(super) epoch: Option<Epoch>,
     /// Whether the request is a read whose response may be sent in pieces.
     pub(super) takes_pieces: bool,
+}
+
+impl Forwarder {
+    pub(super) fn request(self) -> PeerRequest {
+        PeerRequest { node: self.node, number: self.number }
+    }
 }
 
 /// What a request waits for.
@@ -154,10 +169,10 @@ impl Table {
     }
 
     /// The request that a node has forwarded with its number.
-    pub(super) fn forwarded_by(&self, sender: (NodeId, u64)) -> Option<RequestId> {
+    pub(super) fn forwarded_by(&self, sender: PeerRequest) -> Option<RequestId> {
         // Forwarded requests have the highest IDs.
         let mut forwarded = self.open.keys().rev().take(self.of_nodes).copied();
-        forwarded.find(|&id| self.forwarder(id).is_some_and(|it| (it.node, it.number) == sender))
+        forwarded.find(|&id| self.forwarder(id).is_some_and(|it| it.request() == sender))
     }
 
     pub(super) fn set_wait(&mut self, id: RequestId, wait: Wait) {

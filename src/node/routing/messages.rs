@@ -8,6 +8,7 @@ use bellwether_core::audit::{AuditTask, Reader};
 
 use crate::Node;
 use crate::effect::{Effect, PeerMessage, SnapshotPart};
+use crate::requests::PeerRequest;
 
 impl Node {
     /// Checks whether a message from `peer` may be accepted. The peer has proved its identity on a
@@ -57,21 +58,30 @@ impl Node {
                     self.handle_request(client);
                 }
             }
-            PeerMessage::Revoked(number) => self.responder().revoke_forwarded((from, number)),
+            PeerMessage::Revoked(number) => {
+                self.responder().revoke_forwarded(PeerRequest { node: from, number });
+            }
             PeerMessage::Response(number, applied, response) => {
                 self.responder().leader_responded(from, number, applied, *response);
             }
-            PeerMessage::BodyWanted(number, at) => self.responder().body_wanted((from, number), at),
+            PeerMessage::BodyWanted(number, at) => {
+                self.responder().body_wanted(PeerRequest { node: from, number }, at);
+            }
             PeerMessage::BodyPiece(number, at, piece) => {
                 if let Some((leader, mut cx)) = self.leading() {
-                    leader.receive_forwarded_piece(&mut cx, (from, number), at, piece);
+                    leader.receive_forwarded_piece(
+                        &mut cx,
+                        PeerRequest { node: from, number },
+                        at,
+                        piece,
+                    );
                 }
             }
             PeerMessage::ResponseWanted(number, at) => {
-                self.responder().piece_wanted((from, number), at);
+                self.responder().piece_wanted(PeerRequest { node: from, number }, at);
             }
             PeerMessage::ResponsePiece(number, at, piece) => {
-                self.responder().piece_received((from, number), at, piece);
+                self.responder().piece_received(PeerRequest { node: from, number }, at, piece);
             }
             PeerMessage::ReadOutput(question) => {
                 self.effects.push(Effect::ReadSpool(from, question));

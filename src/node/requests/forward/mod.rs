@@ -16,7 +16,7 @@ use bellwether_base::time::Mono;
 use bellwether_core::store::Feature;
 use bellwether_http::{Body, Method, Request, Response};
 
-use super::table::{ClientRequest, Forwarder, Origin, Wait};
+use super::table::{ClientRequest, Forwarder, Origin, PeerRequest, Wait};
 use super::{Requests, Responder};
 use crate::OUTCOME_WAIT;
 use crate::effect::{ForwardedRequest, ForwardedResponse, PeerMessage};
@@ -100,8 +100,8 @@ impl Forwards {
 impl Requests {
     /// The node that has forwarded this request, and its number for it. `None` if the request is
     /// from a client of this node.
-    pub(crate) fn forwarder(&self, id: RequestId) -> Option<(NodeId, u64)> {
-        self.table.forwarder(id).map(|forwarder| (forwarder.node, forwarder.number))
+    pub(crate) fn forwarder(&self, id: RequestId) -> Option<PeerRequest> {
+        self.table.forwarder(id).map(Forwarder::request)
     }
 
     /// Holds the leader's response until this node has applied the record `until`, at most until
@@ -256,7 +256,7 @@ impl Responder<'_> {
     pub(super) fn reply_to_node(&mut self, forwarder: Forwarder, mut response: Response) {
         let Forwarder { node, number, .. } = forwarder;
         if forwarder.takes_pieces {
-            response = self.keep_read((node, number), response);
+            response = self.keep_read(forwarder.request(), response);
         }
         // An older node refuses the whole message if it does not know the name of a field.
         let schema = self.view.state().member(node).map_or(0, |member| member.schema);
@@ -264,7 +264,7 @@ impl Responder<'_> {
             response.headers.retain(|(name, _)| *name != "X-Unchanged");
         }
         if let Body::Stream(stream) = response.body {
-            self.keep_results((node, number), stream);
+            self.keep_results(forwarder.request(), stream);
             response.body = Body::Empty;
         }
         let applied = self.view.state().applied();
@@ -295,7 +295,7 @@ impl Responder<'_> {
         let now = self.view.now.mono;
         let sent = self.requests.forwards.sent.get_mut(&number);
         let Some(sent) = sent.filter(|sent| sent.leader.0 == from) else {
-            return self.restore_responded((from, number), until, response);
+            return self.restore_responded(PeerRequest { node: from, number }, until, response);
         };
         let Sent { id, impact, .. } = *sent;
         let is_repeatable = matches!(impact, Impact::None | Impact::NoRecord);
@@ -310,7 +310,7 @@ impl Responder<'_> {
         }
         self.requests.forwards.sent.remove(&number);
         if impact == Impact::None {
-            let response = self.pass_read((from, number), response);
+            let response = self.pass_read(PeerRequest { node: from, number }, response);
             self.requests.hold(id, response, until, now + CATCH_UP_WAIT);
         } else {
             self.requests.hold(id, response, until, now + OUTCOME_WAIT);
