@@ -37,7 +37,7 @@ pub(super) const WEEKDAYS: [&str; 7] =
     ["MONDAY", "TUESDAY", "WEDNESDAY", "THURSDAY", "FRIDAY", "SATURDAY", "SUNDAY"];
 const MICROSECONDS: u64 = 1_000_000;
 
-const WORDS: [(&[&str], &str); 8] = [
+const SHORTHANDS: [(&[&str], &str); 8] = [
     (&["minutely"], "*:*"),
     (&["hourly"], "*:0"),
     (&["daily"], "0:0"),
@@ -51,6 +51,18 @@ const WORDS: [(&[&str], &str); 8] = [
 impl Field {
     const ALL: [Self; 7] =
         [Self::Second, Self::Minute, Self::Hour, Self::Day, Self::Month, Self::Weekday, Self::Year];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Second => "second",
+            Self::Minute => "minute",
+            Self::Hour => "hour",
+            Self::Day => "day",
+            Self::Month => "month",
+            Self::Weekday => "weekday",
+            Self::Year => "year",
+        }
+    }
 
     pub(super) fn range(self) -> RangeInclusive<u64> {
         match self {
@@ -70,20 +82,22 @@ impl Calendar {
     /// # Errors
     /// If systemd would not accept the text, or if it has fractions of a second.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let is_word = |word: &&str| word.starts_with(|c: char| c.is_ascii_alphabetic());
-        let mut calendar = Self { fields: Field::ALL.map(|it| it.range().collect()), zone: None };
+        let fields = Field::ALL.map(|field| field.range().collect());
+        let mut calendar = Self { fields, zone: None };
         let mut text = text;
-        if let Some((rest, zone)) = text.rsplit_once(' ').filter(|(_, last)| is_word(last)) {
-            let is_utc = zone.eq_ignore_ascii_case("UTC");
-            calendar.zone = Some(if is_utc { "UTC" } else { zone }.to_owned());
+        if let Some((rest, last)) = text.rsplit_once(' ')
+            && begins_with_letter(last)
+        {
+            let zone = if last.eq_ignore_ascii_case("UTC") { "UTC" } else { last };
+            calendar.zone = Some(zone.to_owned());
             text = rest;
         }
-        let is_meant = |name: &&str| name.eq_ignore_ascii_case(text);
-        let text =
-            WORDS.iter().find(|(names, _)| names.iter().any(is_meant)).map_or(text, |it| it.1);
-        let mut words = text.split(' ').filter(|word| !word.is_empty()).peekable();
-        words.peek().ok_or("it names no time")?;
-        if let Some(word) = words.next_if(is_word) {
+        let mut words =
+            expand_shorthand(text).split(' ').filter(|word| !word.is_empty()).peekable();
+        if words.peek().is_none() {
+            return Err("it names no time".into());
+        }
+        if let Some(word) = words.next_if(|word| begins_with_letter(word)) {
             calendar.fields[Field::Weekday as usize] = weekdays(word)?;
         }
         if let Some(word) = words.next_if(|word| word.starts_with('@')) {
@@ -110,7 +124,12 @@ impl Calendar {
 
     /// Reads the seconds since 1970.
     fn read_instant(&mut self, text: &str) -> Result<(), String> {
-        let at = Second(text.parse::<u64>().map_or(i64::MAX, |it| it.min(1 << 40) as i64)).utc();
+        // A text that is no number becomes a year that is out of range.
+        let seconds = match text.parse::<u64>() {
+            Ok(seconds) => seconds.min(1 << 40) as i64,
+            Err(_) => i64::MAX,
+        };
+        let at = Second(seconds).utc();
         self.zone.get_or_insert("UTC".into());
         self.read_date(&format!("{}-{}-{}", at.year, at.month, at.day))
             .map_err(|_| format!("{} is not a number of seconds since 1970", quoted(text)))?;
@@ -118,17 +137,20 @@ impl Calendar {
     }
 
     fn read_date(&mut self, text: &str) -> Result<(), String> {
-        let form = || format!("{} is not a date such as *-*-01, nor a time", quoted(text));
-        let (rest, day) = text.rsplit_once(['-', '~']).ok_or_else(form)?;
+        let Some((rest, day)) = text.rsplit_once(['-', '~']) else {
+            return Err(format!("{} is not a date such as *-*-01, nor a time", quoted(text)));
+        };
+        let is_from_end = text[rest.len()..].starts_with('~');
         let (year, month) = rest.split_once('-').unwrap_or(("*", rest));
         self.read(Field::Year, year, false)?;
         self.read(Field::Month, month, false)?;
-        self.read(Field::Day, day, text[rest.len()..].starts_with('~'))
+        self.read(Field::Day, day, is_from_end)
     }
 
     fn read_time(&mut self, text: &str) -> Result<(), String> {
-        let form = || format!("{} is not a time such as 04:30", quoted(text));
-        let (hour, rest) = text.split_once(':').ok_or_else(form)?;
+        let Some((hour, rest)) = text.split_once(':') else {
+            return Err(format!("{} is not a time such as 04:30", quoted(text)));
+        };
         let (minute, second) = rest.split_once(':').unwrap_or((rest, "0"));
         self.read(Field::Hour, hour, false)?;
         self.read(Field::Minute, minute, false)?;
@@ -141,42 +163,56 @@ impl Calendar {
         }
         let mut values = Values::new();
         for item in text.split(',') {
-            values.extend(item_values(field, item, is_from_end).map_err(|why| {
-                format!("the {} {} {why}", format!("{field:?}").to_lowercase(), quoted(item))
-            })?);
+            match item_values(field, item, is_from_end) {
+                Ok(more) => values.extend(more),
+                Err(why) => return Err(format!("the {} {} {why}", field.name(), quoted(item))),
+            }
         }
         self.fields[field as usize] = values;
         Ok(())
     }
 }
 
+fn begins_with_letter(word: &str) -> bool {
+    word.starts_with(|c: char| c.is_ascii_alphabetic())
+}
+
+/// What a word such as `daily` stands for; any other `text` as it is.
+fn expand_shorthand(text: &str) -> &str {
+    for (names, expansion) in SHORTHANDS {
+        if names.iter().any(|name| name.eq_ignore_ascii_case(text)) {
+            return expansion;
+        }
+    }
+    text
+}
+
 /// The values of `a`, `a..b`, `a/step` or `a..b/step`.
 fn item_values(field: Field, item: &str, is_from_end: bool) -> Result<Vec<u64>, String> {
-    let (min, max) = if is_from_end { (1, 28) } else { field.range().into_inner() };
-    let value = |text| {
-        number(field, text).map(|value| match (field, value) {
-            (Field::Year, 0..70) => value + 2000,
-            (Field::Year, 70..100) => value + 1900,
-            _ => value,
-        })
-    };
-    let (range, step) = match item.split_once('/') {
-        Some((range, step)) => (range, Some(number(field, step)?)),
-        None => (item, None),
-    };
-    let (first, last) = match (range.split_once(".."), step) {
-        (_, Some(0)) => return Err("has the step 0".into()),
-        (Some((first, last)), _) => (value(first)?, value(last)?),
-        (None, None) => (value(range)?, value(range)?),
-        // Such a repetition goes towards the end of the month.
-        (None, Some(step)) if is_from_end => {
-            (value(range)?.saturating_sub(1) % step + 1, value(range)?)
-        }
-        (None, Some(_)) => (value(range)?, max),
-    };
+    let bounds = if is_from_end { 1..=28 } else { field.range() };
+    let (min, max) = bounds.into_inner();
+    let mut range = item;
+    let mut step = None;
+    if let Some((before, after)) = item.split_once('/') {
+        range = before;
+        step = Some(number(field, after)?);
+    }
+    if step == Some(0) {
+        return Err("has the step 0".into());
+    }
+    let (from, to) = range.split_once("..").unwrap_or((range, range));
+    let mut first = value(field, from)?;
+    let mut last = value(field, to)?;
+    // `a/step` repeats up to the end of the field.
     let is_open = step.is_some() && !range.contains("..");
     let step = step.unwrap_or(1);
-    let last = last - last.saturating_sub(first) % step;
+    if is_open && is_from_end {
+        // Such a repetition goes towards the end of the month.
+        first = first.saturating_sub(1) % step + 1;
+    } else if is_open {
+        last = max;
+    }
+    last -= last.saturating_sub(first) % step;
     if first < min || first.max(last) > max || last < min {
         Err(format!("is not within {min}..{max}"))
     } else if first > last {
@@ -189,28 +225,42 @@ fn item_values(field: Field, item: &str, is_from_end: bool) -> Result<Vec<u64>, 
     }
 }
 
+/// A number, where a year may have two digits.
+fn value(field: Field, text: &str) -> Result<u64, &'static str> {
+    let value = number(field, text)?;
+    match (field, value) {
+        (Field::Year, 0..70) => Ok(value + 2000),
+        (Field::Year, 70..100) => Ok(value + 1900),
+        _ => Ok(value),
+    }
+}
+
 fn number(field: Field, text: &str) -> Result<u64, &'static str> {
     let is_plain = text.starts_with(|c: char| c.is_ascii_digit())
         && (field == Field::Second || !text.contains('.'));
-    match scaled(text, MICROSECONDS).filter(|_| is_plain) {
+    let microseconds = if is_plain { scaled(text, MICROSECONDS) } else { None };
+    match microseconds {
         Some(value) if value % MICROSECONDS == 0 => Ok(value / MICROSECONDS),
         Some(_) => Err("has a fraction, but jobs are due at whole seconds"),
         None => Err("is none of *, 5, 5..9, 5/2 and 5..9/2"),
     }
 }
 
+fn weekday(name: &str) -> Result<u64, String> {
+    for (number, day) in (1..).zip(WEEKDAYS) {
+        if name.eq_ignore_ascii_case(day) || name.eq_ignore_ascii_case(&day[..3]) {
+            return Ok(number);
+        }
+    }
+    Err(format!("{} is no day of the week, nor a word like daily", quoted(name)))
+}
+
 fn weekdays(text: &str) -> Result<Values, String> {
-    let day = |name: &str| {
-        let is_meant =
-            |day: &&str| name.eq_ignore_ascii_case(day) || name.eq_ignore_ascii_case(&day[..3]);
-        let found = WEEKDAYS.iter().position(is_meant).map(|index| index as u64 + 1);
-        found
-            .ok_or_else(|| format!("{} is no day of the week, nor a word like daily", quoted(name)))
-    };
     let mut values = Values::new();
     for item in text.strip_suffix(',').unwrap_or(text).split(',') {
-        let (first, last) = item.split_once("..").or(item.split_once('-')).unwrap_or((item, item));
-        let days = day(first)?..=day(last)?;
+        let separator = if item.contains("..") { ".." } else { "-" };
+        let (first, last) = item.split_once(separator).unwrap_or((item, item));
+        let days = weekday(first)?..=weekday(last)?;
         if days.is_empty() {
             return Err(format!("{} ends before it begins; a week begins on Monday", quoted(item)));
         }

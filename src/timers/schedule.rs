@@ -7,7 +7,7 @@
 use std::ops::RangeInclusive;
 
 use bellwether_base::time::Second;
-use bellwether_core::cron::civil::{format_in, parse_rfc3339};
+use bellwether_core::cron::civil::utc_offset_minutes;
 use bellwether_core::cron::{JobTraits, Schedule, Zone};
 
 use super::calendar::{Calendar, FROM_END, Field, Values, WEEKDAYS};
@@ -15,6 +15,13 @@ use super::calendar::{Calendar, FROM_END, Field, Values, WEEKDAYS};
 const WEEK: i64 = 7 * 86_400;
 /// After 28 years, dates have the same days of the week again.
 const CYCLE_WEEKS: i64 = 28 * 53;
+
+/// The fields that are the same on every day.
+const TIME_OF_DAY: [Field; 3] = [Field::Second, Field::Minute, Field::Hour];
+/// The days of each week of a month, as in `MON#2`. The last seven days count as the sixth week.
+const WEEKS: [RangeInclusive<u64>; 6] =
+    [1..=7, 8..=14, 15..=21, 22..=28, 29..=31, FROM_END + 1..=FROM_END + 7];
+const LAST_WEEK: u64 = 6;
 
 /// The times of one job.
 #[derive(Clone, Debug)]
@@ -24,25 +31,25 @@ pub(super) struct Times {
     pub(super) years: RangeInclusive<u64>,
 }
 
+/// The two fields of a schedule that choose days.
+struct DayFields {
+    days: String,
+    weekdays: String,
+}
+
 /// The times of jobs that are together due once at each time of `calendars`.
 ///
 /// # Errors
 /// If there are no such schedules.
 pub(super) fn convert(calendars: Vec<Calendar>) -> Result<Vec<Times>, String> {
-    let mut merged: Vec<Calendar> = Vec::new();
-    for mut calendar in calendars {
-        while let Some((at, both)) =
-            merged.iter().enumerate().find_map(|(at, it)| Some((at, union(it, &calendar)?)))
-        {
-            merged.remove(at);
-            calendar = both;
+    let merged = merge(calendars);
+    if let [one, other] = &merged[..] {
+        if let Some(times) = day_or_weekday(one, other) {
+            return Ok(times);
         }
-        merged.push(calendar);
-    }
-    if let [one, other] = &merged[..]
-        && let Some(times) = day_or_weekday(one, other).or_else(|| day_or_weekday(other, one))
-    {
-        return Ok(times);
+        if let Some(times) = day_or_weekday(other, one) {
+            return Ok(times);
+        }
     }
     let mut times = Vec::new();
     for (at, calendar) in merged.iter().enumerate() {
@@ -51,115 +58,168 @@ pub(super) fn convert(calendars: Vec<Calendar>) -> Result<Vec<Times>, String> {
                         the service twice; give the lines one time zone and no time in common"
                 .into());
         }
-        let (days, weekdays) = day_and_weekday(calendar).ok_or(
+        let day_fields = day_and_weekday(calendar).ok_or(
             "no schedule combines these days of the month with these days of the week; a range \
              such as 01..07 or 08..14 would work",
         )?;
-        times.extend(times_of(calendar, &days, &weekdays));
+        times.extend(times_of(calendar, &day_fields));
     }
     Ok(times)
 }
 
-/// The calendar with the times of both, if there is one.
-fn union(one: &Calendar, other: &Calendar) -> Option<Calendar> {
-    let pairs = || one.fields.iter().zip(&other.fields);
-    let is_exact = pairs().filter(|(a, b)| a != b).count() == 1
-        || pairs().all(|(a, b)| a.is_subset(b))
-        || pairs().all(|(a, b)| b.is_subset(a));
-    (is_exact && one.zone == other.zone).then(|| Calendar {
-        fields: std::array::from_fn(|at| &one.fields[at] | &other.fields[at]),
-        zone: one.zone.clone(),
-    })
+/// Replaces calendars by their unions, as long as a union is a calendar.
+fn merge(calendars: Vec<Calendar>) -> Vec<Calendar> {
+    let mut merged: Vec<Calendar> = Vec::new();
+    for mut calendar in calendars {
+        while let Some(at) = merged.iter().position(|other| is_union_exact(other, &calendar)) {
+            let other = merged.remove(at);
+            for (values, more) in calendar.fields.iter_mut().zip(other.fields) {
+                values.extend(more);
+            }
+        }
+        merged.push(calendar);
+    }
+    merged
+}
+
+/// Whether the union of each field gives no time that neither calendar has.
+fn is_union_exact(one: &Calendar, other: &Calendar) -> bool {
+    if one.zone != other.zone {
+        return false;
+    }
+    let differences = one.fields.iter().zip(&other.fields).filter(|(a, b)| a != b).count();
+    differences == 1 || is_subset(one, other) || is_subset(other, one)
+}
+
+fn is_subset(part: &Calendar, whole: &Calendar) -> bool {
+    part.fields.iter().zip(&whole.fields).all(|(part, whole)| part.is_subset(whole))
 }
 
 fn may_coincide(one: &Calendar, other: &Calendar) -> bool {
-    let meet = |field| !one.get(field).is_disjoint(other.get(field));
-    let dates = |calendar: &Calendar, length: u64| -> Values {
-        let date = |day: &u64| day.checked_sub(FROM_END).map_or(*day, |back| length + 1 - back);
-        calendar.get(Field::Day).iter().map(date).collect()
-    };
-    let fields = [Field::Second, Field::Minute, Field::Hour, Field::Month, Field::Weekday];
-    one.zone != other.zone
-        || (fields.into_iter().all(meet)
-            && meet(Field::Year)
-            && (28..=31).any(|length| !dates(one, length).is_disjoint(&dates(other, length))))
+    if one.zone != other.zone {
+        return true;
+    }
+    for field in TIME_OF_DAY.into_iter().chain([Field::Month, Field::Weekday, Field::Year]) {
+        if one.get(field).is_disjoint(other.get(field)) {
+            return false;
+        }
+    }
+    (28..=31).any(|length| !dates(one, length).is_disjoint(&dates(other, length)))
+}
+
+/// The days of `calendar` in a month of `length` days, counted from its start.
+fn dates(calendar: &Calendar, length: u64) -> Values {
+    let mut dates = Values::new();
+    for &day in calendar.get(Field::Day) {
+        match day.checked_sub(FROM_END) {
+            Some(from_end) => dates.insert(length + 1 - from_end),
+            None => dates.insert(day),
+        };
+    }
+    dates
 }
 
 /// The union of two calendars of which one chooses days of the month, and the other days of the
 /// week. That is what a schedule means if neither field begins with `*`.
 fn day_or_weekday(by_day: &Calendar, by_weekday: &Calendar) -> Option<Vec<Times>> {
-    let same = [Field::Second, Field::Minute, Field::Hour, Field::Month, Field::Year];
+    let mut others = TIME_OF_DAY.into_iter().chain([Field::Month, Field::Year]);
     let fits = by_day.zone == by_weekday.zone
-        && same.into_iter().all(|field| by_day.get(field) == by_weekday.get(field))
+        && others.all(|field| by_day.get(field) == by_weekday.get(field))
         && by_day.is_full(Field::Weekday)
         && by_weekday.is_full(Field::Day);
+    if !fits {
+        return None;
+    }
     let days = day_list(by_day.get(Field::Day));
-    fits.then(|| times_of(by_day, &days, &weekday_list(by_weekday.get(Field::Weekday))))
+    let weekdays = weekday_list(by_weekday.get(Field::Weekday));
+    Some(times_of(by_day, &DayFields { days, weekdays }))
 }
 
 /// The two fields of days. A day must match both only if one begins with `*`, and the least that
 /// such a field can have is the 1st, as `*/31`, or Sunday, as `*/7`.
-fn day_and_weekday(calendar: &Calendar) -> Option<(String, String)> {
+fn day_and_weekday(calendar: &Calendar) -> Option<DayFields> {
     let days = calendar.get(Field::Day);
     let weekdays = calendar.get(Field::Weekday);
-    if calendar.is_full(Field::Day) {
-        let is_full = calendar.is_full(Field::Weekday);
-        return Some(("*".into(), if is_full { "*".into() } else { weekday_list(weekdays) }));
-    }
+    let is_every_day = calendar.is_full(Field::Day);
     if calendar.is_full(Field::Weekday) {
-        return Some((day_list(days), "*".into()));
+        let days = if is_every_day { "*".into() } else { day_list(days) };
+        return Some(DayFields { days, weekdays: "*".into() });
     }
-    let in_weeks = |weeks: &Values| {
-        let mut items = Vec::new();
-        for weekday in weekdays {
-            for week in weeks {
-                let name = weekday_name(*weekday);
-                items.push(if *week > 5 { format!("{name}L") } else { format!("{name}#{week}") });
-            }
-        }
-        items.join(",")
-    };
-    // The last seven days count as the sixth week.
-    let whole = [1..=7, 8..=14, 15..=21, 22..=28, 29..=31, FROM_END + 1..=FROM_END + 7];
-    let whole = (1..).zip(whole).filter(|(_, week)| week.clone().all(|day| days.contains(&day)));
-    let (weeks, covered): (Values, Vec<_>) = whole.unzip();
-    if covered.into_iter().flatten().count() == days.len() {
-        return Some(("*".into(), in_weeks(&weeks)));
+    if is_every_day {
+        return Some(DayFields { days: "*".into(), weekdays: weekday_list(weekdays) });
+    }
+    if let Some(weeks) = whole_weeks(days) {
+        return Some(DayFields { days: "*".into(), weekdays: weekdays_in_weeks(weekdays, &weeks) });
     }
     let with_first = format!("*/31,{}", day_list(days));
     if days.contains(&1) {
-        return Some((with_first, weekday_list(weekdays)));
+        return Some(DayFields { days: with_first, weekdays: weekday_list(weekdays) });
     }
     if weekdays.contains(&7) {
-        return Some((day_list(days), format!("*/7,{}", weekday_list(weekdays))));
+        let with_sunday = format!("*/7,{}", weekday_list(weekdays));
+        return Some(DayFields { days: day_list(days), weekdays: with_sunday });
     }
     // The added 1st never matches if the days of the week are only those of later weeks.
     let mut weeks = Values::new();
-    for day in days {
-        let dates = day.checked_sub(FROM_END).map_or([*day; 2], |back| [29 - back, 32 - back]);
-        weeks.extend(dates.map(|date| date.div_ceil(7)));
+    for length in [28, 31] {
+        weeks.extend(dates(calendar, length).iter().map(|date| date.div_ceil(7)));
     }
-    (!weeks.contains(&1)).then(|| (with_first, in_weeks(&weeks)))
+    if weeks.contains(&1) {
+        return None;
+    }
+    Some(DayFields { days: with_first, weekdays: weekdays_in_weeks(weekdays, &weeks) })
 }
 
-/// One job for each run of consecutive years.
-fn times_of(calendar: &Calendar, days: &str, weekdays: &str) -> Vec<Times> {
-    let text = |field: Field| {
-        let may_have_star = field != Field::Hour || calendar.zone.as_deref() == Some("UTC");
-        stepped(calendar.get(field), field.range(), may_have_star)
-    };
-    let [second, minute, hour, month] =
-        [Field::Second, Field::Minute, Field::Hour, Field::Month].map(text);
-    let second = if second == "0" { String::new() } else { second + " " };
-    let times = Times {
-        schedule: format!("{second}{minute} {hour} {days} {month} {weekdays}"),
-        zone: calendar.zone.clone(),
-        years: Field::Year.range(),
-    };
-    runs(calendar.get(Field::Year))
-        .into_iter()
-        .map(|years| Times { years, ..times.clone() })
-        .collect()
+/// The numbers of the [`WEEKS`] that `days` consists of; `None` if it has other days, too.
+fn whole_weeks(days: &Values) -> Option<Values> {
+    let mut weeks = Values::new();
+    let mut covered = 0;
+    for (number, week) in (1..).zip(WEEKS) {
+        if week.clone().all(|day| days.contains(&day)) {
+            weeks.insert(number);
+            covered += week.count();
+        }
+    }
+    if covered == days.len() { Some(weeks) } else { None }
+}
+
+/// A list such as `MON#2,MONL`.
+fn weekdays_in_weeks(weekdays: &Values, weeks: &Values) -> String {
+    let mut items = Vec::new();
+    for &weekday in weekdays {
+        let name = weekday_name(weekday);
+        for &week in weeks {
+            items.push(if week == LAST_WEEK {
+                format!("{name}L")
+            } else {
+                format!("{name}#{week}")
+            });
+        }
+    }
+    items.join(",")
+}
+
+/// One job for each range of consecutive years.
+fn times_of(calendar: &Calendar, day_fields: &DayFields) -> Vec<Times> {
+    let DayFields { days, weekdays } = day_fields;
+    let second = field_text(calendar, Field::Second);
+    let minute = field_text(calendar, Field::Minute);
+    let hour = field_text(calendar, Field::Hour);
+    let month = field_text(calendar, Field::Month);
+    let mut schedule = format!("{minute} {hour} {days} {month} {weekdays}");
+    if second != "0" {
+        schedule = format!("{second} {schedule}");
+    }
+    let mut times = Vec::new();
+    for years in consecutive_ranges(calendar.get(Field::Year)) {
+        times.push(Times { schedule: schedule.clone(), zone: calendar.zone.clone(), years });
+    }
+    times
+}
+
+fn field_text(calendar: &Calendar, field: Field) -> String {
+    let may_have_star = field != Field::Hour || calendar.zone.as_deref() == Some("UTC");
+    stepped(calendar.get(field), field.range(), may_have_star)
 }
 
 /// `values` as one item with a step if that is shorter, and else as a list.
@@ -172,10 +232,12 @@ fn stepped(values: &Values, range: RangeInclusive<u64>, may_have_star: bool) -> 
         return listed;
     }
     let is_whole = may_have_star && first == *range.start() && last + step > *range.end();
-    let text = match (is_whole, step) {
-        (true, 1) => "*".to_owned(),
-        (true, _) => format!("*/{step}"),
-        (false, _) => format!("{first}-{last}/{step}"),
+    let text = if !is_whole {
+        format!("{first}-{last}/{step}")
+    } else if step == 1 {
+        "*".to_owned()
+    } else {
+        format!("*/{step}")
     };
     if text.len() < listed.len() { text } else { listed }
 }
@@ -202,24 +264,27 @@ fn weekday_name(weekday: u64) -> String {
 }
 
 fn list(values: &Values, name: fn(u64) -> String) -> String {
-    let item = |(first, last)| match last - first {
-        0 => name(first),
-        1 => format!("{},{}", name(first), name(last)),
-        _ => format!("{}-{}", name(first), name(last)),
-    };
-    runs(values).into_iter().map(RangeInclusive::into_inner).map(item).collect::<Vec<_>>().join(",")
+    let mut items = Vec::new();
+    for range in consecutive_ranges(values) {
+        let (first, last) = range.into_inner();
+        items.push(match last - first {
+            0 => name(first),
+            1 => format!("{},{}", name(first), name(last)),
+            _ => format!("{}-{}", name(first), name(last)),
+        });
+    }
+    items.join(",")
 }
 
-/// The ranges of consecutive values.
-fn runs(values: &Values) -> Vec<RangeInclusive<u64>> {
-    let mut runs: Vec<RangeInclusive<u64>> = Vec::new();
+fn consecutive_ranges(values: &Values) -> Vec<RangeInclusive<u64>> {
+    let mut ranges: Vec<RangeInclusive<u64>> = Vec::new();
     for &value in values {
-        match runs.last_mut() {
-            Some(run) if run.end() + 1 == value => *run = *run.start()..=value,
-            _ => runs.push(value..=value),
+        match ranges.last_mut() {
+            Some(last) if last.end() + 1 == value => *last = *last.start()..=value,
+            _ => ranges.push(value..=value),
         }
     }
-    runs
+    ranges
 }
 
 /// The first due time after `after`.
@@ -230,27 +295,29 @@ pub(super) fn next(schedule: &Schedule, zone: &Zone, after: Second) -> Option<Se
 /// The first instant after `after` at which `schedule` is due only because the clock has skipped
 /// one of its times.
 pub(super) fn first_extra_run(schedule: &Schedule, zone: &Zone, after: Second) -> Option<Second> {
-    let is_due = |zone: &Zone, at: Second| next(schedule, zone, at.plus(-1)) == Some(at);
-    let offset = |at: Second| {
-        let local = format!("{}Z", format_in(at, zone).get(..19).unwrap_or_default());
-        parse_rfc3339(&local).map_or(0, |local| local.second() - at)
-    };
     let mut start = after;
-    let mut before = offset(start);
+    let mut old_offset = utc_offset_minutes(start, zone);
     for _ in 0..CYCLE_WEEKS {
         let end = start.plus(WEEK);
-        let later = offset(end);
-        if later > before {
-            let unchanged = largest(WEEK as u64, |it| offset(start.plus(it as i64)) == before);
+        let new_offset = utc_offset_minutes(end, zone);
+        if new_offset > old_offset {
+            let unchanged = largest(WEEK as u64, |seconds| {
+                utc_offset_minutes(start.plus(seconds as i64), zone) == old_offset
+            });
             let jump = start.plus(unchanged as i64 + 1);
-            if is_due(zone, jump) && !is_due(&Zone::utc(), jump.plus(later)) {
+            let local_time = jump.plus(new_offset * 60);
+            if is_due(schedule, zone, jump) && !is_due(schedule, &Zone::utc(), local_time) {
                 return Some(jump);
             }
         }
         start = end;
-        before = later;
+        old_offset = new_offset;
     }
     None
+}
+
+fn is_due(schedule: &Schedule, zone: &Zone, at: Second) -> bool {
+    next(schedule, zone, at.plus(-1)) == Some(at)
 }
 
 /// The largest number up to `max` that `fits`, if all smaller ones do; else 0.

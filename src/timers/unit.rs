@@ -21,18 +21,34 @@ pub struct Unit {
     pub(super) error: Option<String>,
     /// The lines that systemd ignores, each with its place and the reason.
     pub(super) ignored: Vec<String>,
-    entries: Vec<Entry>,
+    assignments: Vec<Assignment>,
 }
 
-/// An assignment.
+/// A line `key=value`.
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
+pub(super) struct Assignment {
     section: &'static str,
     pub(super) key: String,
     pub(super) value: String,
     /// The index in [`Unit::files`].
     file: usize,
     line: usize,
+}
+
+/// The section that a line is in.
+#[derive(Clone, Copy)]
+enum Section {
+    BeforeFirst,
+    /// It does not matter for timers.
+    Ignored,
+    Known(&'static str),
+}
+
+/// A line with its continuations.
+struct LogicalLine {
+    /// The number of its first part.
+    number: usize,
+    text: String,
 }
 
 impl Unit {
@@ -44,7 +60,7 @@ impl Unit {
             is_masked: false,
             error: None,
             ignored: Vec::new(),
-            entries: Vec::new(),
+            assignments: Vec::new(),
         }
     }
 
@@ -57,47 +73,61 @@ impl Unit {
             return;
         }
         let text = String::from_utf8_lossy(bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes));
-        let mut section = None;
-        for (number, line) in joined_lines(&text) {
-            let line = line.trim_matches(BLANKS);
-            if let Err(why) = self.add_line(line, number, &mut section) {
+        let mut section = Section::BeforeFirst;
+        for LogicalLine { number, text } in logical_lines(&text) {
+            if let Err(why) = self.add_line(text.trim_matches(BLANKS), number, &mut section) {
                 self.error.get_or_insert(format!("{path}:{number}: {why}"));
                 return;
             }
         }
     }
 
-    /// `section` is empty in a section that does not matter, and `None` before the first one.
-    fn add_line(
-        &mut self,
-        text: &str,
-        line: usize,
-        section: &mut Option<&'static str>,
-    ) -> Result<(), String> {
-        let file = self.files.len() - 1;
-        if let Some(header) = text.strip_prefix('[') {
-            let name = header.strip_suffix(']').ok_or("the line must end in \"]\"")?;
-            let known = ["Unit", "Timer", "Service", "Install"].into_iter().find(|it| *it == name);
-            *section = Some(known.unwrap_or_default());
-            if known.is_none() && !name.starts_with("X-") {
-                self.ignore(line, &format!("the unknown section {}", quoted(name)));
-            }
+    fn add_line(&mut self, text: &str, line: usize, section: &mut Section) -> Result<(), String> {
+        if text.is_empty() {
             return Ok(());
         }
-        match (*section, text.split_once('=')) {
-            (Some(""), _) => {}
-            _ if text.is_empty() => {}
-            (None, _) => self.ignore(line, "a line before the first section"),
-            (_, None) => self.ignore(line, "a line without \"=\""),
-            (Some("Timer"), _) if text.len() > LINE_MAX_BYTES => {
-                return Err(format!("the line is longer than {LINE_MAX_BYTES} bytes"));
-            }
-            (Some(section), Some((key, value))) => {
-                let key = key.trim_matches(BLANKS).to_owned();
-                let value = value.trim_matches(BLANKS).to_owned();
-                self.entries.push(Entry { section, key, value, file, line });
+        if let Some(header) = text.strip_prefix('[') {
+            let name = header.strip_suffix(']').ok_or("the line must end in \"]\"")?;
+            *section = self.begin_section(name, line);
+            return Ok(());
+        }
+        match *section {
+            Section::BeforeFirst => self.ignore(line, "a line before the first section"),
+            Section::Ignored => {}
+            Section::Known(name) => self.add_assignment(name, text, line)?,
+        }
+        Ok(())
+    }
+
+    fn begin_section(&mut self, name: &str, line: usize) -> Section {
+        for known in ["Unit", "Timer", "Service", "Install"] {
+            if name == known {
+                return Section::Known(known);
             }
         }
+        if !name.starts_with("X-") {
+            self.ignore(line, &format!("the unknown section {}", quoted(name)));
+        }
+        Section::Ignored
+    }
+
+    fn add_assignment(
+        &mut self,
+        section: &'static str,
+        text: &str,
+        line: usize,
+    ) -> Result<(), String> {
+        let Some((key, value)) = text.split_once('=') else {
+            self.ignore(line, "a line without \"=\"");
+            return Ok(());
+        };
+        if section == "Timer" && text.len() > LINE_MAX_BYTES {
+            return Err(format!("the line is longer than {LINE_MAX_BYTES} bytes"));
+        }
+        let key = key.trim_matches(BLANKS).to_owned();
+        let value = value.trim_matches(BLANKS).to_owned();
+        let file = self.files.len() - 1;
+        self.assignments.push(Assignment { section, key, value, file, line });
         Ok(())
     }
 
@@ -106,8 +136,11 @@ impl Unit {
         self.ignored.push(format!("{path}:{line}: systemd ignores {what}"));
     }
 
-    pub(super) fn section(&self, name: &'static str) -> impl DoubleEndedIterator<Item = &Entry> {
-        self.entries.iter().filter(move |entry| entry.section == name)
+    pub(super) fn section(
+        &self,
+        name: &'static str,
+    ) -> impl DoubleEndedIterator<Item = &Assignment> {
+        self.assignments.iter().filter(move |assignment| assignment.section == name)
     }
 
     /// The last value of `key` that `read` accepts. systemd ignores the others.
@@ -117,16 +150,17 @@ impl Unit {
         key: &str,
         read: impl Fn(&'a str) -> Option<T>,
     ) -> Option<T> {
-        self.section(section).rev().filter(|it| it.key == key).find_map(|it| read(&it.value))
+        let of_key = self.section(section).filter(|assignment| assignment.key == key);
+        of_key.rev().find_map(|assignment| read(&assignment.value))
     }
 
-    /// `entry` with its file and line, for a message.
-    pub(super) fn cite(&self, entry: &Entry) -> String {
-        format!("{}:{}: {}", self.files[entry.file], entry.line, entry.text())
+    /// `assignment` with its file and line, for a message.
+    pub(super) fn cite(&self, assignment: &Assignment) -> String {
+        format!("{}:{}: {}", self.files[assignment.file], assignment.line, assignment.text())
     }
 }
 
-impl Entry {
+impl Assignment {
     /// The assignment, shortened if it is long.
     pub(super) fn text(&self) -> String {
         format!("{}={}", shown_name(&self.key), shown_name(&self.value))
@@ -141,24 +175,25 @@ pub(super) fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// The lines without comments and with their continuations, each with the number of its first part.
-fn joined_lines(text: &str) -> Vec<(usize, String)> {
-    let mut lines: Vec<(usize, String)> = Vec::new();
+/// The lines without comments.
+fn logical_lines(text: &str) -> Vec<LogicalLine> {
+    let mut lines: Vec<LogicalLine> = Vec::new();
     let mut is_continued = false;
     for (part, number) in text.replace("\r\n", "\n").split(['\n', '\r', '\0']).zip(1..) {
         if part.trim_start_matches(BLANKS).starts_with(['#', ';']) {
             continue;
         }
-        let mut line = (number, String::new());
+        let mut line = LogicalLine { number, text: String::new() };
         if is_continued && let Some(begun) = lines.pop() {
             line = begun;
         }
-        line.1 += part;
+        line.text += part;
         // A backslash may itself be escaped.
-        is_continued = (part.len() - part.trim_end_matches('\\').len()) % 2 == 1;
+        let backslashes = part.len() - part.trim_end_matches('\\').len();
+        is_continued = backslashes % 2 == 1;
         if is_continued {
-            line.1.pop();
-            line.1.push(' ');
+            line.text.pop();
+            line.text.push(' ');
         }
         lines.push(line);
     }

@@ -53,13 +53,18 @@ pub fn utc_in(at: Wall, buffer: &mut [u8; UTC_MAX_BYTES]) -> &[u8] {
 /// the same instant.
 pub fn format_in(at: Second, zone: &Zone) -> String {
     let at = at.clamp(FIRST, LAST);
-    let offset_minutes = zone.span_at(at.0).offset / 60;
+    let offset_minutes = utc_offset_minutes(at, zone);
     let digits = digits_of(date_time(at.0 + offset_minutes * 60));
     let local = String::from_utf8_lossy(&digits);
     let sign = if offset_minutes < 0 { '-' } else { '+' };
     let hours = offset_minutes.abs() / 60;
     let minutes = offset_minutes.abs() % 60;
     format!("{local}{sign}{hours:02}:{minutes:02}")
+}
+
+/// By how many whole minutes the clocks of `zone` are ahead of UTC.
+pub fn utc_offset_minutes(at: Second, zone: &Zone) -> i64 {
+    zone.span_at(at.0).offset / 60
 }
 
 /// The date and the time in `zone` for people, such as `2026-10-25 02:30`. The offset follows if
