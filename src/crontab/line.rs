@@ -21,7 +21,7 @@ pub(super) enum Line<'a> {
     /// The text after the `#`.
     Comment(&'a str),
     Variable(Variable<'a>),
-    Entry(Entry<'a>),
+    Entry(CronEntry<'a>),
     /// A syntax error, and what is wrong.
     Refused(String),
 }
@@ -37,7 +37,7 @@ pub(super) struct Variable<'a> {
 
 /// A line that starts a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Entry<'a> {
+pub(super) struct CronEntry<'a> {
     pub(super) schedule: CronSchedule,
     /// The user of a system crontab; empty in that of a user.
     pub(super) user: &'a str,
@@ -59,9 +59,12 @@ pub(super) fn parse<'a>(line: &'a str, rules: &ImportRules) -> Line<'a> {
     if line.contains('\0') {
         return Line::Refused("it has a NUL byte".into());
     }
-    match variable(line, rules.dialect) {
-        Some(variable) => Line::Variable(variable),
-        None => entry(line, rules).map_or_else(|why| Line::Refused(cause(line, why)), Line::Entry),
+    if let Some(variable) = variable(line, rules.dialect) {
+        return Line::Variable(variable);
+    }
+    match entry(line, rules) {
+        Ok(entry) => Line::Entry(entry),
+        Err(why) => Line::Refused(cause(line, why)),
     }
 }
 
@@ -71,12 +74,12 @@ fn variable(whole: &str, dialect: Dialect) -> Option<Variable<'_>> {
         Dialect::Cronie => whole,
     };
     let (name, value) = line.split_once('=')?;
-    let name = name.trim_end_matches(SPACES);
-    let name = if name.starts_with(QUOTES) {
-        unquoted(name)?
-    } else {
-        Some(name).filter(|name| !name.contains(SPACES))?
-    };
+    let mut name = name.trim_end_matches(SPACES);
+    if name.starts_with(QUOTES) {
+        name = unquoted(name)?;
+    } else if name.contains(SPACES) {
+        return None;
+    }
     let value = value.trim_matches(SPACES);
     if value.is_empty() && dialect == Dialect::Debian {
         return None;
@@ -85,8 +88,14 @@ fn variable(whole: &str, dialect: Dialect) -> Option<Variable<'_>> {
     if dialect == Dialect::Debian {
         // It removes blanks and quotes a second time.
         value = value.trim_end_matches(SPACES);
-        let inside = |quote| value.strip_prefix(quote)?.strip_suffix(quote);
-        value = QUOTES.into_iter().find_map(inside).unwrap_or(value);
+        for quote in QUOTES {
+            if let Some(rest) = value.strip_prefix(quote)
+                && let Some(inside) = rest.strip_suffix(quote)
+            {
+                value = inside;
+                break;
+            }
+        }
     }
     Some(Variable { name, value, is_cut: line.len() < whole.len() })
 }
@@ -95,14 +104,14 @@ fn variable(whole: &str, dialect: Dialect) -> Option<Variable<'_>> {
 fn unquoted(text: &str) -> Option<&str> {
     let quote = text.chars().next()?;
     let (inside, rest) = text[1..].split_once(quote)?;
-    rest.is_empty().then_some(inside)
+    if rest.is_empty() { Some(inside) } else { None }
 }
 
-fn entry<'a>(line: &'a str, rules: &ImportRules) -> Result<Entry<'a>, String> {
+fn entry<'a>(line: &'a str, rules: &ImportRules) -> Result<CronEntry<'a>, String> {
     let is_cronie = rules.dialect == Dialect::Cronie;
-    let may_be_quiet = is_cronie && (rules.is_system || ["", "root"].contains(&&*rules.user));
+    let is_of_root = rules.is_system || rules.user.is_empty() || &*rules.user == "root";
     let line = match line.strip_prefix('-') {
-        Some(rest) if may_be_quiet => rest,
+        Some(rest) if is_cronie && is_of_root => rest,
         Some(_) => return Err("only cronie accepts a - before the schedule, from root".into()),
         None => line,
     };
@@ -123,18 +132,28 @@ fn entry<'a>(line: &'a str, rules: &ImportRules) -> Result<Entry<'a>, String> {
         return Err(format!("the command is longer than {DEBIAN_TEXT_MAX_BYTES} bytes"));
     }
     command = command.trim_start_matches(BLANKS);
-    let option = command.strip_prefix("-n").filter(|rest| is_cronie && rest.starts_with(BLANKS));
-    command = option.map_or(command, |rest| rest.trim_start_matches(BLANKS));
-    Ok(Entry { schedule, user, command, mails_only_failures: option.is_some() })
+    let mut mails_only_failures = false;
+    if is_cronie
+        && let Some(rest) = command.strip_prefix("-n")
+        && rest.starts_with(BLANKS)
+    {
+        mails_only_failures = true;
+        command = rest.trim_start_matches(BLANKS);
+    }
+    Ok(CronEntry { schedule, user, command, mails_only_failures })
 }
 
 /// The keyword or the five fields, and the rest of the line.
 fn split(line: &str, is_blank: impl Fn(char) -> bool + Copy) -> Option<(Vec<&str>, &str)> {
     let mut words = Vec::new();
     let mut rest = line;
-    for _ in 0..if line.starts_with('@') { 1 } else { 5 } {
+    let count = if line.starts_with('@') { 1 } else { 5 };
+    for _ in 0..count {
         let (word, more) = rest.split_once(is_blank).unwrap_or((rest, ""));
-        words.push(Some(word).filter(|word| !word.is_empty())?);
+        if word.is_empty() {
+            return None;
+        }
+        words.push(word);
         rest = more.trim_start_matches(is_blank);
     }
     Some((words, rest))
@@ -156,7 +175,7 @@ fn cause(line: &str, as_entry: String) -> String {
 }
 
 /// What a line that cron does not run is probably meant to be, in the grammar of jobs.
-pub(super) fn intended(line: &str, has_user: bool) -> Option<Entry<'_>> {
+pub(super) fn intended(line: &str, has_user: bool) -> Option<CronEntry<'_>> {
     let line = line.trim_matches(|c: char| c.is_whitespace() || is_invisible(c));
     let (words, mut command) = split(line.strip_prefix('-').unwrap_or(line), char::is_whitespace)?;
     let text = words.join(" ");
@@ -169,8 +188,11 @@ pub(super) fn intended(line: &str, has_user: bool) -> Option<Entry<'_>> {
         (user, command) = command.split_once(char::is_whitespace)?;
     }
     let schedule = CronSchedule { text: Ok(text), remarks: Vec::new() };
-    let command = Some(command.trim_start()).filter(|command| !command.is_empty())?;
-    Some(Entry { schedule, user, command, mails_only_failures: false })
+    command = command.trim_start();
+    if command.is_empty() {
+        return None;
+    }
+    Some(CronEntry { schedule, user, command, mails_only_failures: false })
 }
 
 #[cfg(test)]

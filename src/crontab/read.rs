@@ -15,7 +15,7 @@ use bellwether_core::job::spec::NOTE_MAX_BYTES;
 use bellwether_core::job::{Context, Draft, Mode, RunOn};
 
 use super::command::CronCommand;
-use super::line::{self, Entry, Line};
+use super::line::{self, CronEntry, Line};
 use super::names::{Naming, name_in_comment, name_of};
 use super::random::RandomTimes;
 use super::schedule::{self, REBOOT};
@@ -261,7 +261,7 @@ impl Reader<'_> {
         }
     }
 
-    fn entry(&mut self, raw: &RawLine<'_>, entry: Entry<'_>, is_disabled: bool) {
+    fn entry(&mut self, raw: &RawLine<'_>, entry: CronEntry<'_>, is_disabled: bool) {
         if let Ok(schedule) = &entry.schedule.text
             && !is_disabled
         {
@@ -289,7 +289,7 @@ impl Reader<'_> {
     fn job(
         &mut self,
         line: usize,
-        entry: Entry<'_>,
+        entry: CronEntry<'_>,
         is_disabled: bool,
         remarks: &mut Vec<String>,
     ) -> Result<ImportedJob, String> {
@@ -339,7 +339,7 @@ impl Reader<'_> {
         Ok(job)
     }
 
-    fn schedule(&self, entry: &Entry<'_>, remarks: &mut Vec<String>) -> Result<String, String> {
+    fn schedule(&self, entry: &CronEntry<'_>, remarks: &mut Vec<String>) -> Result<String, String> {
         let mut text = entry.schedule.text.clone()?;
         let oddities = entry.schedule.remarks.iter();
         remarks.extend(oddities.map(|oddity| format!("{oddity}; the schedule is {text}")));
@@ -384,7 +384,7 @@ impl Reader<'_> {
 }
 
 /// Why an entry without a syntax error does not run as it is meant.
-fn why_not_run(raw: &RawLine<'_>, entry: &Entry<'_>) -> Option<String> {
+fn why_not_run(raw: &RawLine<'_>, entry: &CronEntry<'_>) -> Option<String> {
     if !raw.has_end {
         Some(format!("cron never ran it: {NO_LINE_END}"))
     } else if entry.command.ends_with('\r') {

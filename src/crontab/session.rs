@@ -26,10 +26,13 @@ const SERVICE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/s
 /// them only if cron does not set its own.
 pub fn session_env(root: &Path, dialect: Dialect) -> Vec<(String, String)> {
     let mut variables = Session::read(root, dialect).variables;
-    let path = variables.remove("PATH");
-    let path = if dialect == Dialect::Debian { path } else { None };
+    let pam_path = variables.remove("PATH");
     if inherits_path(root, dialect) {
-        variables.insert("PATH".into(), path.unwrap_or_else(|| SERVICE_PATH.into()));
+        let path = match pam_path {
+            Some(path) if dialect == Dialect::Debian => path,
+            Some(_) | None => SERVICE_PATH.into(),
+        };
+        variables.insert("PATH".into(), path);
     }
     if dialect == Dialect::Cronie {
         let mut own = BTreeMap::new();
@@ -45,8 +48,14 @@ fn inherits_path(root: &Path, dialect: Dialect) -> bool {
         Dialect::Debian => &["/lib/systemd/system/cron.service", "/etc/default/cron"],
         Dialect::Cronie => &["/etc/sysconfig/crond"],
     };
-    let has_option = |line: &String| line.split([' ', '=', '"', '\'']).any(|word| word == "-P");
-    files.iter().any(|file| logical_lines(&read(root, file)).iter().any(has_option))
+    for file in files {
+        for line in logical_lines(&read(root, file)) {
+            if line.split([' ', '=', '"', '\'']).any(|word| word == "-P") {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// The configuration of PAM for cron.
@@ -55,14 +64,56 @@ pub struct Session {
     variables: BTreeMap<String, String>,
     /// The variables whose values depend on the user, and which jobs therefore do not get.
     pub personal: BTreeSet<String>,
-    /// The entries of limits.conf: for whom, and which limit.
-    pub limits: Vec<(String, String)>,
+    /// The lines of limits.conf.
+    pub limits: Vec<PamLimit>,
     /// The umask, if PAM sets one.
     umask: Option<u32>,
     /// Whether a user's own group gets the rights of the owner.
     has_user_groups: bool,
-    /// The lines of `/etc/shadow`, by user.
-    shadow: BTreeMap<String, String>,
+    /// What `/etc/shadow` says, by user.
+    shadow: BTreeMap<String, Aging>,
+}
+
+/// A line of limits.conf.
+#[derive(Debug)]
+pub struct PamLimit {
+    /// Whom it applies to, such as `ann`, `@staff` or `*`.
+    pub domain: String,
+    /// Which limit it sets, such as `nofile`.
+    pub item: String,
+}
+
+/// A module of PAM in the configuration of a service.
+struct Module {
+    /// Its file name, such as `pam_env.so`.
+    name: String,
+    options: Vec<String>,
+}
+
+impl Module {
+    fn new(path: &str, options: &[&str]) -> Self {
+        let name = path.rsplit('/').next().unwrap_or(path).to_owned();
+        Self { name, options: options.iter().map(|&option| option.to_owned()).collect() }
+    }
+
+    fn has_flag(&self, flag: &str) -> bool {
+        self.options.iter().any(|option| option == flag)
+    }
+
+    /// The rest of the first option that begins with `prefix`.
+    fn value(&self, prefix: &str) -> Option<&str> {
+        self.options.iter().find_map(|option| option.strip_prefix(prefix))
+    }
+}
+
+/// The dates of an account, in days since 1970.
+#[derive(Debug)]
+struct Aging {
+    /// When the password was changed; 0 if it must be changed now.
+    changed: Option<i64>,
+    /// For how many days a password is valid.
+    max_age: Option<i64>,
+    expires: Option<i64>,
 }
 
 impl Session {
@@ -70,47 +121,39 @@ impl Session {
     pub fn read(root: &Path, dialect: Dialect) -> Self {
         let mut session = Self::default();
         for module in modules(root, dialect) {
-            let option = |name: &str| module.split(' ').find_map(|word| word.strip_prefix(name));
-            match module.split(' ').next().and_then(|path| path.rsplit('/').next()) {
-                Some("pam_env.so") => {
-                    let file = option("conffile=").unwrap_or("/etc/security/pam_env.conf");
-                    for line in &logical_lines(&read(root, file)) {
-                        session.define(line);
-                    }
-                    if option("readenv=") != Some("0") {
-                        let file = option("envfile=").unwrap_or("/etc/environment");
-                        read_environment(&read(root, file), &mut session.variables);
-                    }
-                }
-                Some("pam_limits.so") => session.limits = limits(root, option("conf=")),
-                Some("pam_umask.so") => session.read_umask(root, &module, dialect),
-                Some("pam_unix.so") if session.shadow.is_empty() => {
-                    let shadow = read(root, "/etc/shadow");
-                    let lines = shadow.lines().filter_map(|line| {
-                        let (user, rest) = line.split_once(':')?;
-                        Some((user.to_owned(), rest.split_once(':')?.1.to_owned()))
-                    });
-                    session.shadow = lines.collect();
-                }
-                Some(_) | None => {}
+            match module.name.as_str() {
+                "pam_env.so" => session.read_variables(root, &module),
+                "pam_limits.so" => session.limits = limits(root, module.value("conf=")),
+                "pam_umask.so" => session.read_umask(root, &module, dialect),
+                "pam_unix.so" if session.shadow.is_empty() => session.shadow = read_shadow(root),
+                _ => {}
             }
         }
         session
     }
 
-    fn read_umask(&mut self, root: &Path, module: &str, dialect: Dialect) {
-        let definitions = logical_lines(&read(root, "/etc/login.defs"));
-        let defined = |name: &str| {
-            let mut words = definitions.iter().map(|line| line.split_whitespace());
-            words.find_map(|mut words| if words.next()? == name { words.next() } else { None })
+    fn read_variables(&mut self, root: &Path, module: &Module) {
+        let file = module.value("conffile=").unwrap_or("/etc/security/pam_env.conf");
+        for line in &logical_lines(&read(root, file)) {
+            self.define(line);
+        }
+        if module.value("readenv=") != Some("0") {
+            let file = module.value("envfile=").unwrap_or("/etc/environment");
+            read_environment(&read(root, file), &mut self.variables);
+        }
+    }
+
+    fn read_umask(&mut self, root: &Path, module: &Module, dialect: Dialect) {
+        let login_defs = logical_lines(&read(root, "/etc/login.defs"));
+        let mask = match module.value("umask=").or(definition(&login_defs, "UMASK")) {
+            Some(octal) => u32::from_str_radix(octal, 8).unwrap_or(JOB_UMASK),
+            None => JOB_UMASK,
         };
-        let options: Vec<&str> = module.split(' ').collect();
-        let given = options.iter().find_map(|option| option.strip_prefix("umask="));
-        let mask = given.or(defined("UMASK")).and_then(|text| u32::from_str_radix(text, 8).ok());
-        self.umask = Some(mask.unwrap_or(JOB_UMASK) & 0o777);
-        let is_default = dialect == Dialect::Debian && defined("USERGROUPS_ENAB") == Some("yes");
+        self.umask = Some(mask & 0o777);
+        let is_default =
+            dialect == Dialect::Debian && definition(&login_defs, "USERGROUPS_ENAB") == Some("yes");
         self.has_user_groups =
-            options.contains(&"usergroups") || is_default && !options.contains(&"nousergroups");
+            module.has_flag("usergroups") || (is_default && !module.has_flag("nousergroups"));
     }
 
     /// The umask under cron, if jobs have another. `has_own_group` says that the user is not root,
@@ -118,26 +161,23 @@ impl Session {
     pub fn other_umask(&self, has_own_group: bool) -> Option<u32> {
         let mut mask = self.umask?;
         if self.has_user_groups && has_own_group {
-            mask = mask & !0o070 | (mask & 0o700) >> 3;
+            let of_owner = mask & 0o700;
+            mask = (mask & !0o070) | (of_owner >> 3);
         }
-        (mask != JOB_UMASK).then_some(mask)
+        if mask == JOB_UMASK { None } else { Some(mask) }
     }
 
     /// Why PAM refuses to run the lines of `user` on the day `today`, counted from 1970.
     pub fn refusal(&self, user: &str, today: i64) -> Option<&'static str> {
-        let fields = self.shadow.get(user)?;
-        let day = |at| fields.split(':').nth(at)?.parse::<i64>().ok().filter(|day| *day >= 0);
-        let changed = day(0);
-        let max_age = day(2);
-        let expires = day(5);
-        let is_old = changed.zip(max_age).is_some_and(|(changed, max)| today - changed > max);
-        if expires.is_some_and(|expires| today >= expires) {
-            Some("account")
-        } else if changed == Some(0) || is_old {
-            Some("password")
-        } else {
-            None
+        let aging = self.shadow.get(user)?;
+        if aging.expires.is_some_and(|expires| today >= expires) {
+            return Some("account");
         }
+        let changed = aging.changed?;
+        if changed == 0 || aging.max_age.is_some_and(|max_age| today - changed > max_age) {
+            return Some("password");
+        }
+        None
     }
 
     /// Applies a line of `pam_env.conf`: `NAME [DEFAULT=value] [OVERRIDE=value]`.
@@ -150,8 +190,11 @@ impl Session {
             self.personal.insert(name.to_owned());
             return;
         }
-        let overriding = self.option(line, "OVERRIDE=").filter(|value| !value.is_empty());
-        match overriding.or_else(|| self.option(line, "DEFAULT=")) {
+        let value = match self.option(line, "OVERRIDE=") {
+            Some(value) if !value.is_empty() => Some(value),
+            Some(_) | None => self.option(line, "DEFAULT="),
+        };
+        match value {
             Some(value) => self.variables.insert(name.to_owned(), value),
             None => self.variables.remove(name),
         };
@@ -173,10 +216,16 @@ impl Session {
         let mut chars = text.chars().peekable();
         while let Some(c) = chars.next() {
             match c {
-                '\\' => out.extend(chars.next_if(|next| "$@".contains(*next))),
-                '$' if chars.next_if_eq(&'{').is_some() => {
-                    let name: String = chars.by_ref().take_while(|c| *c != '}').collect();
-                    out.push_str(self.variables.get(&name).map_or("", String::as_str));
+                '\\' => {
+                    if let Some(escaped) = chars.next_if(|next| matches!(next, '$' | '@')) {
+                        out.push(escaped);
+                    }
+                }
+                '$' if chars.peek() == Some(&'{') => {
+                    let name: String = chars.by_ref().skip(1).take_while(|c| *c != '}').collect();
+                    if let Some(value) = self.variables.get(&name) {
+                        out.push_str(value);
+                    }
                 }
                 c => out.push(c),
             }
@@ -190,10 +239,10 @@ impl Session {
 
 /// The modules of cron's service with their options, in order. Without cron, those that its package
 /// would have.
-fn modules(root: &Path, dialect: Dialect) -> Vec<String> {
-    let (service, usual) = match dialect {
-        Dialect::Debian => ("cron", Some("pam_env.so envfile=/etc/default/locale")),
-        Dialect::Cronie => ("crond", None),
+fn modules(root: &Path, dialect: Dialect) -> Vec<Module> {
+    let service = match dialect {
+        Dialect::Debian => "cron",
+        Dialect::Cronie => "crond",
     };
     let mut waiting = vec![format!("@include {service}")];
     let mut modules = Vec::new();
@@ -206,14 +255,55 @@ fn modules(root: &Path, dialect: Dialect) -> Vec<String> {
                 waiting.extend(logical_lines(&text).into_iter().rev());
             }
         } else if let Some(at) = words.iter().position(|word| word.ends_with(".so")) {
-            modules.push(words[at..].join(" "));
+            modules.push(Module::new(words[at], &words[at + 1..]));
         }
     }
     if modules.is_empty() {
-        let usual = ["pam_unix.so", "pam_limits.so", "pam_env.so"].into_iter().chain(usual);
-        modules.extend(usual.map(str::to_owned));
+        for name in ["pam_unix.so", "pam_limits.so", "pam_env.so"] {
+            modules.push(Module::new(name, &[]));
+        }
+        if dialect == Dialect::Debian {
+            modules.push(Module::new("pam_env.so", &["envfile=/etc/default/locale"]));
+        }
     }
     modules
+}
+
+/// The value of `name` in the lines of `/etc/login.defs`.
+fn definition<'a>(lines: &'a [String], name: &str) -> Option<&'a str> {
+    for line in lines {
+        let mut words = line.split_whitespace();
+        if words.next() == Some(name)
+            && let Some(value) = words.next()
+        {
+            return Some(value);
+        }
+    }
+    None
+}
+
+fn read_shadow(root: &Path) -> BTreeMap<String, Aging> {
+    let mut users = BTreeMap::new();
+    for line in read(root, "/etc/shadow").lines() {
+        let fields: Vec<&str> = line.split(':').collect();
+        // The name, the password, and at least one more field.
+        if fields.len() < 3 {
+            continue;
+        }
+        let aging = Aging {
+            changed: days_in(&fields, 2),
+            max_age: days_in(&fields, 4),
+            expires: days_in(&fields, 7),
+        };
+        users.insert(fields[0].to_owned(), aging);
+    }
+    users
+}
+
+/// The number in a field of `/etc/shadow`; `None` if it is missing, empty or negative.
+fn days_in(fields: &[&str], position: usize) -> Option<i64> {
+    let days: i64 = fields.get(position)?.parse().ok()?;
+    if days >= 0 { Some(days) } else { None }
 }
 
 /// Applies a file such as `/etc/environment`.
@@ -221,14 +311,16 @@ fn read_environment(text: &str, variables: &mut BTreeMap<String, String>) {
     const QUOTES: [char; 2] = ['"', '\''];
     for line in logical_lines(text) {
         let line = line.strip_prefix("export ").unwrap_or(&line);
-        match line.split_once('=') {
-            Some((name, value)) if is_name(name) => {
-                let inside = value.strip_prefix(QUOTES);
-                let value = inside.map_or(value, |rest| rest.strip_suffix(QUOTES).unwrap_or(rest));
-                variables.insert(name.to_owned(), value.to_owned())
+        if let Some((name, mut value)) = line.split_once('=')
+            && is_name(name)
+        {
+            if let Some(rest) = value.strip_prefix(QUOTES) {
+                value = rest.strip_suffix(QUOTES).unwrap_or(rest);
             }
-            Some(_) | None => variables.remove(line),
-        };
+            variables.insert(name.to_owned(), value.to_owned());
+        } else {
+            variables.remove(line);
+        }
     }
 }
 
@@ -236,22 +328,36 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-fn limits(root: &Path, only_file: Option<&str>) -> Vec<(String, String)> {
-    let mut files = vec![PathBuf::from(only_file.unwrap_or("/etc/security/limits.conf"))];
-    if only_file.is_none() {
-        let entries = fs::read_dir(root.join("etc/security/limits.d")).into_iter().flatten();
-        let more =
-            entries.flatten().map(|it| Path::new("/etc/security/limits.d").join(it.file_name()));
-        files.extend(more.filter(|file| file.extension().is_some_and(|end| end == "conf")));
-    }
-    let lines = files.iter().flat_map(|file| logical_lines(&read(root, file)));
-    let limit = |line: String| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        // Debian 13 sets it for everybody, and it changes nothing that a command does.
-        [_, _, "core", _] => None,
-        [domain, _, item, _] => Some((domain.to_owned(), item.to_owned())),
-        _ => None,
+fn limits(root: &Path, only_file: Option<&str>) -> Vec<PamLimit> {
+    let files = match only_file {
+        Some(file) => vec![PathBuf::from(file)],
+        None => default_limits_files(root),
     };
-    lines.filter_map(limit).collect()
+    let mut limits = Vec::new();
+    for file in files {
+        for line in logical_lines(&read(root, file)) {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            // Debian 13 sets `core` for everybody, and it changes nothing that a command does.
+            if let [domain, _, item, _] = words[..]
+                && item != "core"
+            {
+                limits.push(PamLimit { domain: domain.to_owned(), item: item.to_owned() });
+            }
+        }
+    }
+    limits
+}
+
+fn default_limits_files(root: &Path) -> Vec<PathBuf> {
+    let mut files = vec![PathBuf::from("/etc/security/limits.conf")];
+    let Ok(entries) = fs::read_dir(root.join("etc/security/limits.d")) else { return files };
+    for entry in entries.flatten() {
+        let file = Path::new("/etc/security/limits.d").join(entry.file_name());
+        if file.extension().is_some_and(|extension| extension == "conf") {
+            files.push(file);
+        }
+    }
+    files
 }
 
 /// The lines without comments and leading blanks. A backslash at the end continues a line.
@@ -260,12 +366,16 @@ fn logical_lines(text: &str) -> Vec<String> {
     let mut joined = String::new();
     for line in text.split('\n') {
         let code = line.split('#').next().unwrap_or(line);
-        match code.trim_end_matches([' ', '\t']).strip_suffix('\\') {
-            _ if code.trim().is_empty() => {}
-            Some(start) if code.len() == line.len() => joined.push_str(start),
-            Some(_) | None => {
-                lines.push((std::mem::take(&mut joined) + code).trim_start().to_owned());
-            }
+        if code.trim().is_empty() {
+            continue;
+        }
+        let has_comment = code.len() < line.len();
+        if !has_comment && let Some(start) = code.trim_end_matches([' ', '\t']).strip_suffix('\\') {
+            joined.push_str(start);
+        } else {
+            joined.push_str(code);
+            lines.push(joined.trim_start().to_owned());
+            joined.clear();
         }
     }
     lines

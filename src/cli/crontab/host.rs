@@ -152,8 +152,8 @@ impl Host<'_> {
         if !has_session(self.rules, name) {
             return remarks;
         }
-        let own = self.session.limits.iter().filter(|(domain, _)| self.is_in(name, &user, domain));
-        let limits: BTreeSet<&str> = own.map(|(_, limit)| limit.as_str()).collect();
+        let own = self.session.limits.iter().filter(|limit| self.is_in(name, &user, &limit.domain));
+        let limits: BTreeSet<&str> = own.map(|limit| limit.item.as_str()).collect();
         if !limits.is_empty() {
             let limits = abridged(&Vec::from_iter(limits), NAMED_MAX);
             remarks.push(format!(
