@@ -30,18 +30,27 @@ const SECRETS: [&str; 8] = [
     "heartbeat",
 ];
 
-/// A key of the file and its values. The entry of a map is `KEY=VALUE`. `None` is a value that
-/// could not be read.
-type Item = (String, Vec<Option<String>>);
+/// A key of the file with its values.
+struct Item {
+    key: String,
+    /// The entry of a map is `KEY=VALUE`. `None` is a value that could not be read.
+    values: Vec<Option<String>>,
+}
 
 /// The warning for an environment variable that would configure Dkron. It does not show the value.
 pub(super) fn variable_warning(name: &str) -> Option<String> {
-    let advice = match equivalent(name.strip_prefix("DKRON_")?).map(|it| (it, it.status)) {
-        Some((setting, _)) if setting.name == "config" => format!("; set {}", setting.variable()),
-        Some((setting, Support::Works)) => {
-            format!("; set {}, or {} in the configuration file", setting.variable(), setting.name)
-        }
-        Some((_, Support::Ignored(why) | Support::Refused(why))) => format!(": {why}"),
+    let advice = match equivalent(name.strip_prefix("DKRON_")?) {
+        Some(setting) if setting.name == "config" => format!("; set {}", setting.variable()),
+        Some(setting) => match setting.status {
+            Support::Works => {
+                format!(
+                    "; set {}, or {} in the configuration file",
+                    setting.variable(),
+                    setting.name
+                )
+            }
+            Support::Ignored(why) | Support::Refused(why) => format!(": {why}"),
+        },
         None => ": variables of Dkron are not read".to_owned(),
     };
     Some(format!("{}: has no effect{advice}", escape_control(name)))
@@ -62,15 +71,18 @@ pub(super) fn translation(text: &str) -> String {
         let left_out = lines.split_off(LINES_MAX - 1).len();
         lines.push(format!("# and {left_out} more lines"));
     }
-    let lines: String = lines.iter().map(|line| format!("\n    {line}")).collect();
-    if lines.is_empty() { lines } else { format!(". The translation is:{lines}") }
+    if lines.is_empty() {
+        return String::new();
+    }
+    format!(". The translation is:\n    {}", lines.join("\n    "))
 }
 
 fn equivalent(name: &str) -> Option<&'static Setting> {
     settings::suggest(name, settings::all()).and_then(settings::find)
 }
 
-fn translated((key, values): &Item) -> Vec<String> {
+fn translated(item: &Item) -> Vec<String> {
+    let Item { key, values } = item;
     let Some(setting) = equivalent(key) else {
         let shown = if is_key_like(key) { quoted(key) } else { "a key".into() };
         return vec![format!("# {shown} is not a setting")];
@@ -79,8 +91,14 @@ fn translated((key, values): &Item) -> Vec<String> {
     if let Support::Ignored(why) | Support::Refused(why) = setting.status {
         return vec![format!("# {name} is left out: {why}")];
     }
-    let texts = values.iter().map(|text| text.as_deref().map(str::trim));
-    texts.filter(|text| *text != Some("")).map(|text| translated_value(setting, text)).collect()
+    let mut lines = Vec::new();
+    for value in values {
+        let text = value.as_deref().map(str::trim);
+        if text != Some("") {
+            lines.push(translated_value(setting, text));
+        }
+    }
+    lines
 }
 
 /// Whether the value of `setting` may have a password or a token.
@@ -111,21 +129,29 @@ fn is_writable(text: &str) -> bool {
 }
 
 fn json(text: &str) -> Vec<Item> {
-    let scalar = |value: &Value| match value {
+    let object = serde_json::from_str::<serde_json::Map<String, Value>>(text).unwrap_or_default();
+    object.into_iter().map(|(key, value)| Item { key, values: json_values(&value) }).collect()
+}
+
+fn json_values(value: &Value) -> Vec<Option<String>> {
+    match value {
+        Value::Array(values) => values.iter().map(json_scalar).collect(),
+        Value::Object(pairs) => pairs.iter().map(|(key, value)| json_pair(key, value)).collect(),
+        other => vec![json_scalar(other)],
+    }
+}
+
+fn json_pair(key: &str, value: &Value) -> Option<String> {
+    Some(format!("{key}={}", json_scalar(value)?))
+}
+
+fn json_scalar(value: &Value) -> Option<String> {
+    match value {
         Value::String(text) => Some(text.clone()),
         Value::Null => Some(String::new()),
         Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
         Value::Array(_) | Value::Object(_) => None,
-    };
-    let values = |value: &Value| match value {
-        Value::Array(values) => values.iter().map(scalar).collect(),
-        Value::Object(pairs) => {
-            pairs.iter().map(|(key, value)| Some(format!("{key}={}", scalar(value)?))).collect()
-        }
-        other => vec![scalar(other)],
-    };
-    let object = serde_json::from_str::<serde_json::Map<String, Value>>(text).unwrap_or_default();
-    object.iter().map(|(key, value)| (key.clone(), values(value))).collect()
+    }
 }
 
 fn yaml(text: &str) -> Vec<Item> {
@@ -136,61 +162,94 @@ fn yaml(text: &str) -> Vec<Item> {
             continue;
         }
         let Some((key, first)) = line.split_once(':') else { continue };
-        let belongs = |line: &&str| line.is_empty() || line.starts_with([' ', '\t', '-', '#']);
-        let below = std::iter::from_fn(|| lines.next_if(belongs));
-        let below: Vec<&str> = below.filter(|line| !line.starts_with('#')).map(str::trim).collect();
+        let mut below = Vec::new();
+        while let Some(next) = lines.next_if(|next| continues_value(next)) {
+            if !next.starts_with('#') {
+                below.push(next.trim());
+            }
+        }
         let key = key.trim().trim_matches('"');
         let is_list = equivalent(key).is_some_and(|setting| setting.values_max > 1);
-        items.push((key.to_owned(), yaml_values(first.trim(), &below, is_list)));
+        items
+            .push(Item { key: key.to_owned(), values: yaml_values(first.trim(), &below, is_list) });
     }
     items
 }
 
+fn continues_value(line: &str) -> bool {
+    line.is_empty() || line.starts_with([' ', '\t', '-', '#'])
+}
+
 /// The values in `first`, which follows a key, and in the lines `below` it.
 fn yaml_values(first: &str, below: &[&str], is_list: bool) -> Vec<Option<String>> {
-    if first.starts_with(['|', '>']) {
-        return vec![Some(below.join(if first.starts_with('|') { "\n" } else { " " }))];
+    if first.starts_with('|') {
+        return vec![Some(below.join("\n"))];
     }
-    let lines = [first].into_iter().chain(below.iter().copied());
-    let lines: Vec<&str> =
-        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
-    let pair = |text: &str| {
-        let (key, value) = text.split_once(':')?;
-        Some(format!("{}={}", scalar(key)?, scalar(value)?))
-    };
+    if first.starts_with('>') {
+        return vec![Some(below.join(" "))];
+    }
+    let mut lines = vec![first];
+    lines.extend(below);
+    lines.retain(|line| !line.is_empty() && !line.starts_with('#'));
     let whole = lines.join(" ");
-    let within = |open, close| Some(whole.strip_prefix(open)?.rsplit_once(close)?.0.split(','));
+    if !is_list {
+        return vec![yaml_scalar(&whole)];
+    }
+    if let Some(sequence) = between(&whole, '[', ']') {
+        return sequence.split(',').map(yaml_scalar).collect();
+    }
+    if let Some(mapping) = between(&whole, '{', '}') {
+        return mapping.split(',').filter(|text| !text.trim().is_empty()).map(yaml_pair).collect();
+    }
     let is_block = lines.first() != Some(&first);
-    match (within('[', ']'), within('{', '}')) {
-        _ if !is_list => vec![scalar(&whole)],
-        (Some(values), _) => values.map(scalar).collect(),
-        (_, Some(pairs)) => pairs.filter(|text| !text.trim().is_empty()).map(pair).collect(),
-        _ if is_block => {
-            let item = |line: &&str| line.strip_prefix("- ").map_or_else(|| pair(line), scalar);
-            lines.iter().map(item).collect()
-        }
-        _ => vec![scalar(&whole)],
+    if is_block {
+        return lines.into_iter().map(yaml_block_item).collect();
+    }
+    vec![yaml_scalar(&whole)]
+}
+
+/// The part of `text` between `open`, with which it begins, and its last `close`.
+fn between(text: &str, open: char, close: char) -> Option<&str> {
+    let (inside, _) = text.strip_prefix(open)?.rsplit_once(close)?;
+    Some(inside)
+}
+
+/// The value of a line `- value` or `key: value`.
+fn yaml_block_item(line: &str) -> Option<String> {
+    match line.strip_prefix("- ") {
+        Some(value) => yaml_scalar(value),
+        None => yaml_pair(line),
     }
 }
 
+fn yaml_pair(text: &str) -> Option<String> {
+    let (key, value) = text.split_once(':')?;
+    Some(format!("{}={}", yaml_scalar(key)?, yaml_scalar(value)?))
+}
+
 /// The scalar in `text`, without its quotes and without a comment.
-fn scalar(text: &str) -> Option<String> {
+fn yaml_scalar(text: &str) -> Option<String> {
     let text = text.trim();
-    let (value, rest) = match text.chars().next() {
+    match text.chars().next() {
         Some('"') => {
             let mut strings = serde_json::Deserializer::from_str(text).into_iter::<String>();
-            (strings.next()?.ok()?, text.get(strings.byte_offset()..)?.to_owned())
+            let value = strings.next()?.ok()?;
+            let rest = text.get(strings.byte_offset()..)?;
+            if is_empty_or_comment(rest) { Some(value) } else { None }
         }
         Some('\'') => {
             let inside = text[1..].replace("''", "\0");
             let (value, rest) = inside.split_once('\'')?;
-            (value.replace('\0', "'"), rest.to_owned())
+            if is_empty_or_comment(rest) { Some(value.replace('\0', "'")) } else { None }
         }
         // Anchors, aliases and tags.
-        Some('&' | '*' | '!') => return None,
-        _ => (text.split(" #").next()?.trim_end().to_owned(), String::new()),
-    };
-    (rest.is_empty() || rest.trim_start().starts_with('#')).then_some(value)
+        Some('&' | '*' | '!') => None,
+        _ => Some(text.split(" #").next()?.trim_end().to_owned()),
+    }
+}
+
+fn is_empty_or_comment(text: &str) -> bool {
+    text.is_empty() || text.trim_start().starts_with('#')
 }
 
 #[cfg(test)]
