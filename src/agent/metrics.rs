@@ -31,11 +31,26 @@ pub(super) struct Meter {
     dir: Option<Dir>,
     waker: Arc<Waker>,
     started: Wall,
-    /// Starts a measurement, and has its result. `None` until the first request.
-    thread: Option<(Sender<()>, Receiver<SystemMeasures>)>,
+    /// `None` until the first request.
+    thread: Option<MeterThread>,
     last: SystemMeasures,
-    /// The requests that wait for new values, each with the time at which it gets the last ones.
-    waiting: Vec<(RequestId, Mono)>,
+    waiting: Vec<WaitingRequest>,
+}
+
+/// The channels to the thread, which ends when they are dropped.
+#[derive(Debug)]
+struct MeterThread {
+    /// Starts a measurement.
+    trigger: Sender<()>,
+    results: Receiver<SystemMeasures>,
+}
+
+/// A request that waits for new values.
+#[derive(Debug)]
+struct WaitingRequest {
+    id: RequestId,
+    /// When it gets the last values instead.
+    deadline: Mono,
 }
 
 impl Meter {
@@ -52,45 +67,45 @@ impl Meter {
             self.thread = start(dir, self.started, Arc::clone(&self.waker)).ok();
         }
         // One measurement at a time serves all requests. Without a thread, nothing is known.
-        let mut until = now;
-        if let Some((sender, _)) = &self.thread {
-            let _ = sender.try_send(());
-            until = now + WAIT_MAX;
+        let mut deadline = now;
+        if let Some(thread) = &self.thread {
+            let _ = thread.trigger.try_send(());
+            deadline = now + WAIT_MAX;
         }
-        self.waiting.push((request, until));
+        self.waiting.push(WaitingRequest { id: request, deadline });
     }
 
     /// The requests that can be served, with the values for them.
     pub(super) fn take(&mut self, now: Mono) -> Vec<(RequestId, SystemMeasures)> {
-        let new = self.thread.as_ref().and_then(|(_, measured)| measured.try_iter().last());
-        self.last = new.unwrap_or(self.last);
-        let is_due = |(_, until): &mut (RequestId, Mono)| new.is_some() || *until <= now;
-        self.waiting.extract_if(.., is_due).map(|(request, _)| (request, self.last)).collect()
+        let mut has_new_values = false;
+        if let Some(thread) = &self.thread
+            && let Some(measures) = thread.results.try_iter().last()
+        {
+            self.last = measures;
+            has_new_values = true;
+        }
+        let served =
+            self.waiting.extract_if(.., |request| has_new_values || request.deadline <= now);
+        served.map(|request| (request.id, self.last)).collect()
     }
 
     /// When [`Meter::take`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
-        self.waiting.first().map(|(_, until)| *until)
+        self.waiting.first().map(|request| request.deadline)
     }
 }
 
-/// Starts the thread, which ends with its sender.
-fn start(
-    dir: Dir,
-    started: Wall,
-    waker: Arc<Waker>,
-) -> std::io::Result<(Sender<()>, Receiver<SystemMeasures>)> {
-    let (sender, requests) = bounded(1);
-    let (result, measured) = bounded(1);
-    let run = move || {
-        for () in requests {
-            if result.send(measure(&dir, started)).is_err() || waker.wake().is_err() {
+fn start(dir: Dir, started: Wall, waker: Arc<Waker>) -> std::io::Result<MeterThread> {
+    let (trigger, triggers) = bounded(1);
+    let (sender, results) = bounded(1);
+    thread::Builder::new().name("meter".into()).stack_size(STACK_BYTES).spawn(move || {
+        for () in triggers {
+            if sender.send(measure(&dir, started)).is_err() || waker.wake().is_err() {
                 return;
             }
         }
-    };
-    thread::Builder::new().name("meter".into()).stack_size(STACK_BYTES).spawn(run)?;
-    Ok((sender, measured))
+    })?;
+    Ok(MeterThread { trigger, results })
 }
 
 fn measure(dir: &Dir, started: Wall) -> SystemMeasures {

@@ -99,7 +99,7 @@ impl Disk {
             files,
             room,
             audit,
-            looked_at: None,
+            space_checked_at: None,
             has_written: false,
             done: done_out,
             taken: taken_out,
@@ -122,11 +122,15 @@ impl Disk {
     /// Queues a task, and waits for that while the queue is full. Does nothing if the thread has
     /// ended after an error.
     pub(super) fn push(&self, task: DiskTask) {
-        if let (Some(tasks), Some(thread)) = (&self.tasks, &self.thread) {
-            while tasks.len() >= QUEUE_MAX && self.taken.recv().is_ok() {}
-            let _ = tasks.send(task);
-            thread.thread().unpark();
+        let Some(tasks) = &self.tasks else { return };
+        let Some(thread) = &self.thread else { return };
+        while tasks.len() >= QUEUE_MAX {
+            if self.taken.recv().is_err() {
+                break;
+            }
         }
+        let _ = tasks.send(task);
+        thread.thread().unpark();
     }
 
     /// How many results are there. The waker reports those that come later.
@@ -179,8 +183,8 @@ struct Thread {
     files: Files,
     room: Room,
     audit: audit::Queue,
-    /// When the free space was last looked at.
-    looked_at: Option<Mono>,
+    /// When the free space was last checked after a write.
+    space_checked_at: Option<Mono>,
     /// Whether a log was written since then. It may be in a new file, which has no reserve yet.
     has_written: bool,
     done: Sender<DiskResult>,
@@ -195,12 +199,17 @@ struct Thread {
 /// A snapshot that is being written.
 struct Snapshot {
     index: Index,
-    /// Set once all chunks are written. Of the records before the index in the second field, only
-    /// those in the first field keep their output.
-    ending: Option<(Vec<Index>, Index)>,
+    /// Set once all chunks are written.
+    ending: Option<KeptOutputs>,
     /// Receives whether the audit log has the changes in the records that the snapshot replaces.
     /// `None` once it has said so, and for a snapshot from the leader.
     audited: Option<Receiver<bool>>,
+}
+
+/// Of the records before `keep_before`, only those in `keep` keep their output.
+struct KeptOutputs {
+    keep: Vec<Index>,
+    keep_before: Index,
 }
 
 impl Thread {
@@ -212,7 +221,10 @@ impl Thread {
         loop {
             let next = self.wait(&pulled).next(tasks);
             let is_open = !matches!(next, Err(TryRecvError::Disconnected));
-            pulled.extend(next.into_iter().chain(tasks.try_iter()));
+            if let Ok(task) = next {
+                pulled.push_back(task);
+            }
+            pulled.extend(tasks.try_iter());
             // A message that was not received yet says the same.
             let _ = self.taken.try_send(());
             // When the agent stops, the thread does not wait for free disk space. The group that
@@ -234,8 +246,10 @@ impl Thread {
         if !pulled.is_empty() || ends {
             return DiskWait::Nothing;
         }
+        if self.has_written {
+            return DiskWait::Task(SPACE_KNOWN);
+        }
         match self.room.space() {
-            _ if self.has_written => DiskWait::Task(SPACE_KNOWN),
             DiskSpace::Enough => DiskWait::Task(IDLE_PAUSE),
             DiskSpace::Low | DiskSpace::Full => DiskWait::Task(ROOM_PAUSE),
         }
@@ -292,9 +306,9 @@ impl Thread {
         // Report the free space before the completions, so that the node knows that the full disk
         // delayed these batches.
         self.has_written = true;
-        let is_known = self.looked_at.is_some_and(|at| begun.since(at) < SPACE_KNOWN);
+        let is_known = self.space_checked_at.is_some_and(|at| begun.since(at) < SPACE_KNOWN);
         if !is_known || self.room.space() != DiskSpace::Enough {
-            self.looked_at = Some(begun);
+            self.space_checked_at = Some(begun);
             self.check_space();
         }
         for durable in group.completions(&self.files, synced_us) {
@@ -356,45 +370,47 @@ impl Thread {
                 return Ok(());
             }
             SnapshotWork::Part(chunks) => {
-                let written = chunks.iter().try_for_each(|c| journal.snapshot_chunk(storage, c));
+                let written =
+                    chunks.iter().try_for_each(|chunk| journal.snapshot_chunk(storage, chunk));
                 if written.is_ok() {
                     self.report(Ok(Input::Snapshot(index, SnapshotEvent::PartWritten)));
                 }
                 written
             }
             SnapshotWork::End(chunks, keep, keep_before) => {
-                let audited = self.snapshot.take().and_then(|snapshot| snapshot.audited);
-                let ending = Some((keep, keep_before));
-                self.snapshot = Some(Snapshot { index, ending, audited });
-                chunks.iter().try_for_each(|c| journal.snapshot_chunk(storage, c))
+                if let Some(snapshot) = &mut self.snapshot {
+                    snapshot.ending = Some(KeptOutputs { keep, keep_before });
+                }
+                chunks.iter().try_for_each(|chunk| journal.snapshot_chunk(storage, chunk))
             }
             SnapshotWork::Abort => {
                 self.snapshot = None;
                 return journal.snapshot_abort(storage);
             }
         };
-        done.or_else(|error| self.give_up_snapshot(error))
+        match done {
+            Ok(()) => Ok(()),
+            Err(error) => self.give_up_snapshot(error),
+        }
     }
 
     fn step_snapshot(&mut self) -> Result<(), WriteError> {
-        let Some(Snapshot { index, ending: Some((keep, keep_before)), audited }) =
-            &mut self.snapshot
-        else {
-            return Ok(());
-        };
-        let index = *index;
-        let keep_before = *keep_before;
-        match audited.as_ref().map_or(Ok(true), |audited| audited.recv_timeout(AUDIT_PAUSE)) {
-            Ok(true) => *audited = None,
-            Err(error) if error.is_timeout() => return Ok(()),
-            Ok(false) | Err(_) => {
-                warn!(why = "the audit log is not complete"; "snapshot aborted");
-                self.snapshot = None;
-                self.report(Ok(Input::Snapshot(index, SnapshotEvent::GivenUp)));
-                return self.files.journal.snapshot_abort(&mut self.files.storage);
+        let Some(snapshot) = &mut self.snapshot else { return Ok(()) };
+        let Some(KeptOutputs { keep, keep_before }) = &snapshot.ending else { return Ok(()) };
+        let index = snapshot.index;
+        if let Some(audited) = &snapshot.audited {
+            match audited.recv_timeout(AUDIT_PAUSE) {
+                Ok(true) => snapshot.audited = None,
+                Err(error) if error.is_timeout() => return Ok(()),
+                Ok(false) | Err(_) => {
+                    warn!(why = "the audit log is not complete"; "snapshot aborted");
+                    self.snapshot = None;
+                    self.report(Ok(Input::Snapshot(index, SnapshotEvent::GivenUp)));
+                    return self.files.journal.snapshot_abort(&mut self.files.storage);
+                }
             }
         }
-        let outputs = Outputs { extract: &read::output_of, keep, keep_before };
+        let outputs = Outputs { extract: &read::output_of, keep, keep_before: *keep_before };
         let Files { storage, journal, .. } = &mut self.files;
         match journal.snapshot_finish_step(storage, &outputs) {
             Ok(SnapshotProgress::More) => Ok(()),
@@ -525,7 +541,7 @@ mod tests {
             room: Room::open(&mut files.storage, 1 << 20),
             files,
             audit: audit.queue(),
-            looked_at: None,
+            space_checked_at: None,
             has_written: false,
             done: unbounded().0,
             taken: bounded(1).0,

@@ -67,12 +67,11 @@ pub(crate) fn spool(storage: &FileStorage, question: &OutputQuestion) -> OutputP
 /// The end of a process that had no launcher any more. Unreadable output is logged and treated as
 /// missing.
 pub(super) fn orphan_end(storage: &FileStorage, run: RunId, end: ProcessEnd) -> OrphanEnd {
-    let read = spool::read_output_end(storage.top(), run).unwrap_or_else(|error| {
+    let output = spool::read_output_end(storage.top(), run).unwrap_or_else(|error| {
         warn!(run:%, why:% = error; "the output of a run cannot be read");
-        (0, Vec::new())
+        spool::OutputEnd::default()
     });
-    let (output_bytes, tail) = read;
-    OrphanEnd { status: end.into(), output_bytes, tail }
+    OrphanEnd { status: end.into(), output_bytes: output.total_bytes, tail: output.tail }
 }
 
 /// The records from the index `from` on, as many as fit in one message. The node requests

@@ -41,27 +41,43 @@ pub(super) struct LocalAccount {
     pub(super) groups: Vec<u32>,
 }
 
-/// The name and the groups of an account.
-type Entry = (String, Vec<u32>);
+/// What the account database says about a user.
+#[derive(Debug, Default)]
+struct UserRecord {
+    name: String,
+    groups: Vec<u32>,
+}
+
+#[derive(Debug, Default)]
+struct CachedAccount {
+    account: Rc<LocalAccount>,
+    expires_at: Mono,
+}
+
+/// The state of a lookup that has not ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Lookup {
+    Awaited,
+    /// It has taken [`NAME_WAIT`], and requests no longer wait for it.
+    Late,
+}
 
 /// The accounts of users, and the lookups that have not ended.
 #[derive(Debug)]
 pub(crate) struct LocalUsers {
     node: String,
-    /// Each result with the time until which it is used.
-    names: BTreeMap<u32, (Rc<LocalAccount>, Mono)>,
-    /// Whether requests still wait for each lookup.
-    lookups: BTreeMap<u32, bool>,
+    names: BTreeMap<u32, CachedAccount>,
+    lookups: BTreeMap<u32, Lookup>,
     sender: Sender<(u32, LookupEvent)>,
     events: Receiver<(u32, LookupEvent)>,
     waker: Arc<Waker>,
-    find: fn(u32) -> Option<Entry>,
+    find: fn(u32) -> Option<UserRecord>,
 }
 
 #[derive(Debug)]
 enum LookupEvent {
     Late,
-    Ended(Option<Entry>),
+    Ended(Option<UserRecord>),
 }
 
 impl LocalAccount {
@@ -79,18 +95,19 @@ impl LocalUsers {
         let lookups = BTreeMap::new();
         let (sender, events) = bounded(2 * LOOKUPS_MAX);
         let waker = Arc::clone(waker);
-        Self { node: node.to_owned(), names, lookups, sender, events, waker, find: entry_of }
+        Self { node: node.to_owned(), names, lookups, sender, events, waker, find: find_user }
     }
 
     /// The account of `uid`; `None` if it must be waited for: call this again when
     /// [`LocalUsers::poll`] has returned true.
     pub(super) fn account(&mut self, uid: u32, now: Mono) -> Option<Rc<LocalAccount>> {
-        if let Some((account, until)) = self.names.get(&uid)
-            && now < *until
+        if let Some(cached) = self.names.get(&uid)
+            && now < cached.expires_at
         {
-            return Some(Rc::clone(account));
+            return Some(Rc::clone(&cached.account));
         }
-        if self.look_up(uid) {
+        self.start_lookup(uid);
+        if self.lookups.get(&uid) == Some(&Lookup::Awaited) {
             return None;
         }
         Some(Rc::new(LocalAccount { uid, ..LocalAccount::default() }))
@@ -108,46 +125,55 @@ impl LocalUsers {
     /// Takes the events of the lookups, and returns whether there are any.
     pub(super) fn poll(&mut self, now: Mono) -> bool {
         let mut has_events = false;
-        for (uid, event) in self.events.try_iter() {
+        while let Ok((uid, event)) = self.events.try_recv() {
             has_events = true;
-            let LookupEvent::Ended(entry) = event else {
-                self.lookups.insert(uid, false);
-                continue;
-            };
-            self.lookups.remove(&uid);
-            if self.names.len() >= NAMES_MAX {
-                self.names.clear();
+            match event {
+                LookupEvent::Late => {
+                    self.lookups.insert(uid, Lookup::Late);
+                }
+                LookupEvent::Ended(record) => {
+                    self.lookups.remove(&uid);
+                    self.cache(uid, record, now);
+                }
             }
-            let until = now + if entry.is_some() { LOOKUP_INTERVAL } else { FAILURE_KEPT };
-            let (name, groups) = entry.unwrap_or_default();
-            let own = Scope::default().with_user(&name).and_then(|own| own.with_node(&self.node));
-            let own = own.ok().map(|own| own.with_uid(Some(uid)));
-            self.names.insert(uid, (Rc::new(LocalAccount { uid, own, groups }), until));
         }
         has_events
     }
 
-    /// Starts a lookup unless one is running. Returns whether to wait for it.
-    fn look_up(&mut self, uid: u32) -> bool {
-        if let Some(&is_awaited) = self.lookups.get(&uid) {
-            return is_awaited;
+    fn cache(&mut self, uid: u32, record: Option<UserRecord>, now: Mono) {
+        if self.names.len() >= NAMES_MAX {
+            self.names.clear();
+        }
+        let lifetime = if record.is_some() { LOOKUP_INTERVAL } else { FAILURE_KEPT };
+        let UserRecord { name, groups } = record.unwrap_or_default();
+        let account = Rc::new(LocalAccount { uid, own: self.own_jobs(uid, &name), groups });
+        self.names.insert(uid, CachedAccount { account, expires_at: now + lifetime });
+    }
+
+    /// The jobs that run as this user on this node; `None` if no job can have that `name`.
+    fn own_jobs(&self, uid: u32, name: &str) -> Option<Scope> {
+        let scope = Scope::default().with_user(name).ok()?.with_node(&self.node).ok()?;
+        Some(scope.with_uid(Some(uid)))
+    }
+
+    /// Starts a lookup, unless one is running for `uid`, or there are too many.
+    fn start_lookup(&mut self, uid: u32) {
+        if self.lookups.contains_key(&uid) || self.lookups.len() >= LOOKUPS_MAX {
+            return;
         }
         let events = self.sender.clone();
         let waker = Arc::clone(&self.waker);
         let find = self.find;
-        let watch = move || watch_lookup(uid, find, &events, &waker);
-        let is_started = self.lookups.len() < LOOKUPS_MAX && spawn(watch).is_ok();
-        if is_started {
-            self.lookups.insert(uid, true);
+        if spawn(move || watch_lookup(uid, find, &events, &waker)).is_ok() {
+            self.lookups.insert(uid, Lookup::Awaited);
         }
-        is_started
     }
 }
 
 /// Runs `find` in another thread, and sends its result, and before that whether it is late.
 fn watch_lookup(
     uid: u32,
-    find: fn(u32) -> Option<Entry>,
+    find: fn(u32) -> Option<UserRecord>,
     events: &Sender<(u32, LookupEvent)>,
     waker: &Waker,
 ) {
@@ -159,11 +185,14 @@ fn watch_lookup(
     let (found, result) = bounded(1);
     // If the thread does not start, the channel is closed.
     let _ = spawn(move || drop(found.send(find(uid))));
-    let name = result.recv_timeout(NAME_WAIT).or_else(|_| {
-        notify(LookupEvent::Late);
-        result.recv()
-    });
-    notify(LookupEvent::Ended(name.ok().flatten()));
+    let record = match result.recv_timeout(NAME_WAIT) {
+        Ok(record) => record,
+        Err(_) => {
+            notify(LookupEvent::Late);
+            result.recv().unwrap_or_default()
+        }
+    };
+    notify(LookupEvent::Ended(record));
 }
 
 fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
@@ -171,9 +200,10 @@ fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
 }
 
 /// The account of `uid`, if a job with its name in `run_as_user` would run as `uid`.
-fn entry_of(uid: u32) -> Option<Entry> {
-    let name = CString::new(user::look_up(uid).ok()??.name.as_bytes()).ok()?;
-    let named = user::look_up_name(&name).ok()??;
+fn find_user(uid: u32) -> Option<UserRecord> {
+    let Ok(Some(by_uid)) = user::look_up(uid) else { return None };
+    let name = CString::new(by_uid.name.as_bytes()).ok()?;
+    let Ok(Some(named)) = user::look_up_name(&name) else { return None };
     if named.uid != uid || !is_distinct(uid) {
         return None;
     }
@@ -181,7 +211,7 @@ fn entry_of(uid: u32) -> Option<Entry> {
     if !user::is_system(uid) {
         groups.extend(&user::groups(&name, named.gid).unwrap_or_default());
     }
-    Some((name.into_string().unwrap_or_default(), groups))
+    Some(UserRecord { name: name.into_string().unwrap_or_default(), groups })
 }
 
 #[cfg(test)]
@@ -195,11 +225,12 @@ mod tests {
     /// The lookup of this user never ends.
     const HANGS: u32 = 100_000;
 
-    fn find(uid: u32) -> Option<Entry> {
+    fn find(uid: u32) -> Option<UserRecord> {
         if uid == HANGS {
             let _: Result<(), _> = crossbeam_channel::never().recv();
         }
-        ["ann", "a from b"].get(uid as usize).map(|name| ((*name).to_owned(), Vec::new()))
+        let name = *["ann", "a from b"].get(uid as usize)?;
+        Some(UserRecord { name: name.to_owned(), groups: Vec::new() })
     }
 
     fn users() -> (LocalUsers, Poll) {
@@ -249,11 +280,11 @@ mod tests {
     #[test]
     fn lookups_and_names_are_limited() {
         let mut both = users();
-        both.0.names.extend((1..=NAMES_MAX as u32).map(|uid| (uid, (Rc::default(), Mono(0)))));
+        both.0.names.extend((1..=NAMES_MAX as u32).map(|uid| (uid, CachedAccount::default())));
         caller_of(&mut both.0, 0, Mono(0));
         wait(&mut both);
         assert_eq!(both.0.names.len(), 1);
-        both.0.lookups.extend((1..=LOOKUPS_MAX as u32).map(|uid| (uid, true)));
+        both.0.lookups.extend((1..=LOOKUPS_MAX as u32).map(|uid| (uid, Lookup::Awaited)));
         assert_eq!(caller_of(&mut both.0, 99, Mono(0)).as_deref(), Some("uid 99: Nameless"));
     }
 }

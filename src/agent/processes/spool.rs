@@ -11,6 +11,28 @@ use bellwether_base::ident::RunId;
 use bellwether_launcher::spool::{FILE_BYTES, SpoolDirectories, file_name};
 use bellwether_sys::file::{Access, Dir};
 
+/// The end of a run's output, as far as its launcher has read it.
+#[derive(PartialEq, Eq, Debug, Default)]
+pub(crate) struct OutputEnd {
+    /// How much the run has printed.
+    pub(crate) total_bytes: u64,
+    /// The last [`TAIL_MAX_BYTES`] of that.
+    pub(crate) tail: Vec<u8>,
+}
+
+/// The part of a run's output that one file has.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Extent {
+    offset: u64,
+    length: u64,
+}
+
+impl Extent {
+    fn end(self) -> u64 {
+        self.offset + self.length
+    }
+}
+
 /// Reads the output of `run` from `offset` on, at most [`PIECE_BYTES`]. If there is nothing at this
 /// offset, the answer is empty; if `looks_around`, it then has what follows later, and it always
 /// has the list of all kept ranges. That takes longer, because the directory is listed.
@@ -23,47 +45,49 @@ pub(crate) fn read_output(
     offset: u64,
     looks_around: bool,
 ) -> io::Result<OutputPart> {
-    let wanted = offset;
-    let looked_around = looks_around;
-    let mut part = OutputPart { wanted, start: offset, looked_around, ..OutputPart::default() };
+    let mut part = OutputPart {
+        wanted: offset,
+        start: offset,
+        looked_around: looks_around,
+        ..OutputPart::default()
+    };
     let directories = SpoolDirectories::find(data)?;
-    let mut file = offset - offset % FILE_BYTES;
+    let mut file_offset = offset - offset % FILE_BYTES;
     if looks_around {
         let files = files_of(&directories, run)?;
-        let next = files.iter().find(|(start, length)| start + length > offset);
-        if let Some(&(start, _)) = next {
-            (file, part.start) = (start, start.max(offset));
+        if let Some(next) = files.iter().find(|file| file.end() > offset) {
+            file_offset = next.offset;
+            part.start = next.offset.max(offset);
         }
         part.kept = merged(&files);
     }
-    if let Some(open) = directories.file(&file_name(run, file), Access::Read)? {
-        part.bytes = read_some(&open, part.start - file, PIECE_BYTES)?;
+    if let Some(file) = directories.file(&file_name(run, file_offset), Access::Read)? {
+        part.bytes = read_some(&file, part.start - file_offset, PIECE_BYTES)?;
     }
     Ok(part)
 }
 
-/// How much `run` has printed, as far as its launcher has read it, and the last
-/// [`TAIL_MAX_BYTES`] of that.
+/// Reads the end of the output of `run`.
 ///
 /// # Errors
 /// Those of [`read_output`].
-pub(crate) fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
+pub(crate) fn read_output_end(data: &Dir, run: RunId) -> io::Result<OutputEnd> {
     let directories = SpoolDirectories::find(data)?;
-    let Some(first) = directories.file(&file_name(run, 0), Access::Read)? else {
-        return Ok((0, Vec::new()));
+    let Some(mut file) = directories.file(&file_name(run, 0), Access::Read)? else {
+        return Ok(OutputEnd::default());
     };
-    let mut start = 0;
-    let mut length = first.metadata()?.len();
-    let mut last = first;
-    if length >= FILE_BYTES {
+    let mut extent = Extent { offset: 0, length: file.metadata()?.len() };
+    if extent.length >= FILE_BYTES {
         // Only now list the directory, which takes long.
-        let offset = files_of(&directories, run)?.last().map_or(0, |(offset, _)| *offset);
-        if let Some(file) = directories.file(&file_name(run, offset), Access::Read)? {
-            (start, length, last) = (offset, file.metadata()?.len(), file);
+        let offset = files_of(&directories, run)?.last().map_or(0, |last| last.offset);
+        if let Some(last) = directories.file(&file_name(run, offset), Access::Read)? {
+            extent = Extent { offset, length: last.metadata()?.len() };
+            file = last;
         }
     }
-    let kept = length.min(TAIL_MAX_BYTES as u64);
-    Ok((start + length, read_some(&last, length - kept, kept as usize)?))
+    let tail_bytes = extent.length.min(TAIL_MAX_BYTES as u64);
+    let tail = read_some(&file, extent.length - tail_bytes, tail_bytes as usize)?;
+    Ok(OutputEnd { total_bytes: extent.end(), tail })
 }
 
 /// The size of all kept outputs. Lists the whole directory.
@@ -75,25 +99,32 @@ pub(crate) fn spool_bytes(data: &Dir) -> io::Result<u64> {
     Ok(files.iter().map(|(_, file)| file.length).sum())
 }
 
-/// The offsets and lengths of the run's files, in order.
-fn files_of(directories: &SpoolDirectories, run: RunId) -> io::Result<Vec<(u64, u64)>> {
+/// The run's files, in order.
+fn files_of(directories: &SpoolDirectories, run: RunId) -> io::Result<Vec<Extent>> {
     let all = directories.list(&|of| of == run)?;
-    let mut files: Vec<_> = all.into_iter().map(|(_, file)| (file.offset, file.length)).collect();
+    let mut files: Vec<_> = all
+        .into_iter()
+        .map(|(_, file)| Extent { offset: file.offset, length: file.length })
+        .collect();
     files.sort_unstable();
     Ok(files)
 }
 
 /// The ranges that the files cover. If there are more than [`RANGES_MAX`], the last one takes the
 /// place of those that are left out, so that the end is right.
-fn merged(files: &[(u64, u64)]) -> Vec<(u64, u64)> {
+fn merged(files: &[Extent]) -> Vec<(u64, u64)> {
     let mut ranges: Vec<(u64, u64)> = Vec::new();
-    for &(start, length) in files.iter().filter(|(_, length)| *length > 0) {
-        let is_full = ranges.len() >= RANGES_MAX;
-        match ranges.last_mut() {
-            Some(last) if last.1 == start => last.1 = start + length,
-            Some(last) if is_full => *last = (start, start + length),
-            _ => ranges.push((start, start + length)),
+    for file in files.iter().filter(|file| file.length > 0) {
+        if let Some((_, end)) = ranges.last_mut()
+            && *end == file.offset
+        {
+            *end = file.end();
+            continue;
         }
+        if ranges.len() >= RANGES_MAX {
+            ranges.pop();
+        }
+        ranges.push((file.offset, file.end()));
     }
     ranges
 }
@@ -172,7 +203,10 @@ mod tests {
     fn the_end_of_an_output_is_in_its_last_file() {
         let temp = tempfile::tempdir().unwrap();
         let data = Dir::open(temp.path()).unwrap();
-        assert_eq!(read_output_end(&data, run(1)).unwrap(), (0, Vec::new()));
+        assert_eq!(
+            read_output_end(&data, run(1)).unwrap(),
+            OutputEnd { total_bytes: 0, tail: Vec::new() }
+        );
         data.make_dir(DIRECTORY).unwrap();
         let write = |number, offset, bytes: Vec<u8>| {
             let path = temp.path().join(DIRECTORY).join(file_name(run(number), offset));
@@ -182,21 +216,26 @@ mod tests {
         write(2, 0, vec![b'a'; FILE_BYTES as usize]);
         write(3, 0, vec![b'a'; FILE_BYTES as usize]);
         write(3, 7 * FILE_BYTES, b"end".to_vec());
-        for (number, total, tail) in [
+        for (number, total_bytes, tail) in [
             (1, 5, b"short".to_vec()),
             (2, FILE_BYTES, vec![b'a'; TAIL_MAX_BYTES]),
             (3, 7 * FILE_BYTES + 3, b"end".to_vec()),
             (4, 0, Vec::new()),
         ] {
-            assert_eq!(read_output_end(&data, run(number)).unwrap(), (total, tail), "{number}");
+            let end = read_output_end(&data, run(number)).unwrap();
+            assert_eq!(end, OutputEnd { total_bytes, tail }, "{number}");
         }
     }
 
     #[test]
     fn a_long_list_of_ranges_keeps_its_end() {
-        let files: Vec<(u64, u64)> = (0..RANGES_MAX as u64 + 9).map(|at| (at * 10, 5)).collect();
+        let files: Vec<Extent> =
+            (0..RANGES_MAX as u64 + 9).map(|at| Extent { offset: at * 10, length: 5 }).collect();
         let ranges = merged(&files);
         assert_eq!((ranges.len(), ranges[0]), (RANGES_MAX, (0, 5)));
-        assert_eq!(ranges.last(), files.last().map(|(at, length)| (*at, at + length)).as_ref());
+        assert_eq!(
+            ranges.last(),
+            files.last().map(|file| (file.offset, file.offset + file.length)).as_ref()
+        );
     }
 }
