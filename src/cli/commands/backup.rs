@@ -22,17 +22,23 @@ const STANDARD: &str = "-";
 
 /// Writes all jobs into a file, or to standard output.
 pub(crate) fn backup(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let path = Some(cx.line.arg(0)).filter(|path| !path.is_empty() && *path != STANDARD);
-    let shown = path.map_or("standard output".into(), quoted);
+    let path = cx.line.arg(0);
+    let is_file = !path.is_empty() && path != STANDARD;
+    let shown = if is_file { quoted(path) } else { "standard output".into() };
     let refuse = |error: io::Error| Failure::refused(format!("{shown}: {error}"));
-    let place = path.map(Path::new).map(place_of).transpose().map_err(refuse)?;
+    let mut target = None;
+    if is_file {
+        target = Some(resolve(Path::new(path)).map_err(refuse)?);
+    }
     let response = cx.client.open("/v1/backup")?;
-    let count = match place {
-        _ if cx.line.is_dry_run() => write_jobs(response, &mut io::sink()),
-        Some(place) => save(response, &place),
-        None => return copy(cx, response).map(|()| ExitCode::SUCCESS),
+    let count = if cx.line.is_dry_run() {
+        write_jobs(response, &mut io::sink()).map_err(refuse)?
+    } else if let Some(target) = target {
+        save(response, &target).map_err(refuse)?
+    } else {
+        copy(cx, response)?;
+        return Ok(ExitCode::SUCCESS);
     };
-    let count = count.map_err(refuse)?;
     let jobs = count_of_jobs(count);
     let are = if count == 1 { "is" } else { "are" };
     let done = format!("{jobs} {are} in {shown}; keep it secret");
@@ -41,7 +47,7 @@ pub(crate) fn backup(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// The path of the file itself, if `path` is a link to it.
-fn place_of(path: &Path) -> io::Result<PathBuf> {
+fn resolve(path: &Path) -> io::Result<PathBuf> {
     match path.metadata() {
         Ok(found) if found.is_file() => path.canonicalize(),
         Ok(_) => Err(io::Error::other("it is not a file; to write there, use > instead")),
@@ -54,17 +60,19 @@ fn place_of(path: &Path) -> io::Result<PathBuf> {
 }
 
 fn directory_of(path: &Path) -> &Path {
-    let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
-    directory.unwrap_or(Path::new("."))
+    match path.parent() {
+        Some(directory) if !directory.as_os_str().is_empty() => directory,
+        Some(_) | None => Path::new("."),
+    }
 }
 
-/// Writes a backup to `place` when it is complete. Returns the number of its jobs.
-fn save(response: ClientResponse, place: &Path) -> io::Result<usize> {
+/// Writes a backup to `target` when it is complete. Returns the number of its jobs.
+fn save(response: ClientResponse, target: &Path) -> io::Result<usize> {
     // Nobody else can read a temporary file.
-    let mut file = NamedTempFile::new_in(directory_of(place))?;
+    let mut file = NamedTempFile::new_in(directory_of(target))?;
     let count = write_jobs(response, &mut file)?;
     file.as_file().sync_all()?;
-    file.persist(place)?;
+    file.persist(target)?;
     Ok(count)
 }
 
@@ -89,24 +97,33 @@ fn write_jobs(mut response: ClientResponse, file: &mut impl Write) -> io::Result
 pub(crate) fn restore(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let path = cx.line.arg(0);
     let unreadable = |error| Failure::usage(format!("{}: {error}", quoted(path)));
-    let locate = |error: &ApiError| match error.line {
-        Some(line) => Some(format!("{path}:{line}")),
-        None => error.job.as_ref().map(|_| path.to_owned()),
-    };
-    let located = |failure: Failure| failure.located(cx.line, &locate);
-    let request =
-        |body| Request::post(&cx.with_options("/v1/restore")).body(body).without_timeout();
+    let located = |failure: Failure| failure.located(cx.line, &|error| location(path, error));
     let mut body = RequestBody::open(path).map_err(unreadable)?;
     if cx.line.has("replace") && cx.must_confirm() {
         // What is restored must be what was confirmed, and a pipe can be read only once.
         let copy = temporary_copy(body).map_err(unreadable)?;
-        confirm_removals(cx, request(from_start(&copy).map_err(unreadable)?)).map_err(located)?;
+        let preview = from_start(&copy).map_err(unreadable)?;
+        confirm_removals(cx, restore_request(cx, preview)).map_err(located)?;
         body = from_start(&copy).map_err(unreadable)?;
     }
     let mut report = Report::new(cx);
-    each(cx.client.send(request(body)).map_err(located)?, &mut |job| report.add(&job, None))?;
+    let response = cx.client.send(restore_request(cx, body)).map_err(located)?;
+    each(response, &mut |job| report.add(&job, None))?;
     report.finish()?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn restore_request(cx: &Context<'_>, body: RequestBody) -> Request {
+    Request::post(&cx.with_options("/v1/restore")).body(body).without_timeout()
+}
+
+/// Where in the backup at `path` the cause of `error` is; `None` if it is not about the backup.
+fn location(path: &str, error: &ApiError) -> Option<String> {
+    match error.line {
+        Some(line) => Some(format!("{path}:{line}")),
+        None if error.job.is_some() => Some(path.to_owned()),
+        None => None,
+    }
 }
 
 fn temporary_copy(body: RequestBody) -> io::Result<File> {

@@ -10,6 +10,9 @@ use crate::command::{Command, Kind, Opt};
 use crate::parser::{action_list, actions};
 use crate::{commands, help, table};
 
+/// Expands to [`Candidates::Values`] in bash.
+const BASH_VALUES: &str = "$(_bellwether_values)";
+
 /// A shell with a completion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum InteractiveShell {
@@ -25,10 +28,15 @@ pub enum InteractiveShell {
 struct Scope {
     /// The name and its aliases, each in double quotes and beginning with the program.
     names: Vec<String>,
-    /// The words that continue the name, with their summaries.
-    subcommands: Vec<(&'static str, String)>,
+    subcommands: Vec<Subcommand>,
     options: Vec<Opt>,
     args: Candidates,
+}
+
+/// A word that continues the name of a [`Scope`].
+struct Subcommand {
+    word: &'static str,
+    summary: String,
 }
 
 /// What a shell proposes for a value.
@@ -55,11 +63,15 @@ impl InteractiveShell {
 
 /// The completion for `shell`.
 pub(crate) fn text(shell: InteractiveShell) -> String {
-    let (template, separator, write): (_, _, fn(&Scope) -> String) = match shell {
-        InteractiveShell::Bash => (include_str!("completion.bash"), " | ", bash),
-        InteractiveShell::Zsh => (include_str!("completion.zsh"), " | ", zsh),
-        InteractiveShell::Fish => (include_str!("completion.fish"), " ", fish),
-    };
+    match shell {
+        InteractiveShell::Bash => fill(include_str!("completion.bash"), " | ", bash),
+        InteractiveShell::Zsh => fill(include_str!("completion.zsh"), " | ", zsh),
+        InteractiveShell::Fish => fill(include_str!("completion.fish"), " ", fish),
+    }
+}
+
+/// `separator` goes between the patterns of a case. `write` makes the code for one scope.
+fn fill(template: &str, separator: &str, write: fn(&Scope) -> String) -> String {
     let scopes = scopes();
     let names: Vec<_> = scopes.iter().map(|scope| scope.names.join(separator)).collect();
     template
@@ -68,14 +80,11 @@ pub(crate) fn text(shell: InteractiveShell) -> String {
 }
 
 fn scopes() -> Vec<Scope> {
-    let menu = |name: &str, subcommands| Scope {
-        names: vec![full_name(name)],
-        subcommands,
-        options: Vec::new(),
-        args: Candidates::Words(&[]),
-    };
     let mut scopes = vec![menu("", first_words())];
-    for (family, _) in first_words().into_iter().filter(|(word, _)| actions(word).count() > 0) {
+    for Subcommand { word: family, .. } in first_words() {
+        if actions(family).next().is_none() {
+            continue;
+        }
         scopes.push(menu(&format!("help {family}"), action_words(family)));
         if table::find(family).is_none() {
             scopes.push(menu(family, action_words(family)));
@@ -83,6 +92,12 @@ fn scopes() -> Vec<Scope> {
     }
     scopes.extend(commands().map(scope));
     scopes
+}
+
+/// A scope with nothing but subcommands.
+fn menu(name: &str, subcommands: Vec<Subcommand>) -> Scope {
+    let names = vec![full_name(name)];
+    Scope { names, subcommands, options: Vec::new(), args: Candidates::Words(&[]) }
 }
 
 fn scope(command: &Command) -> Scope {
@@ -105,20 +120,29 @@ fn full_name(name: &str) -> String {
     format!("\"{}\"", format!("bellwether {name}").trim_end())
 }
 
-fn first_words() -> Vec<(&'static str, String)> {
+fn first_words() -> Vec<Subcommand> {
     let mut words: Vec<_> = commands().map(Command::family).collect();
     words.sort_unstable();
     words.dedup();
-    let summary = |word| {
-        table::find(word).map_or_else(|| action_list(word), |row| row.command.summary.to_owned())
-    };
-    words.into_iter().map(|word| (word, summary(word))).collect()
+    let mut subcommands = Vec::new();
+    for word in words {
+        let summary = match table::find(word) {
+            Some(row) => row.command.summary.to_owned(),
+            None => action_list(word),
+        };
+        subcommands.push(Subcommand { word, summary });
+    }
+    subcommands
 }
 
-fn action_words(family: &str) -> Vec<(&'static str, String)> {
-    actions(family)
-        .filter_map(|command| Some((command.action()?, command.summary.into())))
-        .collect()
+fn action_words(family: &str) -> Vec<Subcommand> {
+    let mut subcommands = Vec::new();
+    for command in actions(family) {
+        if let Some(word) = command.action() {
+            subcommands.push(Subcommand { word, summary: command.summary.into() });
+        }
+    }
+    subcommands
 }
 
 fn option_of(setting: &'static Setting) -> Opt {
@@ -146,94 +170,132 @@ fn candidates(kind: Kind) -> Candidates {
 }
 
 fn bash(scope: &Scope) -> String {
-    let list = |words: &[&str]| format!("-W \"{}\"", words.join(" "));
-    let generator = |candidates| match candidates {
-        Candidates::Words(words) => list(words),
-        Candidates::Files => "-f".into(),
-        Candidates::Directories => "-d".into(),
-        Candidates::Values => list(&["$(_bellwether_values)"]),
-    };
     let options: Vec<_> = scope.options.iter().map(|option| format!("--{}", option.name)).collect();
     let mut text = format!("        {})\n", scope.names.join(" | "));
     let _ = writeln!(text, "            options=\"{}\"", options.join(" "));
     text.push_str("            case $before in\n");
     for option in scope.options.iter().filter(|option| option.value.is_some()) {
-        let short = option.short.map_or(String::new(), |letter| format!("-{letter} | "));
-        let words = generator(candidates(option.kind));
+        let short = match option.short {
+            Some(letter) => format!("-{letter} | "),
+            None => String::new(),
+        };
+        let words = compgen_options(candidates(option.kind));
         let _ = writeln!(text, "                {short}--{}) words=({words}) ;;", option.name);
     }
-    let subcommands: Vec<_> = scope.subcommands.iter().map(|(word, _)| *word).collect();
-    let words = match scope.args {
-        _ if subcommands.is_empty() => generator(scope.args),
-        Candidates::Values => list(&[&subcommands.join(" "), "$(_bellwether_values)"]),
-        _ => list(&subcommands),
+    let mut subcommands: Vec<_> = scope.subcommands.iter().map(|one| one.word).collect();
+    let words = if subcommands.is_empty() {
+        compgen_options(scope.args)
+    } else {
+        if matches!(scope.args, Candidates::Values) {
+            subcommands.push(BASH_VALUES);
+        }
+        compgen_words(&subcommands)
     };
     text + &format!("                *) words=({words}) ;;\n            esac ;;\n")
 }
 
+fn compgen_options(candidates: Candidates) -> String {
+    match candidates {
+        Candidates::Words(words) => compgen_words(words),
+        Candidates::Files => "-f".into(),
+        Candidates::Directories => "-d".into(),
+        Candidates::Values => compgen_words(&[BASH_VALUES]),
+    }
+}
+
+fn compgen_words(words: &[&str]) -> String {
+    format!("-W \"{}\"", words.join(" "))
+}
+
 fn zsh(scope: &Scope) -> String {
-    let action = |candidates| match candidates {
+    let mut text = format!("        {})\n", scope.names.join(" | "));
+    for Subcommand { word, summary } in &scope.subcommands {
+        let item = zsh_quoted(&format!("{word}:{summary}"));
+        let _ = writeln!(text, "            subcommands+=({item})");
+    }
+    let mut specs: Vec<String> = scope.options.iter().flat_map(zsh_specs).collect();
+    let args = if scope.subcommands.is_empty() {
+        zsh_action(scope.args)
+    } else if matches!(scope.args, Candidates::Values) {
+        "{_bellwether_commands; _bellwether_values}".into()
+    } else {
+        "_bellwether_commands".into()
+    };
+    specs.push(format!("*: :{args}"));
+    text.push_str("            _arguments :");
+    for spec in specs {
+        let _ = write!(text, " \\\n                {}", zsh_quoted(&spec));
+    }
+    text + " ;;\n"
+}
+
+/// The arguments of `_arguments` for the long and the short form of `option`.
+fn zsh_specs(option: &Opt) -> Vec<String> {
+    let many = if option.repeats { "*" } else { "" };
+    let about = about(option).replace('[', "\\[").replace(']', "\\]");
+    let action = zsh_action(candidates(option.kind));
+    let mut equals = "";
+    let mut value = String::new();
+    if let Some(placeholder) = option.value {
+        equals = "=";
+        value = format!(":{}:{action}", placeholder.replace(':', "\\:"));
+    } else if matches!(option.kind, Kind::Choice(_)) {
+        // A boolean setting takes its value only after `=`, and needs none.
+        equals = "=-";
+        value = format!("::BOOL:{action}");
+    }
+    let mut specs = vec![format!("{many}--{}{equals}[{about}]{value}", option.name)];
+    if let Some(letter) = option.short {
+        specs.push(format!("-{letter}[{about}]{value}"));
+    }
+    specs
+}
+
+fn zsh_action(candidates: Candidates) -> String {
+    match candidates {
         Candidates::Words([]) => " ".to_owned(),
         Candidates::Words(words) => format!("({})", words.join(" ")),
         Candidates::Files => "_files".into(),
         Candidates::Directories => "_files -/".into(),
         Candidates::Values => "_bellwether_values".into(),
-    };
-    let quoted = |text: String| format!("'{}'", text.replace('\'', "'\\''"));
-    let mut text = format!("        {})\n", scope.names.join(" | "));
-    for (word, summary) in &scope.subcommands {
-        let _ =
-            writeln!(text, "            subcommands+=({})", quoted(format!("{word}:{summary}")));
     }
-    let mut specs = Vec::new();
-    for option in &scope.options {
-        let many = if option.repeats { "*" } else { "" };
-        let about = about(option).replace('[', "\\[").replace(']', "\\]");
-        let action = action(candidates(option.kind));
-        let (equals, value) = match (option.value, option.kind) {
-            (Some(value), _) => ("=", format!(":{}:{action}", value.replace(':', "\\:"))),
-            // A boolean setting takes its value only after `=`, and needs none.
-            (None, Kind::Choice(_)) => ("=-", format!("::BOOL:{action}")),
-            (None, _) => ("", String::new()),
-        };
-        specs.push(format!("{many}--{}{equals}[{about}]{value}", option.name));
-        specs.extend(option.short.map(|letter| format!("-{letter}[{about}]{value}")));
-    }
-    let args = match scope.args {
-        _ if scope.subcommands.is_empty() => action(scope.args),
-        Candidates::Values => "{_bellwether_commands; _bellwether_values}".into(),
-        _ => "_bellwether_commands".into(),
-    };
-    specs.push(format!("*: :{args}"));
-    text.push_str("            _arguments :");
-    for spec in specs {
-        let _ = write!(text, " \\\n                {}", quoted(spec));
-    }
-    text + " ;;\n"
+}
+
+fn zsh_quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "'\\''"))
 }
 
 fn fish(scope: &Scope) -> String {
-    let values = |candidates| match candidates {
+    let start = format!("complete -c bellwether -n '__bellwether_is {}'", scope.names.join(" "));
+    let mut text = format!("{start} {}\n", fish_values(scope.args));
+    for Subcommand { word, summary } in &scope.subcommands {
+        let _ = writeln!(text, "{start} -a {word} -d {}", fish_quoted(summary));
+    }
+    for option in &scope.options {
+        text.push_str(&start);
+        if let Some(letter) = option.short {
+            let _ = write!(text, " -s {letter}");
+        }
+        let _ = write!(text, " -l {}", option.name);
+        if option.value.is_some() {
+            let _ = write!(text, " -r {}", fish_values(candidates(option.kind)));
+        }
+        let _ = writeln!(text, " -d {}", fish_quoted(about(option)));
+    }
+    text
+}
+
+fn fish_values(candidates: Candidates) -> String {
+    match candidates {
         Candidates::Words(words) => format!("-f -a '{}'", words.join(" ")),
         Candidates::Files => "-F".into(),
         Candidates::Directories => "-f -a '(__fish_complete_directories)'".into(),
         Candidates::Values => "-f -a '(__bellwether_values)'".into(),
-    };
-    let quoted = |text: &str| format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"));
-    let start = format!("complete -c bellwether -n '__bellwether_is {}'", scope.names.join(" "));
-    let mut text = format!("{start} {}\n", values(scope.args));
-    for (word, summary) in &scope.subcommands {
-        let _ = writeln!(text, "{start} -a {word} -d {}", quoted(summary));
     }
-    for option in &scope.options {
-        let short = option.short.map_or(String::new(), |letter| format!(" -s {letter}"));
-        let value = option.value.map(|_| format!(" -r {}", values(candidates(option.kind))));
-        let name = option.name;
-        let value = value.unwrap_or_default();
-        let about = quoted(about(option));
-        let _ = writeln!(text, "{start}{short} -l {name}{value} -d {about}");
-    }
-    text
+}
+
+fn fish_quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"))
 }
 
 /// The first sentence about `option`, without its full stop.

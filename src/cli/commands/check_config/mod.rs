@@ -58,30 +58,9 @@ pub(crate) fn run(
     err: &mut dyn Write,
 ) -> ExitCode {
     let mut report = Report::default();
-    let Some(path) = file else {
-        report.installation(world);
-        return report.print(out, err);
-    };
-    let real = path.canonicalize().ok();
-    let is = |installed: &str| real.is_some() && real == Path::new(installed).canonicalize().ok();
-    let other_file = || Unchecked::Impossible("it is not the file of the service".into());
-    match kind_of(path, &peek(path, world)) {
-        FileKind::Configuration if is(settings::CONFIG_FILE) => match report.agent_service(world) {
-            Ok(()) if report.valid.contains(settings::CONFIG_FILE) || report.see.is_some() => {}
-            Ok(()) => report.configuration(path, other_file(), world),
-            Err(why) => report.configuration(path, why, world),
-        },
-        FileKind::Configuration => report.configuration(path, other_file(), world),
-        FileKind::Policy if is(POLICY_FILE) => {
-            report.policy(path, Unit::read(LAUNCHER_UNIT, world), world);
-        }
-        FileKind::Policy => {
-            report.add(&shown(path), check_policy(path, world), "launcher");
-        }
-        FileKind::Tokens => {
-            let errors = secrets::read_token_file(path, reader_of(path)).errors;
-            report.add(&shown(path), errors, "keygen");
-        }
+    match file {
+        Some(path) => report.file(path, world),
+        None => report.installation(world),
     }
     report.print(out, err)
 }
@@ -93,32 +72,59 @@ pub(crate) fn run_for_agent(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> ExitCode {
-    let (name, errors) = match load::load_with_path(given, world) {
+    let mut report = Report::default();
+    match load::load_with_path(given, world) {
         Ok((settings, path)) => {
             let name = if path.exists() { shown(&path) } else { "the settings".into() };
             let mut errors = check_settings(&settings, &name, Reader::Myself, world);
             errors.extend(check::host(&settings));
-            (name, errors)
+            report.add(&name, errors, "agent");
         }
-        Err(errors) => (String::new(), errors),
-    };
-    let mut report = Report::default();
-    report.add(&name, errors, "agent");
+        Err(errors) => report.add("", errors, "agent"),
+    }
     report.print(out, err)
 }
 
 impl Report {
+    /// Checks a file of any kind, and its service if it is the installed one.
+    fn file(&mut self, path: &Path, world: &World) {
+        match kind_of(path, &peek(path, world)) {
+            FileKind::Configuration => {
+                if is_same_file(path, settings::CONFIG_FILE) {
+                    if let Err(why) = self.agent_service(world) {
+                        return self.configuration(path, why, world);
+                    }
+                    // The service may read another file.
+                    if self.valid.contains(settings::CONFIG_FILE) || self.see.is_some() {
+                        return;
+                    }
+                }
+                let why = Unchecked::Impossible("it is not the file of the service".into());
+                self.configuration(path, why, world);
+            }
+            FileKind::Policy if is_same_file(path, POLICY_FILE) => {
+                self.policy(path, Unit::read(LAUNCHER_UNIT, world), world);
+            }
+            FileKind::Policy => self.add(&shown(path), check_policy(path, world), "launcher"),
+            FileKind::Tokens => {
+                let errors = secrets::read_token_file(path, reader_of(path)).errors;
+                self.add(&shown(path), errors, "keygen");
+            }
+        }
+    }
+
     /// Checks both services. If there is nothing to check, the configuration counts as missing.
     fn installation(&mut self, world: &World) {
-        let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
-        let exists = |path: &Path| !(world.read_file)(path, 0).is_err_and(is_missing);
         let launcher = Unit::read(LAUNCHER_UNIT, world);
-        let policy = launcher.as_ref().ok().and_then(Unit::policy).unwrap_or(POLICY_FILE.into());
-        let has_policy = launcher.is_ok() || exists(&policy);
+        let policy = match &launcher {
+            Ok(unit) => unit.policy().unwrap_or(POLICY_FILE.into()),
+            Err(_) => POLICY_FILE.into(),
+        };
+        let has_policy = launcher.is_ok() || !is_missing(&policy, world);
         let configuration = Path::new(settings::CONFIG_FILE);
         match self.agent_service(world) {
             Ok(()) => {}
-            Err(Unchecked::Impossible(_)) if has_policy && !exists(configuration) => {}
+            Err(Unchecked::Impossible(_)) if has_policy && is_missing(configuration, world) => {}
             Err(why) => self.configuration(configuration, why, world),
         }
         if has_policy {
@@ -128,11 +134,19 @@ impl Report {
 
     fn agent_service(&mut self, world: &World) -> Result<(), Unchecked> {
         let unit = Unit::read(AGENT_UNIT, world)?;
-        let why = || format!("the ExecStart of {AGENT_UNIT} is not bellwether agent");
-        let command = unit.agent_check().ok_or_else(|| Unchecked::Impossible(why()))?;
+        let Some(command) = unit.agent_check() else {
+            let why = format!("the ExecStart of {AGENT_UNIT} is not bellwether agent");
+            return Err(Unchecked::Impossible(why));
+        };
         let trial = unit.try_out(&command)?;
         self.valid += &trial.out;
         self.add_trial(AGENT_UNIT, trial, "agent");
+        Ok(())
+    }
+
+    fn launcher_service(&mut self, unit: &Unit) -> Result<(), Unchecked> {
+        let trial = unit.try_out(&unit.launcher_check())?;
+        self.add_trial(LAUNCHER_UNIT, trial, "launcher");
         Ok(())
     }
 
@@ -151,27 +165,29 @@ impl Report {
             Err(errors) => errors,
         };
         let left_out = "the user, sandbox, options, directories and addresses of the service";
-        self.add_alone(&name, errors, (left_out, unchecked), "agent");
+        self.add_alone(&name, errors, left_out, unchecked, "agent");
     }
 
     /// Checks the policy of the service `launcher`, and whether systemd can start its process.
     fn policy(&mut self, path: &Path, launcher: Result<Unit, Unchecked>, world: &World) {
         let name = shown(path);
         let mut errors = check_policy(path, world);
-        if launcher.as_ref().is_ok_and(|unit| unit.policy().is_some_and(|it| it == path)) {
-            errors.extend(other_agent_user(path, world));
+        if let Ok(unit) = &launcher
+            && unit.policy().as_deref() == Some(path)
+            && let Some(error) = other_agent_user(path, world)
+        {
+            errors.push(error);
         }
-        let trial = |unit: Unit| {
-            if errors.is_empty() {
-                self.add_trial(LAUNCHER_UNIT, unit.try_out(&unit.launcher_check())?, "launcher");
-            }
-            Ok(())
+        let checked = match launcher {
+            Ok(unit) if errors.is_empty() => self.launcher_service(&unit),
+            Ok(_) => Ok(()),
+            Err(why) => Err(why),
         };
-        match launcher.and_then(trial) {
+        match checked {
             Ok(()) => self.add(&name, errors, "launcher"),
             Err(why) => {
                 let left_out = "the unit and the credentials of the service";
-                self.add_alone(&name, errors, (left_out, why), "launcher");
+                self.add_alone(&name, errors, left_out, why, "launcher");
             }
         }
     }
@@ -181,7 +197,8 @@ impl Report {
         &mut self,
         name: &str,
         mut errors: Vec<String>,
-        (left_out, unchecked): (&str, Unchecked),
+        left_out: &str,
+        unchecked: Unchecked,
         help: &'static str,
     ) {
         match unchecked {
@@ -214,6 +231,15 @@ fn shown(path: &Path) -> String {
     escape_control(&path.to_string_lossy())
 }
 
+fn is_same_file(path: &Path, installed: &str) -> bool {
+    let Ok(real) = path.canonicalize() else { return false };
+    Path::new(installed).canonicalize().is_ok_and(|installed| installed == real)
+}
+
+fn is_missing(path: &Path, world: &World) -> bool {
+    (world.read_file)(path, 0).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+}
+
 /// The user who must be able to read `path` and the secret files that it names. Root checks for the
 /// `agent-user` of the policy beside `path`.
 pub(super) fn reader_of(path: &Path) -> Reader {
@@ -221,7 +247,10 @@ pub(super) fn reader_of(path: &Path) -> Reader {
         return Reader::Myself;
     }
     let policy = PolicyFile { path: path.with_file_name("launcher.conf") };
-    policy.agent(&policy.read()).map_or(Reader::UnknownAgent, |(uid, gid)| Reader::Agent(uid, gid))
+    match policy.agent(&policy.read()) {
+        Ok((uid, gid)) => Reader::Agent(uid, gid),
+        Err(_) => Reader::UnknownAgent,
+    }
 }
 
 /// The content of a regular file. A pipe can be read only once, and only be a configuration file.
@@ -241,29 +270,44 @@ fn kind_of(path: &Path, text: &str) -> FileKind {
         _ => FileKind::Configuration,
     };
     let kinds: Vec<FileKind> = text.split(['\n', '\r']).filter_map(kind_of_line).collect();
-    let lines = |kind: &FileKind| kinds.iter().filter(|found| *found == kind).count();
-    // Of equal candidates, the last one wins.
-    let candidates = [FileKind::Tokens, FileKind::Policy, FileKind::Configuration, by_name];
-    candidates.into_iter().max_by_key(lines).unwrap_or(by_name)
+    let count = |kind| kinds.iter().filter(|&&found| found == kind).count();
+    // Of equal candidates, the first one wins.
+    let mut best = by_name;
+    for kind in [FileKind::Configuration, FileKind::Policy, FileKind::Tokens] {
+        if count(kind) > count(best) {
+            best = kind;
+        }
+    }
+    best
 }
 
 fn kind_of_line(line: &str) -> Option<FileKind> {
     let line = line.split('#').next().unwrap_or_default();
-    let mut words = line.split([' ', '\t', '=', ':']).filter(|word| !word.is_empty());
-    let key = words.clone().next()?;
-    let is_hash = |word: &str| word.len() == 64 && word.bytes().all(|b| b.is_ascii_hexdigit());
-    let of_token =
-        |word: &str| is_hash(word) || word.starts_with("bw_") || Role::from_name(word).is_some();
+    if is_token_line(line) {
+        return Some(FileKind::Tokens);
+    }
+    let key = line.split([' ', '\t', '=', ':']).find(|word| !word.is_empty())?;
     let is_setting = settings::find(key).is_some();
-    match (is_setting, POLICY_KEYS.iter().any(|known| known.name == key)) {
-        _ if line.split(['=', ':']).next()?.split_whitespace().any(is_hash) => {
-            Some(FileKind::Tokens)
-        }
-        _ if !line.contains(['=', ':']) && words.any(of_token) => Some(FileKind::Tokens),
+    let is_policy_key = POLICY_KEYS.iter().any(|known| known.name == key);
+    match (is_setting, is_policy_key) {
         (true, false) => Some(FileKind::Configuration),
         (false, true) => Some(FileKind::Policy),
         (true, true) | (false, false) => None,
     }
+}
+
+/// Whether `line` has a hash before any `=` or `:`, or is no assignment and has a token or a role.
+fn is_token_line(line: &str) -> bool {
+    if let Some((key, _)) = line.split_once(['=', ':']) {
+        return key.split_whitespace().any(is_hash);
+    }
+    let mut words = line.split([' ', '\t']).filter(|word| !word.is_empty());
+    line.split_whitespace().any(is_hash)
+        || words.any(|word| word.starts_with("bw_") || Role::from_name(word).is_some())
+}
+
+fn is_hash(word: &str) -> bool {
+    word.len() == 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// The errors in the files and accounts that the `settings` of the file `name` refer to.
@@ -276,9 +320,12 @@ fn check_settings(
     for warning in &settings.warnings {
         warn!("{warning}");
     }
-    let accounts = settings.guests.of_socket.iter();
-    let unknown = accounts.filter_map(|(account, _)| account.resolve(world.find_account).err());
-    let mut errors: Vec<String> = unknown.map(|error| format!("{name}: {error}")).collect();
+    let mut errors = Vec::new();
+    for (account, _) in &settings.guests.of_socket {
+        if let Err(error) = account.resolve(world.find_account) {
+            errors.push(format!("{name}: {error}"));
+        }
+    }
     errors.extend(check::files(settings, reader));
     errors
 }
@@ -288,7 +335,10 @@ fn other_agent_user(path: &Path, world: &World) -> Option<String> {
     let file = PolicyFile { path: path.into() };
     let (wanted, _) = file.agent(&file.read()).ok()?;
     let uid = Unit::read(AGENT_UNIT, world).ok()?.uid(world)?;
-    (uid != wanted).then(|| format!("{}: agent-user: is not the User of {AGENT_UNIT}", shown(path)))
+    if uid == wanted {
+        return None;
+    }
+    Some(format!("{}: agent-user: is not the User of {AGENT_UNIT}", shown(path)))
 }
 
 /// The errors in a policy file, and the users and groups in it that no job could have.
@@ -305,22 +355,20 @@ fn check_policy(path: &Path, world: &World) -> Vec<String> {
             parsed.grants = content.grants;
         }
     }
-    let agent = if parsed.agent_user.is_some() { file.agent(&parsed).map(Some) } else { Ok(None) };
-    let mut errors = parsed.errors;
-    errors.extend(agent.as_ref().err().map(ToString::to_string));
-    let agent_uid = agent.ok().flatten().map(|(uid, _)| uid);
+    let mut errors = parsed.errors.clone();
+    let mut agent_uid = None;
+    if parsed.agent_user.is_some() {
+        match file.agent(&parsed) {
+            Ok((uid, _)) => agent_uid = Some(uid),
+            Err(error) => errors.push(error.to_string()),
+        }
+    }
     let mut names = parsed.grants.names();
     names.extend(parsed.grants.secrets.iter().flat_map(|secret| &secret.users));
     for user in names {
-        let group = user.strip_prefix(GROUP_PREFIX).map(|name| Account::Group(name.into()));
-        let account = group.clone().unwrap_or_else(|| Account::User(user.clone()));
-        let state = match (world.find_account)(&account) {
-            Ok(Some(_)) if group.is_some() => UserState::Found,
-            Ok(Some(uid)) => UserState::of_account(user, uid, agent_uid),
-            Ok(None) => UserState::Unknown,
-            Err(error) => error.raw_os_error().map_or(UserState::TimedOut, UserState::Failed),
-        };
-        errors.extend(state.error(user, name));
+        if let Some(error) = user_state(user, agent_uid, world).error(user, name) {
+            errors.push(error);
+        }
     }
     // Only root can read these files.
     if user::uid() != 0 {
@@ -330,13 +378,33 @@ fn check_policy(path: &Path, world: &World) -> Vec<String> {
         // The launcher creates only the last directory.
         let path = Path::new(dir);
         let existing = if path.exists() { path } else { path.parent().unwrap_or(path) };
-        let error = PathHandle::of_root(existing).err();
-        errors.extend(error.map(|why| format!("{name}: spool-dir: {}: {why}", shown(path))));
+        if let Err(why) = PathHandle::of_root(existing) {
+            errors.push(format!("{name}: spool-dir: {}: {why}", shown(path)));
+        }
     }
     for secret in &parsed.grants.secrets {
-        errors.extend(secret.error().map(|why| format!("{name}: secret {}: {why}", secret.name)));
+        if let Some(why) = secret.error() {
+            errors.push(format!("{name}: secret {}: {why}", secret.name));
+        }
     }
     errors
+}
+
+/// What the launcher would find out about a user or a group in its policy.
+fn user_state(name: &str, agent_uid: Option<u32>, world: &World) -> UserState {
+    let account = match name.strip_prefix(GROUP_PREFIX) {
+        Some(group) => Account::Group(group.into()),
+        None => Account::User(name.into()),
+    };
+    match (world.find_account)(&account) {
+        Ok(Some(_)) if matches!(account, Account::Group(_)) => UserState::Found,
+        Ok(Some(uid)) => UserState::of_account(name, uid, agent_uid),
+        Ok(None) => UserState::Unknown,
+        Err(error) => match error.raw_os_error() {
+            Some(code) => UserState::Failed(code),
+            None => UserState::TimedOut,
+        },
+    }
 }
 
 #[cfg(test)]

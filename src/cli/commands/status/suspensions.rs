@@ -22,7 +22,10 @@ pub(super) fn paused(cx: &Context<'_>) -> Result<String, Failure> {
     if !pause.paused {
         return Ok(String::new());
     }
-    let since = pause.since.flatten().map_or(String::new(), |since| cx.since(since));
+    let since = match pause.since.flatten() {
+        Some(since) => cx.since(since),
+        None => String::new(),
+    };
     let details = details(cx, pause.until, &pause.author, &pause.note.unwrap_or_default());
     let line = format!("All schedules have been paused {since}{details}");
     Ok(cx.wrap(line) + "  To resume: bellwether unpause\n")
@@ -54,7 +57,7 @@ pub(super) fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
             Some(since) => format!("{kind} {}", cx.since(since)),
             None => kind.to_string(),
         };
-        let names = by_group(jobs.iter().map(|one| (&one.job, &one.job_group)));
+        let names = job_names(jobs);
         lines += &cx.wrap(format!("  {names}  {head}{}", details(cx, *until, author, note)));
     }
     Ok(lines + &rest_line(count, alike.iter().map(Vec::len).sum()))
@@ -88,28 +91,37 @@ fn read_suspensions(cx: &Context<'_>) -> Result<(Vec<Suspension<'static>>, usize
 
 /// Whether one command has probably made both. It changes one job after the other.
 fn is_alike(one: &Suspension<'_>, other: &Suspension<'_>) -> bool {
-    let is_near = |one: Option<Wall>, other: Option<Wall>| match one.zip(other) {
-        Some((one, other)) => one.ms_since(other).abs() < 60_000,
-        None => one == other,
-    };
-    (&one.kind, &one.author, &one.note) == (&other.kind, &other.author, &other.note)
+    one.kind == other.kind
+        && one.author == other.author
+        && one.note == other.note
         && is_near(one.since, other.since)
         && is_near(one.until, other.until)
 }
 
-/// The first names of jobs, each of which comes with that of its group. Several of one group become
-/// one, such as `backup on 12 hosts`.
-fn by_group<'a>(jobs: impl Iterator<Item = (&'a JsonStr<'a>, &'a JsonStr<'a>)>) -> String {
-    let mut rows: Vec<(&JsonStr<'_>, &JsonStr<'_>, usize)> = Vec::new();
-    for (job, group) in jobs {
-        match rows.iter_mut().find(|(_, known, _)| !group.is_empty() && *known == group) {
-            Some((.., count)) => *count += 1,
-            None => rows.push((job, group, 1)),
+fn is_near(one: Option<Wall>, other: Option<Wall>) -> bool {
+    match (one, other) {
+        (Some(one), Some(other)) => one.ms_since(other).abs() < 60_000,
+        _ => one == other,
+    }
+}
+
+/// The first names of the suspended jobs. Several of one group become one, such as
+/// `backup on 12 hosts`.
+fn job_names(suspensions: &[&Suspension<'_>]) -> String {
+    let mut groups: Vec<Vec<&Suspension<'_>>> = Vec::new();
+    for &one in suspensions {
+        match groups.iter_mut().find(|group| group[0].job_group == one.job_group) {
+            Some(group) if !one.job_group.is_empty() => group.push(one),
+            Some(_) | None => groups.push(vec![one]),
         }
     }
     let mut names = Vec::new();
-    for (job, group, count) in rows {
-        names.push(if count > 1 { format!("{group} on {count} hosts") } else { job.to_string() });
+    for group in groups {
+        let Suspension { job, job_group, .. } = group[0];
+        match group.len() {
+            1 => names.push(job.to_string()),
+            count => names.push(format!("{job_group} on {count} hosts")),
+        }
     }
     abridged(&names, NAMED_MAX)
 }
@@ -121,8 +133,15 @@ fn details(
     author: &JsonStr<'_>,
     note: &JsonStr<'_>,
 ) -> String {
-    let by = if author.is_empty() { String::new() } else { format!(" by {author}") };
-    let end = end.map_or(String::new(), |end| format!(", ends at {}", cx.time(end)));
-    let note = if note.is_empty() { String::new() } else { format!(": {note}") };
-    by + &end + &note
+    let mut text = String::new();
+    if !author.is_empty() {
+        text += &format!(" by {author}");
+    }
+    if let Some(end) = end {
+        text += &format!(", ends at {}", cx.time(end));
+    }
+    if !note.is_empty() {
+        text += &format!(": {note}");
+    }
+    text
 }
