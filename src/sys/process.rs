@@ -1,6 +1,6 @@
 //! Processes: reaping children, sending signals, and reading /proc.
 
-use std::ffi::{CStr, CString};
+use std::ffi::{CStr, CString, OsStr};
 use std::io::{self, Read};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
@@ -13,7 +13,7 @@ use bellwether_base::ident::BootId;
 
 use super::clock::UNKNOWN_BOOT;
 use super::signal::FatalSignal;
-use super::{check, invalid, retry};
+use super::{check, invalid, null_terminated, retry};
 
 /// The number of a process. It is always positive, so kill(2) never takes it for a process group or
 /// for all processes.
@@ -23,7 +23,14 @@ pub struct Pid(calls::Pid);
 impl Pid {
     /// The process with that number; `None` for 0 and for numbers that the kernel never uses.
     pub fn new(pid: u32) -> Option<Self> {
-        i32::try_from(pid).ok().and_then(calls::Pid::from_raw).map(Pid)
+        let raw = i32::try_from(pid).ok()?;
+        calls::Pid::from_raw(raw).map(Self)
+    }
+
+    /// The process or thread that has the directory `name` in /proc.
+    pub(super) fn parse(name: &OsStr) -> Option<Self> {
+        let number = name.to_str()?.parse().ok()?;
+        Self::new(number)
     }
 
     /// This process.
@@ -124,13 +131,11 @@ pub fn reap(pid: Pid) -> io::Result<Option<Reaped>> {
     let mut status = 0;
     // SAFETY: a rusage contains only numbers, so all-zero bytes are a valid value.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
-    let found = retry(|| {
-        let status_at = &raw mut status;
-        let usage_at = &raw mut usage;
-        // SAFETY: the kernel writes one number to `status_at` and one rusage to `usage_at`.
-        check(unsafe { libc::wait4(pid.raw(), status_at, libc::WNOHANG, usage_at) })
+    let reaped_pid = retry(|| {
+        // SAFETY: the kernel writes one number into `status` and one rusage into `usage`.
+        check(unsafe { libc::wait4(pid.raw(), &raw mut status, libc::WNOHANG, &raw mut usage) })
     })?;
-    if found == 0 {
+    if reaped_pid == 0 {
         return Ok(None);
     }
     Ok(Some(Reaped {
@@ -149,11 +154,9 @@ pub fn reap(pid: Pid) -> io::Result<Option<Reaped>> {
 /// Those of kill(2).
 pub fn signal_group(leader: Pid, signal: FatalSignal) -> io::Result<bool> {
     assert!(leader.get() > 1, "kill(-1) would reach every process");
-    send(signal, |number| {
-        calls::kill_process_group(leader.0, number).or_else(|error| match error {
-            Errno::SRCH => calls::kill_process(leader.0, number),
-            error => Err(error),
-        })
+    send(signal, |number| match calls::kill_process_group(leader.0, number) {
+        Err(Errno::SRCH) => calls::kill_process(leader.0, number),
+        result => result,
     })
 }
 
@@ -163,12 +166,14 @@ pub fn signal_group(leader: Pid, signal: FatalSignal) -> io::Result<bool> {
 /// # Errors
 /// Those of pidfd_send_signal(2) and [`stat`].
 pub fn signal_process(pid: Pid, start_ticks: u64, signal: FatalSignal) -> io::Result<bool> {
+    // The handle is opened first, so that it refers to the process whose start time is checked.
     let handle = PidFd::open(pid);
     if stat(pid)?.is_none_or(|stat| stat.start_ticks != start_ticks) {
         return Ok(false);
     }
     match handle {
-        Ok(handle) => handle.map_or(Ok(false), |handle| handle.signal(signal)),
+        Ok(Some(handle)) => handle.signal(signal),
+        Ok(None) => Ok(false),
         // Some containers forbid pidfd_open(2).
         Err(_) => send(signal, |number| calls::kill_process(pid.0, number)),
     }
@@ -222,28 +227,37 @@ pub fn is_group_foreign(leader: Pid) -> bool {
 /// When /proc cannot be read or has another format.
 pub fn stat(pid: Pid) -> io::Result<Option<Stat>> {
     let mut line = [0; STAT_MAX_BYTES];
-    // Use a single read(2), because the kernel generates the line again for each call.
-    let read = std::fs::File::open(format!("/proc/{}/stat", pid.get()))
-        .and_then(|mut file| retry(|| file.read(&mut line)));
-    let text = match read {
-        Ok(length) => &line[..length],
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+    match read_stat_line(pid, &mut line) {
+        Ok(length) => read_stat(&line[..length]),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         // The process ended while its file was open.
-        Err(error) if error.raw_os_error() == Some(libc::ESRCH) => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    read_stat(text)
+        Err(error) if error.raw_os_error() == Some(libc::ESRCH) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
-/// The resident set of the process `pid` with this `stat`, in bytes. When its first thread has
-/// ended, only the other threads report it.
-pub fn resident(pid: Pid, found: &Stat) -> u64 {
-    let of_threads = || {
-        let threads = std::fs::read_dir(format!("/proc/{}/task", pid.get())).ok()?.flatten();
-        let ids = threads.filter_map(|entry| Pid::new(entry.file_name().to_str()?.parse().ok()?));
-        ids.filter_map(|id| stat(id).ok()?).map(|it| it.resident_bytes).find(|bytes| *bytes > 0)
-    };
-    Some(found.resident_bytes).filter(|bytes| *bytes > 0).or_else(of_threads).unwrap_or(0)
+fn read_stat_line(pid: Pid, line: &mut [u8]) -> io::Result<usize> {
+    let mut file = std::fs::File::open(format!("/proc/{}/stat", pid.get()))?;
+    // Use a single read(2), because the kernel generates the line again for each call.
+    retry(|| file.read(line))
+}
+
+/// The resident set of the process `pid` whose [`stat`] is `process`, in bytes. When its first
+/// thread has ended, only the other threads report it.
+pub fn resident(pid: Pid, process: &Stat) -> u64 {
+    if process.resident_bytes > 0 {
+        return process.resident_bytes;
+    }
+    let Ok(threads) = std::fs::read_dir(format!("/proc/{}/task", pid.get())) else { return 0 };
+    for entry in threads.flatten() {
+        if let Some(id) = Pid::parse(&entry.file_name())
+            && let Ok(Some(thread)) = stat(id)
+            && thread.resident_bytes > 0
+        {
+            return thread.resident_bytes;
+        }
+    }
+    0
 }
 
 /// Whether the process with that number, start time and boot is running. If one of the two boots is
@@ -252,7 +266,7 @@ pub fn resident(pid: Pid, found: &Stat) -> u64 {
 /// # Errors
 /// Those of [`stat`] and [`super::clock::boot_id`].
 pub fn is_alive(pid: u32, start_ticks: u64, boot: BootId) -> io::Result<bool> {
-    Ok(is_zombie(pid, start_ticks, boot)? == Some(false))
+    Ok(liveness(pid, start_ticks, boot)? == Liveness::Alive)
 }
 
 /// Whether there is a process with that number, start time and boot: like [`is_alive`], but also
@@ -261,22 +275,36 @@ pub fn is_alive(pid: u32, start_ticks: u64, boot: BootId) -> io::Result<bool> {
 /// # Errors
 /// Those of [`is_alive`].
 pub fn exists(pid: u32, start_ticks: u64, boot: BootId) -> io::Result<bool> {
-    Ok(is_zombie(pid, start_ticks, boot)?.is_some())
+    Ok(liveness(pid, start_ticks, boot)? != Liveness::Gone)
 }
 
-/// Whether the process has ended and was not reaped; `None` if it does not exist.
-fn is_zombie(pid: u32, start_ticks: u64, boot: BootId) -> io::Result<Option<bool>> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Liveness {
+    Alive,
+    /// It has ended, and was not reaped.
+    Zombie,
+    Gone,
+}
+
+fn liveness(pid: u32, start_ticks: u64, boot: BootId) -> io::Result<Liveness> {
     let current = super::clock::boot_id()?;
     if boot != current && boot != UNKNOWN_BOOT && current != UNKNOWN_BOOT {
-        return Ok(None);
+        return Ok(Liveness::Gone);
     }
-    let Some(pid) = Pid::new(pid) else { return Ok(None) };
-    Ok(match stat(pid)? {
-        Some(stat) => (stat.start_ticks == start_ticks).then_some(stat.is_zombie),
+    let Some(pid) = Pid::new(pid) else { return Ok(Liveness::Gone) };
+    let Some(stat) = stat(pid)? else {
         // /proc may hide the processes of other users: see `hidepid` in proc(5). It does so for the
         // agent of the package.
-        None => (calls::test_kill_process(pid.0) == Err(Errno::PERM)).then_some(false),
-    })
+        let is_hidden = calls::test_kill_process(pid.0) == Err(Errno::PERM);
+        return Ok(if is_hidden { Liveness::Alive } else { Liveness::Gone });
+    };
+    if stat.start_ticks != start_ticks {
+        Ok(Liveness::Gone)
+    } else if stat.is_zombie {
+        Ok(Liveness::Zombie)
+    } else {
+        Ok(Liveness::Alive)
+    }
 }
 
 /// The resident memory of this process, in bytes.
@@ -285,9 +313,13 @@ fn is_zombie(pid: u32, start_ticks: u64, boot: BootId) -> io::Result<Option<bool
 /// When /proc cannot be read or has another format.
 pub fn resident_bytes() -> io::Result<u64> {
     let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-    kib.map(|kib| kib * 1_024).ok_or_else(|| io::ErrorKind::InvalidData.into())
+    let kib = resident_kib(&status).ok_or(io::ErrorKind::InvalidData)?;
+    Ok(kib * 1_024)
+}
+
+fn resident_kib(status: &str) -> Option<u64> {
+    let value = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    value.trim().strip_suffix(" kB")?.parse().ok()
 }
 
 /// How many file descriptors this process has open.
@@ -295,8 +327,9 @@ pub fn resident_bytes() -> io::Result<u64> {
 /// # Errors
 /// When /proc cannot be read.
 pub fn open_files() -> io::Result<u64> {
+    let count = std::fs::read_dir("/proc/self/fd")?.count() as u64;
     // One of them is the directory itself.
-    Ok((std::fs::read_dir("/proc/self/fd")?.count() as u64).saturating_sub(1))
+    Ok(count.saturating_sub(1))
 }
 
 /// The effective user of a process.
@@ -319,7 +352,7 @@ struct PidFdInfo {
 
 const PIDFD_INFO_EXIT: u64 = 1 << 3;
 /// `_IOWR(0xFF, 11, struct pidfd_info)`.
-const PIDFD_GET_INFO: u32 = 3 << 30 | (size_of::<PidFdInfo>() as u32) << 16 | 0xFF << 8 | 11;
+const PIDFD_GET_INFO: u32 = (3 << 30) | ((size_of::<PidFdInfo>() as u32) << 16) | (0xFF << 8) | 11;
 
 /// A handle to a process. It refers to the same process even if the kernel reuses the number. Its
 /// descriptor is readable when the process has ended.
@@ -353,8 +386,10 @@ impl PidFd {
         let fd = self.fd.as_raw_fd();
         // SAFETY: the number of the request contains the size of `info`, which the kernel writes.
         check(unsafe { libc::ioctl(fd, PIDFD_GET_INFO as _, &raw mut info) })?;
-        let is_known = info.mask & PIDFD_INFO_EXIT != 0;
-        Ok(is_known.then(|| ProcessEnd::of_status(info.status)))
+        if info.mask & PIDFD_INFO_EXIT == 0 {
+            return Ok(None);
+        }
+        Ok(Some(ProcessEnd::of_status(info.status)))
     }
 
     /// Sends the signal; returns `false` if the process has ended.
@@ -402,10 +437,9 @@ pub fn forbid_dumps() -> io::Result<()> {
 /// environment, the blocked signals, and the descriptors that are [set](set_inherited)
 /// to be inherited. Children stay its children.
 pub fn execute(program: &CStr, words: &[CString]) -> io::Error {
-    let words: Vec<*const libc::c_char> =
-        words.iter().map(|word| word.as_ptr()).chain([std::ptr::null()]).collect();
-    // SAFETY: all texts end with NUL, and the list with a null pointer. They live through the call.
-    unsafe { libc::execv(program.as_ptr(), words.as_ptr()) };
+    let argv = null_terminated(words);
+    // SAFETY: all strings end with NUL, and `argv` with a null pointer. They outlive the call.
+    unsafe { libc::execv(program.as_ptr(), argv.as_ptr()) };
     io::Error::last_os_error()
 }
 
@@ -430,12 +464,15 @@ pub fn number(fd: &impl AsFd) -> u32 {
 /// # Errors
 /// If it is not open, or is a standard descriptor.
 pub fn inherited(number: u32) -> io::Result<OwnedFd> {
-    let number = i32::try_from(number).ok().filter(|&number| number > 2);
-    let number = number.ok_or_else(|| invalid("not an inherited descriptor"))?;
+    let fd = match i32::try_from(number) {
+        Ok(fd) if fd > libc::STDERR_FILENO => fd,
+        _ => return Err(invalid("not an inherited descriptor")),
+    };
     // SAFETY: all arguments are numbers.
-    check(unsafe { libc::fcntl(number, libc::F_SETFD, libc::FD_CLOEXEC) })?;
-    // SAFETY: it is open, and nothing else in this program owns it, as the caller promises.
-    Ok(unsafe { OwnedFd::from_raw_fd(number) })
+    check(unsafe { libc::fcntl(fd, libc::F_SETFD, libc::FD_CLOEXEC) })?;
+    // SAFETY: fcntl(2) has shown that it is open. The caller must ensure that nothing else in this
+    // program owns it.
+    Ok(unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
 /// The argument of sched_setattr(2), in its first version.
@@ -468,9 +505,8 @@ pub fn ask_for_short_slices() -> io::Result<()> {
     const SIZE: u32 = size_of::<SchedAttr>() as u32;
     // SAFETY: a SchedAttr contains only numbers, so all-zero bytes are a valid value.
     let mut attr: SchedAttr = unsafe { std::mem::zeroed() };
-    let attr_at = &raw mut attr;
     // SAFETY: the kernel writes at most `SIZE` bytes, which is the size of `attr`.
-    let got = unsafe { libc::syscall(libc::SYS_sched_getattr, 0, attr_at, SIZE, 0) };
+    let got = unsafe { libc::syscall(libc::SYS_sched_getattr, 0, &raw mut attr, SIZE, 0) };
     if got != 0 {
         return Err(io::Error::last_os_error());
     }
@@ -486,7 +522,9 @@ pub fn ask_for_short_slices() -> io::Result<()> {
 
 fn read_stat(text: &[u8]) -> io::Result<Option<Stat>> {
     // Linux shows a process that is being reaped with the parent 0, and -1 as group and session.
-    if stat_fields(text).is_some_and(|fields| fields.skip(1).take(3).eq(["0", "-1", "-1"])) {
+    if let Some(fields) = stat_fields(text)
+        && fields.skip(1).take(3).eq(["0", "-1", "-1"])
+    {
         return Ok(None);
     }
     match parse_stat(text) {
@@ -582,7 +620,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_can_be_looked_at_while_it_ends() {
+    fn the_stat_of_a_process_can_be_read_while_it_ends() {
         for _ in 0..200 {
             let mut child = Command::new("true").spawn().unwrap();
             let pid = Pid::new(child.id()).unwrap();
@@ -665,7 +703,7 @@ mod tests {
     }
 
     #[test]
-    fn it_becomes_readable_when_the_process_has_been_ended() {
+    fn a_pidfd_becomes_readable_when_its_process_is_killed() {
         let mut child = Command::new("sleep").arg("600").spawn().unwrap();
         let pid = Pid::new(child.id()).unwrap();
         let fd = PidFd::open(pid).unwrap().unwrap();

@@ -1,9 +1,10 @@
-//! Lists processes, and reads what ties them to each other. See proc(5).
+//! Lists processes, and reads the attributes that descendants inherit. See proc(5).
 //!
 //! Only [`variable`] needs the memory of the process, which can therefore block its reader.
 
 use std::fs;
 use std::io::{self, Read};
+use std::os::fd::RawFd;
 
 use super::process::Pid;
 use bellwether_base::codec::newtype;
@@ -28,7 +29,7 @@ impl ProcessMark {
     /// The mark of the process `pid` that was started with `label`. It is at least 2^62, which a
     /// program that reads the limit takes for no limit.
     pub fn new(label: u32, pid: u32) -> Self {
-        Self(1 << 62 | (label as u64) << PID_BITS | pid as u64)
+        Self((1 << 62) | (u64::from(label) << PID_BITS) | u64::from(pid))
     }
 }
 
@@ -45,7 +46,9 @@ pub fn is_own() -> bool {
 pub fn pids() -> io::Result<Vec<Pid>> {
     let mut pids = Vec::new();
     for entry in fs::read_dir("/proc")? {
-        pids.extend(entry?.file_name().to_str().and_then(|name| Pid::new(name.parse().ok()?)));
+        if let Some(pid) = Pid::parse(&entry?.file_name()) {
+            pids.push(pid);
+        }
     }
     Ok(pids)
 }
@@ -54,7 +57,8 @@ pub fn pids() -> io::Result<Vec<Pid>> {
 pub fn mark(pid: Pid) -> Option<ProcessMark> {
     let limits = fs::read_to_string(format!("/proc/{}/limits", pid.get())).ok()?;
     let values = limits.lines().find_map(|line| line.strip_prefix(MARK_LINE))?;
-    values.split_ascii_whitespace().next()?.parse().ok().map(ProcessMark)
+    let soft_limit = values.split_ascii_whitespace().next()?;
+    soft_limit.parse().ok().map(ProcessMark)
 }
 
 /// Whether a process has `gid` among its supplementary groups.
@@ -67,10 +71,14 @@ pub fn has_group(pid: Pid, gid: u32) -> bool {
 
 /// The inode of the pipe that is the standard output or error of a process.
 pub fn output_pipe(pid: Pid) -> Option<u64> {
-    [1, 2].into_iter().find_map(|fd| {
-        let link = fs::read_link(format!("/proc/{}/fd/{fd}", pid.get())).ok()?;
-        link.to_str()?.strip_prefix("pipe:[")?.strip_suffix(']')?.parse().ok()
-    })
+    pipe_inode(pid, libc::STDOUT_FILENO).or_else(|| pipe_inode(pid, libc::STDERR_FILENO))
+}
+
+/// The inode of a descriptor of a process, if that is a pipe.
+fn pipe_inode(pid: Pid, fd: RawFd) -> Option<u64> {
+    let link = fs::read_link(format!("/proc/{}/fd/{fd}", pid.get())).ok()?;
+    let inode = link.to_str()?.strip_prefix("pipe:[")?.strip_suffix(']')?;
+    inode.parse().ok()
 }
 
 /// The value that the variable `name` had when the process executed its program.
@@ -78,9 +86,14 @@ pub fn variable(pid: Pid, name: &str) -> Option<String> {
     let file = fs::File::open(format!("/proc/{}/environ", pid.get())).ok()?;
     let mut bytes = Vec::new();
     file.take(ENVIRONMENT_MAX_BYTES).read_to_end(&mut bytes).ok()?;
-    let mut values =
-        bytes.split(|byte| *byte == 0).filter_map(|it| it.strip_prefix(name.as_bytes()));
-    String::from_utf8(values.find_map(|rest| rest.strip_prefix(b"="))?.to_vec()).ok()
+    for assignment in bytes.split(|&byte| byte == 0) {
+        if let Some(rest) = assignment.strip_prefix(name.as_bytes())
+            && let Some(value) = rest.strip_prefix(b"=")
+        {
+            return String::from_utf8(value.to_vec()).ok();
+        }
+    }
+    None
 }
 
 /// The path of the cgroup v2 of a process; `None` if there is none or the process is gone.

@@ -47,41 +47,50 @@ pub struct Identity {
 fields!(Identity { uid, gid, groups });
 
 impl Identity {
-    /// Replaces the rights of a child before its execve(2), for good. The user comes last, because
-    /// only root may change the others. Allocates no memory and does not use errno(3).
+    /// Permanently switches a child to this identity before its execve(2). The user comes last,
+    /// because only root may change the groups. Allocates no memory and does not use errno(3).
     ///
     /// The child also leaves the session keyring of its service, which jobs of all users would
     /// share. The new one counts for the key quota of root: that of a user has only 200 keys, and
     /// the user can exhaust it. Without keyrings, as in many containers, nothing is shared.
-    pub(super) fn take_on(&self) -> Result<(), i32> {
-        let join = || keyctl(libc::KEYCTL_JOIN_SESSION_KEYRING, 0, 0);
-        let joined = join();
+    pub(super) fn assume(&self) -> Result<(), i32> {
+        let joined_as_root = join_new_session_keyring();
         let uid = self.uid as usize;
         let gid = self.gid as usize;
-        let groups = [self.groups.len(), self.groups.as_ptr().expose_provenance(), 0, 0, 0];
-        // SAFETY: the kernel reads as many numbers from the list as it has.
-        unsafe { direct::call(libc::SYS_setgroups, groups) }?;
+        let args = [self.groups.len(), self.groups.as_ptr().expose_provenance(), 0, 0, 0];
+        // SAFETY: the kernel reads `groups.len()` numbers from `groups`.
+        unsafe { direct::call(libc::SYS_setgroups, args) }?;
         // SAFETY: all arguments are numbers.
         unsafe { direct::call(libc::SYS_setresgid, [gid, gid, gid, 0, 0]) }?;
-        // SAFETY: as above.
+        // SAFETY: all arguments are numbers.
         unsafe { direct::call(libc::SYS_setresuid, [uid, uid, uid, 0, 0]) }?;
-        match joined {
-            Ok(_) => {}
-            // Root in a user namespace has the quota of a user.
-            Err(libc::EDQUOT | libc::ENOMEM) => drop(join()?),
+        match joined_as_root {
+            Ok(()) => {}
+            // Root in a user namespace has the quota of a user, so try that of the new user.
+            Err(libc::EDQUOT | libc::ENOMEM) => join_new_session_keyring()?,
+            // Keyrings are not available.
             Err(_) => return Ok(()),
         }
         // As with pam_keyinit(8), the job may use the keys of its user.
-        let _ =
-            keyctl(libc::KEYCTL_LINK, libc::KEY_SPEC_USER_KEYRING, libc::KEY_SPEC_SESSION_KEYRING);
+        let _ = link_user_keyring();
         Ok(())
     }
 }
 
-fn keyctl(operation: u32, first: i32, second: i32) -> Result<usize, i32> {
-    let args = [operation as usize, first as usize, second as usize, 0, 0];
-    // SAFETY: the callers pass only numbers and null pointers.
-    unsafe { direct::call(libc::SYS_keyctl, args) }
+fn join_new_session_keyring() -> Result<(), i32> {
+    let args = [libc::KEYCTL_JOIN_SESSION_KEYRING as usize, 0, 0, 0, 0];
+    // SAFETY: the name is a null pointer, which asks for an anonymous keyring.
+    unsafe { direct::call(libc::SYS_keyctl, args) }?;
+    Ok(())
+}
+
+/// Links the keyring of the user into the session keyring.
+fn link_user_keyring() -> Result<(), i32> {
+    let user = libc::KEY_SPEC_USER_KEYRING as usize;
+    let session = libc::KEY_SPEC_SESSION_KEYRING as usize;
+    // SAFETY: all arguments are numbers.
+    unsafe { direct::call(libc::SYS_keyctl, [libc::KEYCTL_LINK as usize, user, session, 0, 0]) }?;
+    Ok(())
 }
 
 /// The effective user of this process.
@@ -105,11 +114,7 @@ pub fn gid() -> u32 {
 /// # Errors
 /// Those of getpwuid_r(3).
 pub fn look_up(uid: u32) -> io::Result<Option<User>> {
-    look_up_with(&|place| {
-        let PasswdPlace { entry, start, length, found } = *place;
-        // SAFETY: see `PasswdPlace`.
-        unsafe { libc::getpwuid_r(uid, entry, start, length, found) }
-    })
+    with_growing_buffer(&|buffer| read_passwd(UserKey::Uid(uid), buffer))
 }
 
 /// The entry of the user with this name, like [`look_up`].
@@ -117,11 +122,7 @@ pub fn look_up(uid: u32) -> io::Result<Option<User>> {
 /// # Errors
 /// Those of getpwnam_r(3).
 pub fn look_up_name(name: &CStr) -> io::Result<Option<User>> {
-    look_up_with(&|place| {
-        let PasswdPlace { entry, start, length, found } = *place;
-        // SAFETY: see `PasswdPlace`. The function reads `name` up to its NUL.
-        unsafe { libc::getpwnam_r(name.as_ptr(), entry, start, length, found) }
-    })
+    with_growing_buffer(&|buffer| read_passwd(UserKey::Name(name), buffer))
 }
 
 /// The number of the group with this name; `None` if there is none. This may wait, like
@@ -139,50 +140,13 @@ pub fn look_up_group(name: &CStr) -> io::Result<Option<u32>> {
 /// # Errors
 /// Those of getgrnam_r(3).
 pub fn look_up_members(name: &CStr) -> io::Result<Option<(u32, Vec<String>)>> {
-    with_room(&|buffer| {
-        // SAFETY: a group contains only numbers and raw pointers, so all-zero bytes are a valid
-        // value.
-        let mut entry: libc::group = unsafe { std::mem::zeroed() };
-        let mut found = std::ptr::null_mut();
-        let start = buffer.as_mut_ptr().cast();
-        let length = buffer.len();
-        let name = name.as_ptr();
-        let entry_at = &raw mut entry;
-        // SAFETY: all pointers are valid during the call, and `length` is the size of the buffer.
-        match unsafe { libc::getgrnam_r(name, entry_at, start, length, &raw mut found) } {
-            0 | libc::ENOENT | libc::ESRCH if found.is_null() => Ok(None),
-            0 if entry.gr_mem.is_null() => Ok(Some((entry.gr_gid, Vec::new()))),
-            0 => {
-                let places = (0..).map(|at| entry.gr_mem.wrapping_add(at));
-                // SAFETY: the list is in the buffer, and is read only up to its null pointer.
-                let members = places.map(|place| unsafe { place.read_unaligned() });
-                let members = members.take_while(|member| !member.is_null());
-                let names = members.flat_map(|member| copy_text(member).into_string());
-                Ok(Some((entry.gr_gid, names.collect())))
-            }
-            error => Err(io::Error::from_raw_os_error(error)),
-        }
-    })
+    with_growing_buffer(&|buffer| read_group(name, buffer))
 }
 
 /// The day since 1970 from which the account with this name is expired, shadow(5); `None` if there
 /// is none, or if this process cannot read it. This may wait, like [`look_up`].
 pub fn expiry_day(name: &CStr) -> Option<u64> {
-    let day = with_room(&|buffer| {
-        // SAFETY: a spwd contains only numbers and raw pointers.
-        let mut entry: libc::spwd = unsafe { std::mem::zeroed() };
-        let mut found = std::ptr::null_mut();
-        let start = buffer.as_mut_ptr().cast();
-        let length = buffer.len();
-        // SAFETY: all pointers are valid during the call, and `length` is the size of the buffer.
-        match unsafe {
-            libc::getspnam_r(name.as_ptr(), &raw mut entry, start, length, &raw mut found)
-        } {
-            0 => Ok(if found.is_null() { -1 } else { entry.sp_expire }),
-            error => Err(io::Error::from_raw_os_error(error)),
-        }
-    });
-    day.ok()?.try_into().ok()
+    with_growing_buffer(&|buffer| read_expiry_day(name, buffer)).unwrap_or(None)
 }
 
 /// The groups of the user with this name, `gid` among them. This may wait, like [`look_up`].
@@ -198,13 +162,14 @@ pub fn groups(name: &CStr, gid: u32) -> io::Result<Vec<u32>> {
     Ok(groups)
 }
 
-/// Leaves all supplementary groups of this process for good.
+/// Drops all supplementary groups of this process.
 ///
 /// # Errors
 /// Those of setgroups(2).
 pub fn drop_groups() -> io::Result<()> {
     // SAFETY: a count of zero makes the function read nothing from the null pointer.
-    check(unsafe { libc::setgroups(0, std::ptr::null()) }).map(drop)
+    check(unsafe { libc::setgroups(0, std::ptr::null()) })?;
+    Ok(())
 }
 
 /// Lets this process access files with the rights of another user and group. All other rights stay
@@ -213,39 +178,31 @@ pub fn drop_groups() -> io::Result<()> {
 /// # Errors
 /// If this process may not do that.
 pub fn access_files_as(uid: u32, gid: u32) -> io::Result<()> {
+    // Neither function reports errors. Each returns the previous ID, and an invalid ID changes
+    // nothing, so a second call shows whether the first one has worked.
+    const INVALID_ID: u32 = u32::MAX;
     // SAFETY: the argument is a number.
-    let set = |call: unsafe extern "C" fn(u32) -> libc::c_int, id: u32| unsafe { call(id) };
-    // Both functions return the previous number, and an invalid number changes nothing.
-    for (call, id) in
-        [(libc::setfsgid as unsafe extern "C" fn(u32) -> _, gid), (libc::setfsuid, uid)]
-    {
-        set(call, id);
-        if set(call, u32::MAX).cast_unsigned() != id {
-            return Err(io::ErrorKind::PermissionDenied.into());
-        }
+    unsafe { libc::setfsgid(gid) };
+    // SAFETY: the argument is a number.
+    let current_gid = unsafe { libc::setfsgid(INVALID_ID) };
+    if current_gid.cast_unsigned() != gid {
+        return Err(io::ErrorKind::PermissionDenied.into());
+    }
+    // SAFETY: the argument is a number.
+    unsafe { libc::setfsuid(uid) };
+    // SAFETY: the argument is a number.
+    let current_uid = unsafe { libc::setfsuid(INVALID_ID) };
+    if current_uid.cast_unsigned() != uid {
+        return Err(io::ErrorKind::PermissionDenied.into());
     }
     Ok(())
 }
 
-/// Memory for getpwuid_r(3) and getpwnam_r(3). All pointers are valid during the call, and `length`
-/// is the size of the buffer at `start`.
-#[derive(Clone, Copy)]
-struct PasswdPlace {
-    entry: *mut libc::passwd,
-    start: *mut libc::c_char,
-    length: usize,
-    found: *mut *mut libc::passwd,
-}
-
-fn look_up_with(call: &dyn Fn(&PasswdPlace) -> libc::c_int) -> io::Result<Option<User>> {
-    with_room(&|buffer| look_up_into(call, buffer))
-}
-
-/// Calls `look_up` with a larger buffer until the entry fits.
-fn with_room<T>(look_up: &dyn Fn(&mut [u8]) -> io::Result<T>) -> io::Result<T> {
+/// Calls `read` with a larger buffer until the entry fits.
+fn with_growing_buffer<T>(read: &dyn Fn(&mut [u8]) -> io::Result<T>) -> io::Result<T> {
     let mut buffer = vec![0u8; 1024];
     loop {
-        match look_up(&mut buffer) {
+        match read(&mut buffer) {
             Err(error) if error.raw_os_error() == Some(libc::ERANGE) => {
                 if buffer.len() >= ENTRY_MAX_BYTES {
                     return Err(error);
@@ -258,41 +215,124 @@ fn with_room<T>(look_up: &dyn Fn(&mut [u8]) -> io::Result<T>) -> io::Result<T> {
     }
 }
 
-fn look_up_into(
-    call: &dyn Fn(&PasswdPlace) -> libc::c_int,
-    buffer: &mut [u8],
-) -> io::Result<Option<User>> {
+/// How a user is looked up.
+#[derive(Clone, Copy)]
+enum UserKey<'a> {
+    Uid(u32),
+    Name(&'a CStr),
+}
+
+/// Reads an entry of passwd(5). The C library stores its strings in `buffer`.
+fn read_passwd(key: UserKey<'_>, buffer: &mut [u8]) -> io::Result<Option<User>> {
     // SAFETY: a passwd contains only numbers and raw pointers, so all-zero bytes are a valid value.
     let mut entry: libc::passwd = unsafe { std::mem::zeroed() };
     let mut found = std::ptr::null_mut();
-    let result = call(&PasswdPlace {
-        entry: &raw mut entry,
-        start: buffer.as_mut_ptr().cast(),
-        length: buffer.len(),
-        found: &raw mut found,
-    });
-    match result {
+    let start = buffer.as_mut_ptr().cast();
+    let length = buffer.len();
+    let errno = match key {
+        // SAFETY: all pointers are valid during the call, and `length` is the size of the buffer.
+        UserKey::Uid(uid) => unsafe {
+            libc::getpwuid_r(uid, &raw mut entry, start, length, &raw mut found)
+        },
+        // SAFETY: as above, and `name` ends with NUL.
+        UserKey::Name(name) => unsafe {
+            libc::getpwnam_r(name.as_ptr(), &raw mut entry, start, length, &raw mut found)
+        },
+    };
+    match errno {
         // Some C libraries return ENOENT or ESRCH for an unknown user: see NOTES in getpwuid_r(3).
         0 | libc::ENOENT | libc::ESRCH if found.is_null() => Ok(None),
         0 => Ok(Some(User {
             uid: entry.pw_uid,
             gid: entry.pw_gid,
-            name: copy_text(entry.pw_name),
-            home: copy_text(entry.pw_dir),
-            shell: copy_text(entry.pw_shell),
+            // SAFETY: the call has succeeded, and `buffer` still has the strings of the entry.
+            name: unsafe { copy_string(entry.pw_name) },
+            // SAFETY: as above.
+            home: unsafe { copy_string(entry.pw_dir) },
+            // SAFETY: as above.
+            shell: unsafe { copy_string(entry.pw_shell) },
         })),
-        error => Err(io::Error::from_raw_os_error(error)),
+        _ => Err(io::Error::from_raw_os_error(errno)),
     }
 }
 
-/// Copies one text out of an entry that getpwuid_r(3) has just filled.
-fn copy_text(text: *const libc::c_char) -> OsString {
-    if text.is_null() {
+/// Reads the ID and the members of an entry of group(5), like [`read_passwd`].
+fn read_group(name: &CStr, buffer: &mut [u8]) -> io::Result<Option<(u32, Vec<String>)>> {
+    // SAFETY: a group contains only numbers and raw pointers, so all-zero bytes are a valid value.
+    let mut entry: libc::group = unsafe { std::mem::zeroed() };
+    let mut found = std::ptr::null_mut();
+    let start = buffer.as_mut_ptr().cast();
+    let length = buffer.len();
+    // SAFETY: all pointers are valid during the call, `name` ends with NUL, and `length` is the
+    // size of the buffer.
+    let errno =
+        unsafe { libc::getgrnam_r(name.as_ptr(), &raw mut entry, start, length, &raw mut found) };
+    match errno {
+        0 | libc::ENOENT | libc::ESRCH if found.is_null() => Ok(None),
+        0 => {
+            // SAFETY: the call has succeeded, and `buffer` still has the list and its strings.
+            let members = unsafe { copy_names(entry.gr_mem) };
+            Ok(Some((entry.gr_gid, members)))
+        }
+        _ => Err(io::Error::from_raw_os_error(errno)),
+    }
+}
+
+/// Reads the expiry of an entry of shadow(5), like [`read_passwd`].
+fn read_expiry_day(name: &CStr, buffer: &mut [u8]) -> io::Result<Option<u64>> {
+    // SAFETY: a spwd contains only numbers and raw pointers, so all-zero bytes are a valid value.
+    let mut entry: libc::spwd = unsafe { std::mem::zeroed() };
+    let mut found = std::ptr::null_mut();
+    let start = buffer.as_mut_ptr().cast();
+    let length = buffer.len();
+    // SAFETY: all pointers are valid during the call, `name` ends with NUL, and `length` is the
+    // size of the buffer.
+    let errno =
+        unsafe { libc::getspnam_r(name.as_ptr(), &raw mut entry, start, length, &raw mut found) };
+    match errno {
+        0 if found.is_null() => Ok(None),
+        // An account that never expires has -1.
+        0 => Ok(u64::try_from(entry.sp_expire).ok()),
+        _ => Err(io::Error::from_raw_os_error(errno)),
+    }
+}
+
+/// Copies a list of C strings, without those that are not UTF-8.
+///
+/// # Safety
+/// `list` is null, or points to pointers to C strings that are followed by a null pointer.
+unsafe fn copy_names(list: *const *mut libc::c_char) -> Vec<String> {
+    let mut names = Vec::new();
+    if list.is_null() {
+        return names;
+    }
+    let mut next = list;
+    loop {
+        // SAFETY: the list is read only up to its null pointer.
+        let pointer = unsafe { next.read_unaligned() };
+        if pointer.is_null() {
+            return names;
+        }
+        // SAFETY: the caller guarantees that this is a C string.
+        let name = unsafe { copy_string(pointer) };
+        if let Ok(name) = name.into_string() {
+            names.push(name);
+        }
+        next = next.wrapping_add(1);
+    }
+}
+
+/// Copies a C string; a null pointer is an empty one.
+///
+/// # Safety
+/// `string` is null, or points to bytes that end with NUL.
+unsafe fn copy_string(string: *const libc::c_char) -> OsString {
+    if string.is_null() {
         return OsString::new();
     }
-    // SAFETY: getpwuid_r(3) ends its texts with NUL, inside a buffer that the caller still holds.
-    let text = unsafe { CStr::from_ptr(text) };
-    OsString::from_vec(text.to_bytes().to_vec())
+    // SAFETY: it is not null, and the caller guarantees the rest.
+    let string = unsafe { CStr::from_ptr(string) };
+    OsString::from_vec(string.to_bytes().to_vec())
 }
 
 #[cfg(test)]

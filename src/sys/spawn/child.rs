@@ -12,53 +12,69 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use super::image::{FAILED_CODE, Image, OrRoot, SHELL, SpawnStep, StartError};
-use crate::direct;
 use crate::limits::{self, Resource};
 use crate::procfs::ProcessMark;
+use crate::{direct, null_terminated};
 
 /// All memory that a child reads or writes, allocated before it is created.
 #[derive(Debug)]
 pub(super) struct ChildPlan {
     pub(super) image: Image,
     /// [`SHELL`], which only a script without a `#!` line needs, and then the arguments.
-    words: Vec<Cell<*const c_char>>,
-    env: Vec<*const c_char>,
-    paths: Vec<*const c_char>,
+    shell_argv: Vec<Cell<*const c_char>>,
+    envp: Vec<*const c_char>,
     /// The working directory, and then each directory above it.
     ancestors: Vec<CString>,
     input: RawFd,
     output: RawFd,
     report: RawFd,
-    pub(super) label: Option<u32>,
+    label: Option<u32>,
     pub(super) stack: Box<[MaybeUninit<StackLine>]>,
 }
 
+/// The descriptors that a child keeps.
+pub(super) struct ChildFds<'a> {
+    /// Becomes its standard input.
+    pub(super) input: BorrowedFd<'a>,
+    /// Becomes its standard output and error.
+    pub(super) output: BorrowedFd<'a>,
+    /// The pipe into which it writes a [`StartError`].
+    pub(super) report: BorrowedFd<'a>,
+}
+
 impl ChildPlan {
-    /// A plan with these descriptors for input, output and the report.
-    pub(super) fn new(image: Image, descriptors: [BorrowedFd<'_>; 3]) -> Self {
-        let [input, output, report] = descriptors.map(|fd| fd.as_raw_fd());
+    /// `label` is that of the [`ProcessMark`] of the child, if it gets one.
+    pub(super) fn new(image: Image, fds: ChildFds<'_>, label: Option<u32>) -> Self {
+        let input = fds.input.as_raw_fd();
+        let output = fds.output.as_raw_fd();
+        let report = fds.report.as_raw_fd();
         // The child replaces its standard descriptors first, so these descriptors must have other
         // numbers. The Rust runtime makes sure that 0, 1 and 2 are open at the start of a process.
-        assert!(input.min(output).min(report) > 2, "a standard descriptor was closed");
-        let directory = Path::new(OsStr::from_bytes(image.directory.to_bytes()));
-        let ancestors = directory.components().as_path().ancestors();
+        assert!(input > 2 && output > 2 && report > 2, "a standard descriptor was closed");
+        let mut shell_argv = Vec::with_capacity(image.words.len() + 2);
+        shell_argv.push(Cell::new(SHELL.as_ptr()));
+        for pointer in null_terminated(&image.words) {
+            shell_argv.push(Cell::new(pointer));
+        }
         Self {
-            ancestors: ancestors.flat_map(|it| CString::new(it.as_os_str().as_bytes())).collect(),
-            words: [SHELL.as_ptr()]
-                .into_iter()
-                .chain(pointers(&image.words))
-                .map(Cell::new)
-                .collect(),
-            env: pointers(&image.env),
-            paths: pointers(&image.paths),
+            shell_argv,
+            envp: null_terminated(&image.env),
+            ancestors: ancestors_of(&image.directory),
             image,
             input,
             output,
             report,
-            label: None,
+            label,
             stack: Box::new_uninit_slice(STACK_BYTES / size_of::<StackLine>()),
         }
     }
+}
+
+/// `directory` without a trailing slash, and then each directory above it.
+fn ancestors_of(directory: &CStr) -> Vec<CString> {
+    let path = Path::new(OsStr::from_bytes(directory.to_bytes()));
+    let trimmed = path.components().as_path();
+    trimmed.ancestors().flat_map(|it| CString::new(it.as_os_str().as_bytes())).collect()
 }
 
 /// The stack of a child until its execve(2): twice as much as it needs without optimization. Only
@@ -70,11 +86,6 @@ pub(super) const STACK_BYTES: usize = 4 * 1024;
 #[repr(C, align(16))]
 pub(super) struct StackLine(pub(super) [u8; 16]);
 
-/// Pointers to `texts`, followed by a null pointer.
-fn pointers(texts: &[CString]) -> Vec<*const c_char> {
-    texts.iter().map(|text| text.as_ptr()).chain([std::ptr::null()]).collect()
-}
-
 /// The descriptor of the report in the child. One call can then close all higher descriptors.
 const REPORT_FD: RawFd = 3;
 pub(super) const REPORT_BYTES: usize = 8;
@@ -82,11 +93,11 @@ pub(super) const REPORT_BYTES: usize = 8;
 /// The code of the child. It allocates no memory, takes no lock, does not call the C library, does
 /// not panic and never returns.
 pub(super) extern "C" fn child(plan: *mut c_void) -> c_int {
-    // SAFETY: `start` passes a pointer to a plan, which is valid for as long as this process uses
-    // it.
+    // SAFETY: `start` and `start_in` pass a pointer to a plan, which is valid for as long as this
+    // process uses it.
     let plan = unsafe { &*plan.cast::<ChildPlan>() };
     let mut report = plan.report;
-    let error = match arrange(plan, &mut report) {
+    let error = match prepare(plan, &mut report) {
         Err(error) => error,
         Ok(()) => StartError { step: SpawnStep::Exec, errno: execute(plan) },
     };
@@ -112,48 +123,67 @@ unsafe fn number_call(
     second: usize,
     third: usize,
 ) -> Result<usize, i32> {
-    // SAFETY: the caller's promise is the same.
+    // SAFETY: the caller guarantees what the call needs.
     unsafe { direct::call(call, [first as usize, second, third, 0, 0]) }
 }
 
-fn arrange(plan: &ChildPlan, report: &mut RawFd) -> Result<(), StartError> {
-    let at = |step| move |errno| StartError { step, errno };
+/// All steps before execve(2). Keeps the current descriptor of the report in `report`.
+fn prepare(plan: &ChildPlan, report: &mut RawFd) -> Result<(), StartError> {
     let image = &plan.image;
     // SAFETY: the call has no arguments.
     let session = unsafe { direct::call(libc::SYS_setsid, [0; 5]) };
-    let pid = session.map_err(at(SpawnStep::Session))?;
+    // The ID of a new session is the PID of its leader.
+    let pid = in_step(SpawnStep::Session, session)?;
     if let Some(label) = plan.label {
         // Best effort: most descendants can be found without the mark.
         let _ = limits::mark_directly(ProcessMark::new(label, pid as u32));
     }
-    for (from, to) in [(plan.input, 0), (plan.output, 1), (plan.output, 2)] {
-        // SAFETY: all arguments are numbers; this process owns all its descriptors now.
-        unsafe { number_call(libc::SYS_dup3, from, to, 0) }.map_err(at(SpawnStep::Descriptors))?;
+    in_step(SpawnStep::Descriptors, set_descriptors(plan, report))?;
+    // SAFETY: the argument is a number, and the call never fails.
+    let _ = unsafe { direct::call(libc::SYS_umask, [image.umask as usize, 0, 0, 0, 0]) };
+    in_step(SpawnStep::Limits, set_limits(image))?;
+    if let Some(user) = &image.user {
+        in_step(SpawnStep::User, user.assume())?;
     }
+    if let Some((path, mode)) = &image.new_file {
+        create_file(path, *mode);
+    }
+    in_step(SpawnStep::Directory, change_directory(plan))?;
+    in_step(SpawnStep::Exec, image.signals.set_defaults())
+}
+
+/// Adds the step to the errno in `result`.
+fn in_step<T>(step: SpawnStep, result: Result<T, i32>) -> Result<T, StartError> {
+    result.map_err(|errno| StartError { step, errno })
+}
+
+/// Sets the standard descriptors, moves the report to [`REPORT_FD`], and closes all others.
+fn set_descriptors(plan: &ChildPlan, report: &mut RawFd) -> Result<(), i32> {
+    duplicate(plan.input, libc::STDIN_FILENO, 0)?;
+    duplicate(plan.output, libc::STDOUT_FILENO, 0)?;
+    duplicate(plan.output, libc::STDERR_FILENO, 0)?;
     if *report != REPORT_FD {
-        let to = REPORT_FD as usize;
-        let flags = libc::O_CLOEXEC as usize;
-        // SAFETY: as above.
-        unsafe { number_call(libc::SYS_dup3, *report, to, flags) }
-            .map_err(at(SpawnStep::Descriptors))?;
+        duplicate(*report, REPORT_FD, libc::O_CLOEXEC)?;
         *report = REPORT_FD;
     }
     close_above(REPORT_FD);
-    // SAFETY: the argument is a number, and the call never fails.
-    let _ = unsafe { direct::call(libc::SYS_umask, [image.umask as usize, 0, 0, 0, 0]) };
-    set_limits(image).map_err(at(SpawnStep::Limits))?;
-    if let Some(user) = &image.user {
-        user.take_on().map_err(at(SpawnStep::User))?;
-    }
-    if let Some((path, mode)) = &image.new_file {
-        let flags = (libc::O_WRONLY | libc::O_CREAT | libc::O_EXCL) as usize;
-        let path = path.as_ptr().expose_provenance();
-        let args = [libc::AT_FDCWD as usize, path, flags, *mode as usize, 0];
-        // SAFETY: reads a text that ends with NUL.
-        let _ = unsafe { direct::call(libc::SYS_openat, args) };
-    }
-    change_directory(plan).map_err(at(SpawnStep::Directory))?;
-    image.signals.set_defaults().map_err(at(SpawnStep::Exec))
+    Ok(())
+}
+
+fn duplicate(from: RawFd, to: RawFd, flags: c_int) -> Result<(), i32> {
+    // SAFETY: all arguments are numbers. The child has its own table of descriptors, and never
+    // returns to the owner of `to`.
+    unsafe { number_call(libc::SYS_dup3, from, to as usize, flags as usize) }?;
+    Ok(())
+}
+
+/// Creates [`Image::new_file`], and leaves it open as the next descriptor after [`REPORT_FD`].
+fn create_file(path: &CStr, mode: u32) {
+    let flags = (libc::O_WRONLY | libc::O_CREAT | libc::O_EXCL) as usize;
+    let args =
+        [libc::AT_FDCWD as usize, path.as_ptr().expose_provenance(), flags, mode as usize, 0];
+    // SAFETY: reads a string that ends with NUL.
+    let _ = unsafe { direct::call(libc::SYS_openat, args) };
 }
 
 fn set_limits(image: &Image) -> Result<(), i32> {
@@ -161,23 +191,27 @@ fn set_limits(image: &Image) -> Result<(), i32> {
     for &(resource, value) in &image.limits {
         limits::lower_directly(resource, value)?;
     }
-    let Some(nice) = image.nice else { return Ok(()) };
-    let args = [libc::PRIO_PROCESS as usize, 0, usize::from(nice), 0, 0];
-    // SAFETY: all arguments are numbers.
-    unsafe { direct::call(libc::SYS_setpriority, args) }.map(drop)
+    if let Some(nice) = image.nice {
+        let args = [libc::PRIO_PROCESS as usize, 0, usize::from(nice), 0, 0];
+        // SAFETY: all arguments are numbers.
+        unsafe { direct::call(libc::SYS_setpriority, args) }?;
+    }
+    Ok(())
 }
 
 /// Closes all descriptors above `last`, in a child that no longer uses them.
 pub(crate) fn close_above(last: RawFd) {
     let first = last + 1;
-    let every = libc::c_uint::MAX as usize;
+    let highest = libc::c_uint::MAX as usize;
     // SAFETY: all arguments are numbers; no descriptor above is used any more.
-    if unsafe { number_call(libc::SYS_close_range, first, every, 0) }.is_ok() {
+    if unsafe { number_call(libc::SYS_close_range, first, highest, 0) }.is_ok() {
         return;
     }
     // The call fails on Linux before 5.9, or with a seccomp filter that does not know it.
-    let limit = limits::get_directly(Resource::Descriptors);
-    let limit = limit.map_or(limits::DESCRIPTORS_MAX, |limit| limit.soft);
+    let limit = match limits::get_directly(Resource::Descriptors) {
+        Ok(limit) => limit.soft,
+        Err(_) => limits::DESCRIPTORS_MAX,
+    };
     for fd in first..RawFd::try_from(limit).unwrap_or(RawFd::MAX) {
         // SAFETY: as above. Closing a descriptor that is not open is harmless.
         let _ = unsafe { number_call(libc::SYS_close, fd, 0, 0) };
@@ -185,99 +219,127 @@ pub(crate) fn close_above(last: RawFd) {
 }
 
 fn change_directory(plan: &ChildPlan) -> Result<(), i32> {
-    let Err(errno) = change_to(&plan.image.directory) else { return Ok(()) };
-    match plan.image.or_root {
-        OrRoot::Always => change_to(c"/"),
-        OrRoot::IfAbsent if is_absent(&plan.ancestors, errno) => change_to(c"/"),
-        OrRoot::IfAbsent | OrRoot::Never => Err(errno),
-    }
+    let Err(errno) = chdir(&plan.image.directory) else { return Ok(()) };
+    let uses_root = match plan.image.or_root {
+        OrRoot::Always => true,
+        OrRoot::IfAbsent => probe_absence(&plan.ancestors, errno),
+        OrRoot::Never => false,
+    };
+    if uses_root { chdir(c"/") } else { Err(errno) }
 }
 
-fn change_to(directory: &CStr) -> Result<(), i32> {
-    // SAFETY: reads a text that ends with NUL.
-    unsafe { direct::call(libc::SYS_chdir, [directory.as_ptr().expose_provenance(), 0, 0, 0, 0]) }
-        .map(drop)
+fn chdir(directory: &CStr) -> Result<(), i32> {
+    let args = [directory.as_ptr().expose_provenance(), 0, 0, 0, 0];
+    // SAFETY: reads a string that ends with NUL.
+    unsafe { direct::call(libc::SYS_chdir, args) }?;
+    Ok(())
 }
 
-/// Whether nothing stands for the first of `ancestors`, where chdir(2) has failed with `errno`.
-/// Changes the working directory.
-fn is_absent(ancestors: &[CString], mut errno: i32) -> bool {
-    const AUTOFS_SUPER_MAGIC: u64 = 0x0187;
-    // A `struct statfs`, which begins with the type of the file system.
-    let mut buffer = [0_u64; size_of::<libc::statfs>() / 8];
-    let at = buffer.as_mut_ptr().expose_provenance();
+/// Finds out whether the first of `ancestors`, for which chdir(2) has failed with `errno`, really
+/// does not exist. Behind a broken link or autofs, it may only be unavailable. Walks up to the
+/// nearest directory that exists, which becomes the working directory.
+fn probe_absence(ancestors: &[CString], mut errno: i32) -> bool {
     for pair in ancestors.windows(2) {
-        let args = [libc::AT_FDCWD as usize, pair[0].as_ptr().expose_provenance(), at, 1, 0];
-        // This finds a link or a mount point of autofs without following it.
-        // SAFETY: reads a text that ends with NUL, and writes at most one byte to `buffer`.
-        let read_link = || unsafe { direct::call(libc::SYS_readlinkat, args) };
-        if errno != libc::ENOENT || read_link() != Err(errno) {
-            return errno == libc::ENOTDIR;
+        let directory = &pair[0];
+        let parent = &pair[1];
+        if errno == libc::ENOTDIR {
+            return true;
         }
-        let Err(next) = change_to(&pair[1]) else {
-            let args = [c".".as_ptr().expose_provenance(), at, 0, 0, 0];
-            // SAFETY: reads a text that ends with NUL, and writes one statfs to `buffer`.
-            let _ = unsafe { direct::call(libc::SYS_statfs, args) };
-            return buffer[0] != AUTOFS_SUPER_MAGIC;
-        };
-        errno = next;
+        if errno != libc::ENOENT || !has_no_entry(directory) {
+            return false;
+        }
+        match chdir(parent) {
+            Ok(()) => return !is_autofs(c"."),
+            Err(parent_errno) => errno = parent_errno,
+        }
     }
     true
 }
 
+/// Whether not even a link or a mount point of autofs is at `path`. Follows neither of them.
+fn has_no_entry(path: &CStr) -> bool {
+    let mut target = [0_u8; 1];
+    let target_address = target.as_mut_ptr().expose_provenance();
+    let path_address = path.as_ptr().expose_provenance();
+    let args = [libc::AT_FDCWD as usize, path_address, target_address, target.len(), 0];
+    // SAFETY: reads a string that ends with NUL, and writes at most one byte to `target`.
+    let result = unsafe { direct::call(libc::SYS_readlinkat, args) };
+    result == Err(libc::ENOENT)
+}
+
+fn is_autofs(path: &CStr) -> bool {
+    const AUTOFS_SUPER_MAGIC: u64 = 0x0187;
+    // A `struct statfs`, which begins with the type of the file system.
+    let mut statfs = [0_u64; size_of::<libc::statfs>() / 8];
+    let args =
+        [path.as_ptr().expose_provenance(), statfs.as_mut_ptr().expose_provenance(), 0, 0, 0];
+    // SAFETY: reads a string that ends with NUL, and writes one statfs to `statfs`.
+    let _ = unsafe { direct::call(libc::SYS_statfs, args) };
+    statfs[0] == AUTOFS_SUPER_MAGIC
+}
+
 /// Tries the paths in order. Returns the most helpful errno if none of them can be executed.
 fn execute(plan: &ChildPlan) -> i32 {
+    let Some((_shell, argv)) = plan.shell_argv.split_first() else { return libc::EINVAL };
+    let Some(program_name) = argv.first() else { return libc::EINVAL };
     let mut result = libc::ENOENT;
-    let (Some(name), Some(arguments)) = (plan.words.get(1), plan.words.get(1..)) else {
-        return libc::EINVAL;
-    };
-    for &path in plan.paths.iter().take_while(|path| !path.is_null()) {
-        match replace_program(plan, path, arguments) {
+    for path in &plan.image.paths {
+        // SAFETY: `ChildPlan::new` has built both arrays from the strings in the plan.
+        match unsafe { execve(path, argv, &plan.envp) } {
             // The program is not in this directory: try the next path.
             libc::ENOENT | libc::ENOTDIR => {}
             // Not permitted: report that unless a later path works.
             libc::EACCES => result = libc::EACCES,
             libc::ENOEXEC if !is_binary(path) => {
                 // The shell gets the path of the script instead of its name.
-                name.set(path);
-                return replace_program(plan, SHELL.as_ptr(), &plan.words);
+                program_name.set(path.as_ptr());
+                // SAFETY: as above; `path` is in the plan, too.
+                return unsafe { execve(SHELL, &plan.shell_argv, &plan.envp) };
             }
-            error => return error,
+            errno => return errno,
         }
     }
     result
 }
 
-/// Calls execve(2), and returns its errno. `words` ends with a null pointer.
-fn replace_program(plan: &ChildPlan, path: *const c_char, words: &[Cell<*const c_char>]) -> i32 {
+/// Calls execve(2), and returns its errno.
+///
+/// # Safety
+/// `argv` and `envp` have pointers to C strings, followed by a null pointer.
+unsafe fn execve(path: &CStr, argv: &[Cell<*const c_char>], envp: &[*const c_char]) -> i32 {
     let args = [
-        path.expose_provenance(),
-        words.as_ptr().expose_provenance(),
-        plan.env.as_ptr().expose_provenance(),
+        path.as_ptr().expose_provenance(),
+        argv.as_ptr().expose_provenance(),
+        envp.as_ptr().expose_provenance(),
         0,
         0,
     ];
-    // SAFETY: the path ends with NUL, and both arrays end with a null pointer. All of them are in
-    // the plan, which stays valid, or constant.
-    unsafe { direct::call(libc::SYS_execve, args) }.err().unwrap_or(libc::EIO)
+    // SAFETY: the path ends with NUL, a `Cell` has the layout of its content, and the caller
+    // guarantees the rest.
+    match unsafe { direct::call(libc::SYS_execve, args) } {
+        Err(errno) => errno,
+        // execve(2) returns only if it fails.
+        Ok(_) => libc::EIO,
+    }
 }
 
 /// Whether the file is a compiled program, which no shell can run: one for another processor.
-fn is_binary(path: *const c_char) -> bool {
-    const MAGIC: [u8; 4] = *b"\x7fELF";
-    let mut start = [0_u8; MAGIC.len()];
-    let flags = libc::O_RDONLY | libc::O_CLOEXEC;
-    let at = start.as_mut_ptr().expose_provenance();
-    // SAFETY: the path ends with NUL.
-    let opened = unsafe {
-        number_call(libc::SYS_openat, libc::AT_FDCWD, path.expose_provenance(), flags as usize)
-    };
-    // SAFETY: the kernel writes at most `start.len()` bytes to `start`.
-    let read = |fd| unsafe { number_call(libc::SYS_read, fd as c_int, at, start.len()) };
-    let _ = opened.and_then(read);
-    start == MAGIC
+fn is_binary(path: &CStr) -> bool {
+    const ELF_MAGIC: [u8; 4] = *b"\x7fELF";
+    let path_address = path.as_ptr().expose_provenance();
+    let flags = (libc::O_RDONLY | libc::O_CLOEXEC) as usize;
+    // SAFETY: reads a string that ends with NUL.
+    let opened = unsafe { number_call(libc::SYS_openat, libc::AT_FDCWD, path_address, flags) };
+    // The descriptor is closed by the execve(2) or the exit that follows.
+    let Ok(fd) = opened else { return false };
+    let mut magic = [0_u8; ELF_MAGIC.len()];
+    let magic_address = magic.as_mut_ptr().expose_provenance();
+    // SAFETY: the kernel writes at most `magic.len()` bytes to `magic`.
+    let _ = unsafe { number_call(libc::SYS_read, fd as c_int, magic_address, magic.len()) };
+    magic == ELF_MAGIC
 }
 
+/// All steps, each at the index that is its number in a report.
 pub(super) const STEPS: [SpawnStep; 8] = [
     SpawnStep::Pipe,
     SpawnStep::Fork,
@@ -289,6 +351,7 @@ pub(super) const STEPS: [SpawnStep; 8] = [
     SpawnStep::Exec,
 ];
 
+/// The step in the first byte, and the errno in the last four.
 pub(super) fn encode_report(error: StartError) -> [u8; REPORT_BYTES] {
     let [a, b, c, d] = error.errno.to_ne_bytes();
     [error.step as u8, 0, 0, 0, a, b, c, d]

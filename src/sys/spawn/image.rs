@@ -1,4 +1,4 @@
-//! What a child is to become, and why it may fail to.
+//! The program that a child executes, and the errors of its start.
 
 use std::ffi::{CStr, CString};
 
@@ -42,7 +42,7 @@ pub struct Image {
 pub enum OrRoot {
     /// The start fails instead.
     Never,
-    /// If there is no such directory, and neither a broken link nor autofs stands for it.
+    /// If there is no such directory, unless that is due to a broken link or to autofs.
     IfAbsent,
     /// After any error.
     Always,

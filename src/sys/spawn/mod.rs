@@ -12,7 +12,6 @@
 mod child;
 mod image;
 
-use std::ffi::c_void;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
@@ -21,7 +20,7 @@ use std::ptr::NonNull;
 use super::process::Pid;
 use super::{check, direct, file, retry, signal};
 pub(crate) use child::close_above;
-use child::{ChildPlan, REPORT_BYTES, child, decode_report};
+use child::{ChildFds, ChildPlan, REPORT_BYTES, child, decode_report};
 pub use image::{FAILED_CODE, Image, OrRoot, SHELL, SpawnStep, StartError};
 
 /// How the descendants of a child can be found later.
@@ -47,7 +46,8 @@ pub struct Spawned {
 #[derive(Debug)]
 pub struct SpawnReport {
     pipe: File,
-    said: Option<StartError>,
+    /// What the child has reported.
+    error: Option<StartError>,
     /// The program, if it has failed to start.
     image: Option<Image>,
     /// Memory that the child uses. It is freed when the child has closed the pipe. If the report is
@@ -88,29 +88,25 @@ pub fn spawn_contained(
     image: Image,
     input: BorrowedFd<'_>,
     output: BorrowedFd<'_>,
-    Containment { cgroup, label }: Containment<'_>,
+    containment: Containment<'_>,
 ) -> Result<Spawned, StartError> {
     // `writer` is closed at the end of this function. Then only the child holds the writing end of
     // the pipe, and no other child inherits it.
     let (pipe, writer) = file::pipe().map_err(|error| failed(SpawnStep::Pipe, &error))?;
-    // Another user must not get at the memory of this process, not even for a moment.
-    let shares_memory = direct::LEAVES_ERRNO && image.user.is_none();
-    let mut plan = ChildPlan::new(image, [input, output, writer.as_fd()]);
-    plan.label = label;
-    let plan = NonNull::from(Box::leak(Box::new(plan)));
-    let mut started = match cgroup {
+    // Another user must not have access to the memory of this process, not even for a moment.
+    let can_share_memory = direct::LEAVES_ERRNO && image.user.is_none();
+    let fds = ChildFds { input, output, report: writer.as_fd() };
+    let plan = Box::new(ChildPlan::new(image, fds, containment.label));
+    let plan = NonNull::from(Box::leak(plan));
+    let started = match containment.cgroup {
         Some(cgroup) => start_in(plan, cgroup),
-        None => start(plan, shares_memory),
+        None if can_share_memory => start_sharing_memory(plan),
+        None => start(plan, false),
     };
-    // An emulator such as qemu-user shares memory only between threads.
-    let is_invalid = started.as_ref().is_err_and(|it| it.raw_os_error() == Some(libc::EINVAL));
-    if is_invalid && shares_memory && cgroup.is_none() {
-        started = start(plan, false);
-    }
     match started {
         Ok(pid) => Ok(Spawned {
             pid,
-            report: SpawnReport { pipe, said: None, image: None, plan: Some(plan) },
+            report: SpawnReport { pipe, error: None, image: None, plan: Some(plan) },
         }),
         Err(error) => {
             // SAFETY: the plan was leaked above, and no child uses it because none was created.
@@ -120,18 +116,28 @@ pub fn spawn_contained(
     }
 }
 
+/// Creates the child in the memory of this process, or in a copy if that is refused.
+fn start_sharing_memory(plan: NonNull<ChildPlan>) -> io::Result<Pid> {
+    match start(plan, true) {
+        // An emulator such as qemu-user shares memory only between threads.
+        Err(error) if error.raw_os_error() == Some(libc::EINVAL) => start(plan, false),
+        result => result,
+    }
+}
+
 /// Creates the child, which shares the memory of this process or has a copy of it.
 fn start(plan: NonNull<ChildPlan>, shares_memory: bool) -> io::Result<Pid> {
     // Block all signals until the child has restored the default actions: the parent's handlers
     // must not run in the child, and no signal may be lost.
     let _blocked = signal::block_all()?;
-    // SAFETY: nothing else uses the stack before the child starts.
-    let stack = unsafe { &mut (*plan.as_ptr()).stack }.as_mut_ptr_range().end;
+    // SAFETY: the plan is valid, and nothing else uses its stack before the child starts.
+    let stack = unsafe { &mut (*plan.as_ptr()).stack };
+    let stack_top = stack.as_mut_ptr_range().end;
     let flags = if shares_memory { libc::CLONE_VM | libc::SIGCHLD } else { libc::SIGCHLD };
     // SAFETY: the child runs the function `child` on the stack in the plan. The plan is neither
     // moved nor freed while the child uses this memory. This process reads nothing that the child
     // writes: this stack, and a cell of the plan.
-    let pid = unsafe { libc::clone(child, stack.cast(), flags, plan.as_ptr().cast::<c_void>()) };
+    let pid = unsafe { libc::clone(child, stack_top.cast(), flags, plan.as_ptr().cast()) };
     child_pid(check(pid)?)
 }
 
@@ -152,13 +158,13 @@ const CLONE_INTO_CGROUP: u64 = 1 << 33;
 /// would take a lock that delays every fork(2) on the machine for milliseconds.
 fn start_in(plan: NonNull<ChildPlan>, cgroup: BorrowedFd<'_>) -> io::Result<Pid> {
     let _blocked = signal::block_all()?;
-    let args = CloneArgs {
+    let clone_args = CloneArgs {
         flags: CLONE_INTO_CGROUP,
         exit_signal: libc::SIGCHLD as u64,
         cgroup: cgroup.as_raw_fd().unsigned_abs().into(),
         ..CloneArgs::default()
     };
-    let args = [(&raw const args).expose_provenance(), size_of::<CloneArgs>(), 0, 0, 0];
+    let args = [(&raw const clone_args).expose_provenance(), size_of::<CloneArgs>(), 0, 0, 0];
     // SAFETY: the kernel reads one CloneArgs. As after fork(2), the child continues here with its
     // own memory, and only runs the function `child`.
     match unsafe { direct::call(libc::SYS_clone3, args) } {
@@ -171,22 +177,28 @@ fn start_in(plan: NonNull<ChildPlan>, cgroup: BorrowedFd<'_>) -> io::Result<Pid>
 /// Whether clone3(2) can create a child in a cgroup. That needs Linux 5.7, and some seccomp filters
 /// forbid the call.
 pub fn can_start_in_cgroup() -> bool {
-    let args = CloneArgs { flags: CLONE_INTO_CGROUP, cgroup: u64::MAX, ..CloneArgs::default() };
-    let args = [(&raw const args).expose_provenance(), size_of::<CloneArgs>(), 0, 0, 0];
+    let clone_args =
+        CloneArgs { flags: CLONE_INTO_CGROUP, cgroup: u64::MAX, ..CloneArgs::default() };
+    let args = [(&raw const clone_args).expose_provenance(), size_of::<CloneArgs>(), 0, 0, 0];
     // SAFETY: the kernel reads one CloneArgs, and creates no process: an older one refuses the
     // unknown field with E2BIG, and a newer one refuses this number as a descriptor.
     unsafe { direct::call(libc::SYS_clone3, args) == Err(libc::EINVAL) }
 }
 
 fn child_pid(number: impl TryInto<u32>) -> io::Result<Pid> {
-    let pid = number.try_into().ok().and_then(Pid::new);
-    pid.ok_or_else(|| io::Error::from_raw_os_error(libc::EIO))
+    if let Ok(number) = number.try_into()
+        && let Some(pid) = Pid::new(number)
+    {
+        return Ok(pid);
+    }
+    Err(io::Error::from_raw_os_error(libc::EIO))
 }
 
 impl SpawnReport {
-    /// The report to a program that this process has executed before. It does not have the image.
+    /// The report of a child that was started before this process executed its current program. It
+    /// does not have the image.
     pub fn inherited(pipe: File) -> Self {
-        Self { pipe, said: None, image: None, plan: None }
+        Self { pipe, error: None, image: None, plan: None }
     }
 
     /// How far the child has come; does not wait.
@@ -196,7 +208,7 @@ impl SpawnReport {
             match retry(|| self.pipe.read(&mut bytes)) {
                 Ok(0) => break,
                 // A write of eight bytes to a pipe is atomic. The child exits after it.
-                Ok(_) => self.said = Some(decode_report(bytes)),
+                Ok(_) => self.error = Some(decode_report(bytes)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     return SpawnProgress::Pending;
                 }
@@ -204,13 +216,18 @@ impl SpawnReport {
             }
         }
         if let Some(plan) = self.plan.take() {
-            // SAFETY: `spawn` has leaked the plan for this report alone. Both in execve(2) and at
-            // its exit, a child stops using the shared memory before the kernel closes its
-            // descriptors. The pipe is closed, so the child no longer uses the plan.
+            // SAFETY: `spawn_contained` has leaked the plan for this report alone. Both in
+            // execve(2) and at its exit, a child stops using the shared memory before the kernel
+            // closes its descriptors. The pipe is closed, so the child no longer uses the plan.
             let plan = unsafe { Box::from_raw(plan.as_ptr()) };
-            self.image = self.said.is_some().then_some(plan.image);
+            if self.error.is_some() {
+                self.image = Some(plan.image);
+            }
         }
-        self.said.map_or(SpawnProgress::Started, SpawnProgress::Failed)
+        match self.error {
+            Some(error) => SpawnProgress::Failed(error),
+            None => SpawnProgress::Started,
+        }
     }
 
     /// What the child was to execute, after [`SpawnReport::read`] has returned its failure.
@@ -254,8 +271,8 @@ pub fn in_fork(body: impl FnOnce()) -> i32 {
     let pid = fork_running(body);
     let mut status = 0;
     // SAFETY: the kernel writes one number into `status`.
-    let found = unsafe { libc::waitpid(pid.raw(), &raw mut status, 0) };
-    assert_eq!(found, pid.raw());
+    let reaped = unsafe { libc::waitpid(pid.raw(), &raw mut status, 0) };
+    assert_eq!(reaped, pid.raw());
     if libc::WIFSIGNALED(status) { -libc::WTERMSIG(status) } else { libc::WEXITSTATUS(status) }
 }
 
@@ -271,7 +288,7 @@ pub fn fork_running(body: impl FnOnce()) -> Pid {
         unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) };
         close_above(2);
         let done = std::panic::catch_unwind(std::panic::AssertUnwindSafe(body));
-        // SAFETY: ends the copy without running the harness's own end.
+        // SAFETY: ends the child without returning into the test harness.
         unsafe { libc::_exit(if done.is_ok() { 0 } else { 101 }) }
     }
     Pid::new(u32::try_from(pid).unwrap()).unwrap()

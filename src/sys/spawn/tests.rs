@@ -70,7 +70,7 @@ fn steps_that_fail_are_told_apart() {
 }
 
 #[test]
-fn a_directory_is_absent_only_if_nothing_stands_for_it() {
+fn a_directory_behind_a_broken_link_does_not_count_as_absent() {
     let temp = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink("/nowhere", temp.path().join("broken")).unwrap();
     std::os::unix::fs::symlink("loop", temp.path().join("loop")).unwrap();
@@ -139,9 +139,9 @@ fn reap(pid: Pid) {
     assert_eq!(found, pid.raw());
 }
 
-/// It has no page behind it that would catch one that takes more.
+/// The stack has no guard page that would catch an overflow.
 #[test]
-fn a_child_leaves_a_quarter_of_its_stack_and_can_do_with_a_copy_of_it() {
+fn a_child_leaves_a_quarter_of_its_stack_unused_and_also_starts_in_copied_memory() {
     const UNTOUCHED: StackLine = StackLine([0xa5; 16]);
     let missing = Err(StartError { step: SpawnStep::Exec, errno: libc::ENOENT });
     for (path, shares_memory, wanted) in [
@@ -152,13 +152,13 @@ fn a_child_leaves_a_quarter_of_its_stack_and_can_do_with_a_copy_of_it() {
     ] {
         let (pipe, writer) = file::pipe().unwrap();
         let null = File::open("/dev/null").unwrap();
-        let descriptors = [null.as_fd(), writer.as_fd(), writer.as_fd()];
-        let mut plan = Box::new(ChildPlan::new(image(&["true"], &[path]), descriptors));
+        let fds = ChildFds { input: null.as_fd(), output: writer.as_fd(), report: writer.as_fd() };
+        let mut plan = Box::new(ChildPlan::new(image(&["true"], &[path]), fds, None));
         plan.stack.fill(MaybeUninit::new(UNTOUCHED));
         let plan = NonNull::from(Box::leak(plan));
         let pid = start(plan, shares_memory).unwrap();
         drop(writer);
-        let report = SpawnReport { pipe, said: None, image: None, plan: None };
+        let report = SpawnReport { pipe, error: None, image: None, plan: None };
         assert_eq!(report.wait(), wanted, "{path} {shares_memory}");
         reap(pid);
         // SAFETY: it was leaked above, and its child is gone.
@@ -166,7 +166,7 @@ fn a_child_leaves_a_quarter_of_its_stack_and_can_do_with_a_copy_of_it() {
         // SAFETY: all of it was filled above.
         let is_untouched = |line: &&MaybeUninit<_>| unsafe { line.assume_init() } == UNTOUCHED;
         let left = plan.stack.iter().take_while(is_untouched).count() * size_of::<StackLine>();
-        // Where to begin, and with what, is written there before the child is made.
+        // The C library writes the function and its argument there before it creates the child.
         let has_run_here = left < STACK_BYTES - 64;
         assert_eq!(has_run_here, shares_memory, "{path} {shares_memory}: {left} bytes left");
         assert!(left > STACK_BYTES / 4, "{path} {shares_memory}: {left} bytes left");
@@ -176,7 +176,7 @@ fn a_child_leaves_a_quarter_of_its_stack_and_can_do_with_a_copy_of_it() {
 /// As on a file system whose server is gone. Here it is a lease on the program, which must be
 /// given back before anybody else may open it.
 #[test]
-fn a_child_that_does_not_come_to_its_program_holds_up_nobody() {
+fn a_child_that_hangs_in_execve_does_not_block_its_parent() {
     /// Of asm-generic/fcntl.h.
     const F_SETSIG: c_int = 10;
     let temp = tempfile::tempdir().unwrap();
@@ -190,7 +190,7 @@ fn a_child_that_does_not_come_to_its_program_holds_up_nobody() {
             // SAFETY: all arguments are numbers.
             check(unsafe { libc::fcntl(leased.as_raw_fd(), what, value) }).unwrap();
         };
-        // Who asks for the lease is told of by a signal that nobody minds.
+        // Breaking the lease sends a signal; this one is ignored by default.
         set(F_SETSIG, libc::SIGURG);
         set(libc::F_SETLEASE, libc::F_WRLCK);
         let null = File::open("/dev/null").unwrap();
