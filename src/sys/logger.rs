@@ -8,7 +8,7 @@
 //! another line then says how often. In the journal, a line begins with its priority.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write;
+use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -17,7 +17,7 @@ use std::time::Duration;
 use log::kv::{Error, Key, Value as FieldValue, VisitSource};
 use log::{LevelFilter, Log, Metadata, Record};
 
-use bellwether_base::text::{escape_control, escape_json};
+use bellwether_base::text::{escape_control, escape_json, shortened};
 use bellwether_base::time::Mono;
 
 use crate::{clock, file, service};
@@ -70,9 +70,24 @@ struct DaemonLog {
 /// Counts the messages that were not written.
 #[derive(Debug, Default)]
 struct LineCounts {
+    /// Lines that standard error could not take since the last one that it took.
     dropped: u64,
-    /// By message and limit. The texts of messages are constant, so there are few.
-    seen: BTreeMap<(String, u32), Repeats>,
+    /// The texts of messages are constant, so there are few.
+    seen: BTreeMap<MessageKey, Repeats>,
+}
+
+/// Lines with the same key share a limit.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct MessageKey {
+    message: String,
+    max: u32,
+}
+
+/// How often a message was suppressed in one window.
+#[derive(PartialEq, Eq, Debug)]
+struct Suppressed {
+    message: String,
+    count: u32,
 }
 
 /// How often a message came since its window began.
@@ -80,14 +95,27 @@ struct LineCounts {
 struct Repeats {
     since: Mono,
     written: u32,
-    left_out: u32,
+    suppressed: u32,
     /// The jobs that were named, at most [`JOBS_MAX`].
     jobs: BTreeSet<String>,
+}
+
+impl Repeats {
+    fn has_window_ended(&self, now: Mono) -> bool {
+        now.since(self.since) >= WINDOW
+    }
 }
 
 /// The fields of a line, in their order.
 #[derive(Default)]
 struct LineFields(Vec<(String, String)>);
+
+impl LineFields {
+    fn get(&self, name: &str) -> Option<&str> {
+        let (_, value) = self.0.iter().find(|(key, _)| key == name)?;
+        Some(value)
+    }
+}
 
 impl<'a> VisitSource<'a> for LineFields {
     fn visit_pair(&mut self, key: Key<'a>, value: FieldValue<'a>) -> Result<(), Error> {
@@ -97,18 +125,19 @@ impl<'a> VisitSource<'a> for LineFields {
 }
 
 /// When [`tell_left_out`] must be called at the latest, in nanoseconds of the monotonic clock.
-static TELL_AT: AtomicU64 = AtomicU64::new(NEVER.0);
+static REPORT_AT: AtomicU64 = AtomicU64::new(NEVER.0);
 const NEVER: Mono = Mono(u64::MAX);
 
-/// Logs how many lines were left out because their messages had repeated too often, when the time
-/// for that has come. Returns when to call it again; `None` if nothing was left out.
+/// Logs how many lines were suppressed in the windows that have ended. Returns when to call it
+/// again; `None` if no other line was suppressed.
 pub fn tell_left_out(now: Mono) -> Option<Mono> {
-    if TELL_AT.load(Ordering::Relaxed) <= now.0
+    if REPORT_AT.load(Ordering::Relaxed) <= now.0
         && let Some(log) = LOG.get()
     {
         log.flush_until(now);
     }
-    Some(Mono(TELL_AT.load(Ordering::Relaxed))).filter(|at| *at != NEVER)
+    let next = Mono(REPORT_AT.load(Ordering::Relaxed));
+    if next == NEVER { None } else { Some(next) }
 }
 
 impl Log for DaemonLog {
@@ -120,16 +149,20 @@ impl Log for DaemonLog {
         let message = record.args().to_string();
         let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         let now = clock::mono();
-        self.tell_left_out(&mut lines, now);
+        self.write_suppressed(&mut lines, now);
         let mut fields = LineFields::default();
         // This returns only errors of the visitor, and this visitor never fails.
         let _ = record.key_values().visit(&mut fields);
-        let job = fields.0.iter().find(|(key, _)| key == "job").map(|(_, name)| name.as_str());
-        let max = if record.target() == RUN_END { RUN_ENDS_MAX } else { REPEATS_MAX };
-        if record.target() == OUTPUT || lines.admit(&message, max, job, now) {
+        let job = fields.get("job");
+        let is_admitted = match record.target() {
+            OUTPUT => true,
+            RUN_END => lines.admit(&message, RUN_ENDS_MAX, job, now),
+            _ => lines.admit(&message, REPEATS_MAX, job, now),
+        };
+        if is_admitted {
             self.write(record.level(), &message, fields, &mut lines);
         }
-        TELL_AT.store(lines.tell_at().0, Ordering::Relaxed);
+        REPORT_AT.store(lines.report_at().0, Ordering::Relaxed);
     }
 
     /// Reports all suppressed lines, even if their windows have not ended.
@@ -139,49 +172,59 @@ impl Log for DaemonLog {
 }
 
 impl LineCounts {
-    /// Whether `message`, which may be about `job`, may be written at `now`. `max` is its limit.
+    /// Counts `message`, which may be about `job`, against its limit `max`. Returns whether it may
+    /// be written.
     fn admit(&mut self, message: &str, max: u32, job: Option<&str>, now: Mono) -> bool {
-        let repeats = self.seen.entry((message.to_owned(), max)).or_default();
-        if repeats.written == 0 || now.since(repeats.since) >= WINDOW {
+        let key = MessageKey { message: message.to_owned(), max };
+        let repeats = self.seen.entry(key).or_default();
+        if repeats.written == 0 || repeats.has_window_ended(now) {
             *repeats = Repeats { since: now, ..Repeats::default() };
         }
-        let has_room = repeats.jobs.len() < JOBS_MAX;
-        let is_first = has_room && job.is_some_and(|job| repeats.jobs.insert(job.to_owned()));
-        let is_admitted = is_first || repeats.written < max;
-        *(if is_admitted { &mut repeats.written } else { &mut repeats.left_out }) += 1;
-        is_admitted
+        let mut is_new_job = false;
+        if let Some(job) = job
+            && repeats.jobs.len() < JOBS_MAX
+        {
+            is_new_job = repeats.jobs.insert(job.to_owned());
+        }
+        if is_new_job || repeats.written < max {
+            repeats.written += 1;
+            true
+        } else {
+            repeats.suppressed += 1;
+            false
+        }
     }
 
-    /// When the first window ends in which a message was left out; [`NEVER`] if there is none.
-    fn tell_at(&self) -> Mono {
-        let over = self.seen.values().filter(|repeats| repeats.left_out > 0);
-        over.map(|repeats| repeats.since + WINDOW).min().unwrap_or(NEVER)
+    /// When the first window ends in which a message was suppressed; [`NEVER`] if there is none.
+    fn report_at(&self) -> Mono {
+        let over_limit = self.seen.values().filter(|repeats| repeats.suppressed > 0);
+        over_limit.map(|repeats| repeats.since + WINDOW).min().unwrap_or(NEVER)
     }
 
-    /// The messages whose window has ended at `now`, and how often each was left out in it.
-    fn take_left_out(&mut self, now: Mono) -> Vec<(String, u32)> {
-        let mut left_out = Vec::new();
-        self.seen.retain(|(message, _), repeats| {
-            let is_due = repeats.left_out > 0 && now.since(repeats.since) >= WINDOW;
+    /// Removes the messages that were suppressed in a window that has ended at `now`.
+    fn take_suppressed(&mut self, now: Mono) -> Vec<Suppressed> {
+        let mut taken = Vec::new();
+        self.seen.retain(|key, repeats| {
+            let is_due = repeats.suppressed > 0 && repeats.has_window_ended(now);
             if is_due {
-                left_out.push((message.clone(), repeats.left_out));
+                taken.push(Suppressed { message: key.message.clone(), count: repeats.suppressed });
             }
             !is_due
         });
-        left_out
+        taken
     }
 }
 
 impl DaemonLog {
     fn flush_until(&self, now: Mono) {
         let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        self.tell_left_out(&mut lines, now);
-        TELL_AT.store(lines.tell_at().0, Ordering::Relaxed);
+        self.write_suppressed(&mut lines, now);
+        REPORT_AT.store(lines.report_at().0, Ordering::Relaxed);
     }
 
-    /// Writes how often each message was left out, if its window has ended.
-    fn tell_left_out(&self, lines: &mut LineCounts, now: Mono) {
-        for (message, count) in lines.take_left_out(now) {
+    /// Writes how often each message was suppressed, if its window has ended.
+    fn write_suppressed(&self, lines: &mut LineCounts, now: Mono) {
+        for Suppressed { message, count } in lines.take_suppressed(now) {
             let fields = vec![("of".into(), message), ("count".into(), count.to_string())];
             let message = "repeated messages suppressed";
             self.write(log::Level::Warn, message, LineFields(fields), lines);
@@ -199,10 +242,11 @@ impl DaemonLog {
             fields.0.push(("lines_dropped".into(), lines.dropped.to_string()));
         }
         let line = self.line(level, message, &fields.0);
-        let stderr = std::io::stderr();
-        let is_taken = SINK.get().is_some_and(|sink| sink(level, &line, &fields.0));
-        let is_ready = || file::is_writable(stderr.as_fd()).unwrap_or(false);
-        if is_taken || is_ready() && stderr.lock().write_all(line.as_bytes()).is_ok() {
+        let is_taken = match SINK.get() {
+            Some(sink) => sink(level, &line, &fields.0),
+            None => false,
+        };
+        if is_taken || write_to_stderr(&line).is_ok() {
             lines.dropped = 0;
         } else {
             lines.dropped += 1;
@@ -231,23 +275,38 @@ impl DaemonLog {
         fields: &[(String, String)],
         value_max: usize,
     ) -> String {
-        let time = (!self.is_journal).then(|| clock::now().wall.rfc3339());
+        let time = if self.is_journal { None } else { Some(clock::now().wall.rfc3339()) };
         let level = level.as_str().to_lowercase();
-        let fields = fields.iter().map(|(key, value)| (key, cut(value, value_max)));
         if self.json {
-            let mut object = BTreeMap::from([("level", level.as_str()), ("msg", message)]);
-            object.extend(time.as_deref().map(|time| ("time", time)));
-            object.extend(fields.map(|(key, value)| (key.as_str(), value)));
-            let member = |(key, value)| format!("{}:{}", json_string(key), json_string(value));
-            return format!("{{{}}}", object.into_iter().map(member).collect::<Vec<_>>().join(","));
+            let mut members = BTreeMap::from([("level", level.as_str()), ("msg", message)]);
+            if let Some(time) = &time {
+                members.insert("time", time);
+            }
+            for (key, value) in fields {
+                members.insert(key, shortened(value, value_max));
+            }
+            return json_object(&members);
         }
-        let mut text = time.map_or_else(String::new, |time| format!("time={time} "));
+        let mut text = String::new();
+        if let Some(time) = time {
+            text.push_str(&format!("time={time} "));
+        }
         text.push_str(&format!("level={level} msg=\"{}\"", escape_control(message)));
         for (key, value) in fields {
-            text.push_str(&format!(" {key}={}", text_value(value)));
+            let value = text_value(shortened(value, value_max));
+            text.push_str(&format!(" {key}={value}"));
         }
         text
     }
+}
+
+/// Writes `line`, unless that would block.
+fn write_to_stderr(line: &str) -> io::Result<()> {
+    let stderr = io::stderr();
+    if !file::is_writable(stderr.as_fd())? {
+        return Err(io::ErrorKind::WouldBlock.into());
+    }
+    stderr.lock().write_all(line.as_bytes())
 }
 
 /// The prefix from which journald takes the priority of a line, sd-daemon(3).
@@ -262,8 +321,7 @@ fn priority_prefix(level: log::Level) -> &'static str {
 
 /// The first `bytes_max` bytes of `text`, or fewer so that no character is cut.
 pub fn cut(text: &str, bytes_max: usize) -> &str {
-    let end = (0..=bytes_max.min(text.len())).rev().find(|&at| text.is_char_boundary(at));
-    &text[..end.unwrap_or(0)]
+    shortened(text, bytes_max)
 }
 
 /// Returns `value` unchanged, or in quotes if it contains a character that could end the value.
@@ -274,6 +332,14 @@ fn text_value(value: &str) -> String {
     }
     let escaped = value.replace('\\', "\\\\").replace('"', "\\\"");
     format!("\"{}\"", escape_control(&escaped))
+}
+
+fn json_object(members: &BTreeMap<&str, &str>) -> String {
+    let mut encoded = Vec::new();
+    for (key, value) in members {
+        encoded.push(format!("{}:{}", json_string(key), json_string(value)));
+    }
+    format!("{{{}}}", encoded.join(","))
 }
 
 /// `text` as a JSON string without control characters.
@@ -303,6 +369,10 @@ mod tests {
         ] {
             assert_eq!(text_value(value), shown);
         }
+    }
+
+    fn suppressed(message: &str, count: u32) -> Suppressed {
+        Suppressed { message: message.to_owned(), count }
     }
 
     fn log(json: bool) -> DaemonLog {
@@ -375,7 +445,7 @@ mod tests {
         assert_eq!((written("rare", 1), written("rare", 1)), (1, 0));
         let more = (0..2 * JOBS_MAX).map(|n| written(&n.to_string(), 1)).sum::<usize>();
         assert_eq!(more, JOBS_MAX - 2);
-        assert_eq!(lines.take_left_out(Mono(0) + WINDOW)[0].1 as usize, 81 + JOBS_MAX + 2);
+        assert_eq!(lines.take_suppressed(Mono(0) + WINDOW)[0].count as usize, 81 + JOBS_MAX + 2);
     }
 
     #[test]
@@ -389,12 +459,12 @@ mod tests {
             let written = (0..count).filter(|_| lines.admit(message, max, Some("a"), Mono(0)));
             assert_eq!(written.count(), wanted as usize, "{message}");
         }
-        assert_eq!(lines.take_left_out(NEVER), [("run succeeded".to_owned(), 7)]);
+        assert_eq!(lines.take_suppressed(NEVER), [suppressed("run succeeded", 7)]);
     }
 
     /// The next such message may come a day later.
     #[test]
-    fn what_was_left_out_is_told_when_its_window_ends() {
+    fn suppressed_lines_are_reported_when_their_window_ends() {
         let mut lines = LineCounts::default();
         for (message, count, at) in [("again", 100, 0), ("few", REPEATS_MAX, 0), ("later", 25, 1)] {
             for _ in 0..count {
@@ -402,11 +472,11 @@ mod tests {
             }
         }
         let end = Mono(0) + WINDOW;
-        assert_eq!(lines.tell_at(), end);
-        assert_eq!(lines.take_left_out(Mono(end.0 - 1)), []);
-        assert_eq!(lines.take_left_out(end), [("again".to_owned(), 100 - REPEATS_MAX)]);
-        assert_eq!(lines.tell_at(), Mono(1) + WINDOW);
-        assert_eq!(lines.take_left_out(Mono(1) + WINDOW), [("later".to_owned(), 5)]);
-        assert_eq!(lines.tell_at(), NEVER);
+        assert_eq!(lines.report_at(), end);
+        assert_eq!(lines.take_suppressed(Mono(end.0 - 1)), []);
+        assert_eq!(lines.take_suppressed(end), [suppressed("again", 100 - REPEATS_MAX)]);
+        assert_eq!(lines.report_at(), Mono(1) + WINDOW);
+        assert_eq!(lines.take_suppressed(Mono(1) + WINDOW), [suppressed("later", 5)]);
+        assert_eq!(lines.report_at(), NEVER);
     }
 }
