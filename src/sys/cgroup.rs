@@ -20,8 +20,13 @@ pub struct Cgroup(PathBuf);
 impl Cgroup {
     /// The cgroup at `path`, as /proc/PID/cgroup shows it; `None` if it is not mounted.
     pub fn at(path: &str) -> Option<Self> {
-        let mounted = MOUNTS.iter().map(|mount| Self(format!("{mount}{path}").into()));
-        mounted.into_iter().find(|cgroup| cgroup.0.join("cgroup.controllers").exists())
+        for mount in MOUNTS {
+            let dir = PathBuf::from(format!("{mount}{path}"));
+            if dir.join("cgroup.controllers").exists() {
+                return Some(Self(dir));
+            }
+        }
+        None
     }
 
     /// The cgroup `name` below this one.
@@ -31,9 +36,15 @@ impl Cgroup {
 
     /// The names of the cgroups below this one.
     pub fn children(&self) -> io::Result<Vec<String>> {
-        let entries = fs::read_dir(&self.0)?.flatten();
-        let dirs = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-        Ok(dirs.filter_map(|entry| entry.file_name().into_string().ok()).collect())
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&self.0)?.flatten() {
+            if entry.file_type().is_ok_and(|kind| kind.is_dir())
+                && let Ok(name) = entry.file_name().into_string()
+            {
+                names.push(name);
+            }
+        }
+        Ok(names)
     }
 
     /// Creates the cgroup.
@@ -54,7 +65,7 @@ impl Cgroup {
     fn remove_levels(&self, depth: usize) -> io::Result<()> {
         match fs::remove_dir(&self.0) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            // The empty cgroups of a running service are its own business.
+            // A service that still runs may need the empty cgroups below it.
             Err(_) if depth > 0 && !self.is_populated() => {
                 for name in self.children()? {
                     self.child(&name).remove_levels(depth - 1)?;
@@ -78,8 +89,7 @@ impl Cgroup {
     /// The values of `keys` in a file with lines such as `oom_kill 1`; 0 for what is missing.
     pub fn counters<const N: usize>(&self, file: &str, keys: [&str; N]) -> [u64; N] {
         let text = self.read(file).unwrap_or_default();
-        let value = |key| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' '));
-        keys.map(|key| value(key).and_then(|value| value.parse().ok()).unwrap_or(0))
+        keys.map(|key| counter(&text, key).unwrap_or(0))
     }
 
     /// Whether a process is in this cgroup or below it.
@@ -98,4 +108,10 @@ impl Cgroup {
     pub fn set_attribute(&self, name: &str, value: &[u8]) -> io::Result<()> {
         Ok(rustix::fs::setxattr(&self.0, name, value, XattrFlags::empty())?)
     }
+}
+
+/// The number in the first line of `text` that has `key`.
+fn counter(text: &str, key: &str) -> Option<u64> {
+    let value = text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' '))?;
+    value.parse().ok()
 }

@@ -38,8 +38,9 @@ pub const UNKNOWN_BOOT: BootId = BootId(0);
 /// When the id cannot be read or has another format.
 pub fn boot_id() -> io::Result<BootId> {
     let text = match std::fs::read_to_string("/proc/sys/kernel/random/boot_id") {
+        Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(UNKNOWN_BOOT),
-        text => text?,
+        Err(error) => return Err(error),
     };
     let digits: String = text.chars().filter(char::is_ascii_hexdigit).take(16).collect();
     if digits.len() < 16 {
@@ -85,6 +86,7 @@ pub enum Alarm {
 /// A time that is never reached, but is within the range of the kernel, which ends in the year
 /// 2262.
 const FAR_SECONDS: i64 = 9_000_000_000;
+const NS_PER_MS: i64 = 1_000_000;
 
 impl WallTimer {
     /// Creates a timer. It is not set, and does not notice changes of the clock until
@@ -104,16 +106,15 @@ impl WallTimer {
     /// # Errors
     /// Those of timerfd_settime(2).
     pub fn arm(&self, at: Option<Wall>) -> io::Result<bool> {
-        let (seconds, ms) = match at {
+        let expiry = match at {
             // Zero would turn the timer off. Every time before 1970 is due already.
-            Some(at) if at.0 <= 0 => (0, 1),
-            Some(at) => ((at.0 / 1_000).min(FAR_SECONDS), at.0 % 1_000),
-            None => (FAR_SECONDS, 0),
+            Some(Wall(ms)) if ms <= 0 => Timespec { tv_sec: 0, tv_nsec: NS_PER_MS },
+            Some(Wall(ms)) => {
+                Timespec { tv_sec: (ms / 1_000).min(FAR_SECONDS), tv_nsec: ms % 1_000 * NS_PER_MS }
+            }
+            None => Timespec { tv_sec: FAR_SECONDS, tv_nsec: 0 },
         };
-        let value = Itimerspec {
-            it_interval: Timespec::default(),
-            it_value: Timespec { tv_sec: seconds, tv_nsec: ms * 1_000_000 },
-        };
+        let value = Itimerspec { it_interval: Timespec::default(), it_value: expiry };
         let flags = TimerfdTimerFlags::ABSTIME | TimerfdTimerFlags::CANCEL_ON_SET;
         match timerfd_settime(&self.fd, flags, &value) {
             Ok(_) => Ok(false),
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn it_fires_at_its_moment_and_not_before() {
+    fn a_timer_fires_at_its_time_and_not_before() {
         let timer = WallTimer::new().unwrap();
         assert_eq!(timer.read().unwrap(), Alarm::NotYet);
         assert!(!timer.arm(Some(now().wall + Duration::from_secs(3_600))).unwrap());

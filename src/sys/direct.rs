@@ -16,9 +16,10 @@ pub(super) const LEAVES_ERRNO: bool =
 /// fails.
 ///
 /// # Safety
-/// All memory that the call reads or writes through its arguments must be valid.
+/// All memory that the call reads or writes through its arguments must be valid, and the call
+/// must not close or replace a descriptor whose owner will use it again.
 pub(super) unsafe fn call(number: c_long, args: [usize; 5]) -> Result<usize, i32> {
-    // SAFETY: the caller's promise is the same.
+    // SAFETY: the caller guarantees what the call needs.
     let result = unsafe { enter(number, args) };
     // No system call returns an address in the last page, so these values are always errors.
     if (-4_095..0).contains(&result) {
@@ -30,7 +31,7 @@ pub(super) unsafe fn call(number: c_long, args: [usize; 5]) -> Result<usize, i32
 #[cfg(target_arch = "x86_64")]
 unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
     let result;
-    // SAFETY: the kernel keeps all registers but these three; the rest is the caller's promise.
+    // SAFETY: the kernel keeps all registers but these three; the caller guarantees the rest.
     unsafe {
         std::arch::asm!(
             "syscall",
@@ -51,7 +52,7 @@ unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
 #[cfg(target_arch = "aarch64")]
 unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
     let result;
-    // SAFETY: the kernel keeps all registers but the first; the rest is the caller's promise.
+    // SAFETY: the kernel keeps all registers but the first; the caller guarantees the rest.
     unsafe {
         std::arch::asm!(
             "svc 0",
@@ -70,7 +71,7 @@ unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
 #[cfg(target_arch = "riscv64")]
 unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
     let result;
-    // SAFETY: the kernel keeps all registers but the first; the rest is the caller's promise.
+    // SAFETY: the kernel keeps all registers but the first; the caller guarantees the rest.
     unsafe {
         std::arch::asm!(
             "ecall",
@@ -88,10 +89,13 @@ unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
 
 #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64", target_arch = "riscv64")))]
 unsafe fn enter(number: c_long, [a, b, c, d, e]: [usize; 5]) -> isize {
-    // SAFETY: the caller's promise is the same.
+    // SAFETY: the caller guarantees what the call needs.
     let result = unsafe { libc::syscall(number, a, b, c, d, e) };
-    let error = || std::io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO);
-    if result == -1 { -(error() as isize) } else { result as isize }
+    if result == -1 {
+        let errno = std::io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO);
+        return -(errno as isize);
+    }
+    result as isize
 }
 
 #[cfg(test)]

@@ -90,25 +90,20 @@ impl Dir {
     /// # Errors
     /// Those of mkdir(2), open(2) and fsync(2).
     pub fn create(path: &Path) -> io::Result<Self> {
-        let make = || DirBuilder::new().mode(DIRECTORY_MODE).create(path);
-        let above = path.parent().map(|it| if it == Path::new("") { Path::new(".") } else { it });
-        let made = match (make(), above) {
-            (Err(error), Some(above)) if error.kind() == io::ErrorKind::NotFound => {
-                Self::create(above)?;
-                make()
-            }
-            (made, _) => made,
-        };
-        match (made, above) {
-            (Ok(()), Some(above)) => match Self::open(above) {
-                Ok(above) => above.sync()?,
-                // A directory that only root may read can't be synced by this user.
-                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
-                Err(error) => return Err(error),
-            },
+        let mut builder = DirBuilder::new();
+        builder.mode(DIRECTORY_MODE);
+        let mut created = builder.create(path);
+        if created.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+            && let Some(parent) = parent_of(path)
+        {
+            Self::create(parent)?;
+            created = builder.create(path);
+        }
+        match created {
+            Ok(()) => sync_parent(path)?,
             // If the name exists but is not a directory, the error of open(2) below is clearer.
-            (Err(error), _) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-            (Ok(()) | Err(_), _) => {}
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(error),
         }
         Self::open(path)
     }
@@ -171,17 +166,18 @@ impl Dir {
     pub fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         component(name)?;
         let dir = self.magic_path();
-        let beside = format!(".{name}.tmp");
+        let temporary = format!(".{name}.tmp");
         // An earlier crash may have left this temporary file.
-        self.unlink(&beside)?;
-        let mut file = tempfile::Builder::new().prefix(&beside).rand_bytes(0).tempfile_in(&dir)?;
+        self.unlink(&temporary)?;
+        let mut file =
+            tempfile::Builder::new().prefix(&temporary).rand_bytes(0).tempfile_in(&dir)?;
         file.write_all(bytes)?;
         file.as_file().sync_all()?;
         file.persist(dir.join(name))?;
         self.sync()
     }
 
-    /// Moves a file or folder into another directory, where it keeps its name.
+    /// Moves a file or directory into another directory, where it keeps its name.
     ///
     /// # Errors
     /// Those of renameat(2).
@@ -239,16 +235,16 @@ impl Dir {
         Ok(rustix::fs::fstat(&self.fd)?.st_uid)
     }
 
-    /// The device and the inode, which tell the directory from all others.
+    /// The device and the inode, which identify the directory.
     ///
     /// # Errors
-    /// Those of fstat(2).
+    /// Those of stat(2).
     pub fn id(&self) -> io::Result<(u64, u64)> {
-        let found = std::fs::metadata(self.magic_path())?;
-        Ok((found.dev(), found.ino()))
+        let stat = std::fs::metadata(self.magic_path())?;
+        Ok((stat.dev(), stat.ino()))
     }
 
-    /// Whether the user with whose rights this process accesses files may not write here.
+    /// Whether the file-system user of this process lacks the permission to write here.
     pub fn denies_writing(&self) -> bool {
         let write = rustix::fs::Access::WRITE_OK;
         rustix::fs::accessat(&self.fd, ".", write, AtFlags::EACCESS) == Err(Errno::ACCESS)
@@ -284,8 +280,8 @@ impl Dir {
     /// # Errors
     /// Those of fstatvfs(3).
     pub fn free_bytes(&self) -> io::Result<u64> {
-        let found = rustix::fs::fstatvfs(&self.fd)?;
-        Ok(found.f_bavail.saturating_mul(found.f_frsize))
+        let stat = rustix::fs::fstatvfs(&self.fd)?;
+        Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
 
     /// The size of the file system of this directory, in bytes.
@@ -293,13 +289,13 @@ impl Dir {
     /// # Errors
     /// Those of fstatvfs(3).
     pub fn size_bytes(&self) -> io::Result<u64> {
-        let found = rustix::fs::fstatvfs(&self.fd)?;
-        Ok(found.f_blocks.saturating_mul(found.f_frsize))
+        let stat = rustix::fs::fstatvfs(&self.fd)?;
+        Ok(stat.f_blocks.saturating_mul(stat.f_frsize))
     }
 
     /// The type of its file system in statfs(2), such as [`TMPFS_MAGIC`].
     pub fn file_system(&self) -> Option<u64> {
-        rustix::fs::fstatfs(&self.fd).ok().map(|found| found.f_type as u64)
+        rustix::fs::fstatfs(&self.fd).ok().map(|stat| stat.f_type as u64)
     }
 
     /// A short path to this directory, even if its real path is long or has changed. The path is
@@ -313,6 +309,23 @@ impl Dir {
         let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let mode = Mode::from(FILE_MODE);
         Ok(retry_on_intr(|| rustix::fs::openat(&self.fd, name, flags, mode))?)
+    }
+}
+
+/// The directory that contains `path`: `.` for a bare name, and `None` for the root directory.
+pub(super) fn parent_of(path: &Path) -> Option<&Path> {
+    let parent = path.parent()?;
+    if parent.as_os_str().is_empty() { Some(Path::new(".")) } else { Some(parent) }
+}
+
+/// Makes the directory entry of `path` durable.
+fn sync_parent(path: &Path) -> io::Result<()> {
+    let Some(parent) = parent_of(path) else { return Ok(()) };
+    match Dir::open(parent) {
+        Ok(parent) => parent.sync(),
+        // A directory that only root may read can't be synced by this user.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        Err(error) => Err(error),
     }
 }
 
@@ -355,16 +368,18 @@ pub fn lock_exclusive(file: &File) -> io::Result<bool> {
 /// Whether this handle is the only open handle to the file, as far as the kernel knows.
 pub fn is_open_once(file: &File) -> bool {
     // The kernel grants a write lease only if the file has no other open handle.
-    let lease = |kind: libc::c_int| {
-        // SAFETY: all arguments are numbers.
-        check(unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, kind) })
-    };
-    let is_given = lease(libc::F_WRLCK).is_ok();
-    if is_given {
-        // The lease was only a test. Release it, so that it does not delay other processes.
-        let _ = lease(libc::F_UNLCK);
+    if set_lease(file, libc::F_WRLCK).is_err() {
+        return false;
     }
-    is_given
+    // The lease was only a test. Release it, so that it does not delay other processes.
+    let _ = set_lease(file, libc::F_UNLCK);
+    true
+}
+
+fn set_lease(file: &File, kind: libc::c_int) -> io::Result<()> {
+    // SAFETY: all arguments are numbers.
+    check(unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, kind) })?;
+    Ok(())
 }
 
 /// Reserves disk space for `bytes` bytes of a file from `offset` on, also beyond its end. The
@@ -381,18 +396,17 @@ pub fn allocate(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
 /// # Errors
 /// Those of fcntl(2).
 pub fn is_locked(file: &File) -> io::Result<bool> {
-    let mut whole = libc::flock {
+    // A length of 0 stands for the whole file.
+    let mut lock = libc::flock {
         l_type: libc::F_WRLCK as libc::c_short,
         l_whence: libc::SEEK_SET as libc::c_short,
         l_start: 0,
         l_len: 0,
         l_pid: 0,
     };
-    let fd = file.as_raw_fd();
-    let lock = &raw mut whole;
     // SAFETY: reads and writes one flock, which lives through the call.
-    check(unsafe { libc::fcntl(fd, libc::F_GETLK, lock) })?;
-    Ok(whole.l_type != libc::F_UNLCK as libc::c_short)
+    check(unsafe { libc::fcntl(file.as_raw_fd(), libc::F_GETLK, &raw mut lock) })?;
+    Ok(lock.l_type != libc::F_UNLCK as libc::c_short)
 }
 
 /// A pipe, its reading end first. The reading end does not block; the writing end does. No child
@@ -411,7 +425,11 @@ pub fn pipe() -> io::Result<(File, OwnedFd)> {
 /// # Errors
 /// Those of pipe2(2).
 pub fn empty() -> io::Result<File> {
-    File::open("/dev/null").or_else(|_| pipe().map(|(reader, _)| reader))
+    if let Ok(null) = File::open("/dev/null") {
+        return Ok(null);
+    }
+    let (reader, _writer) = pipe()?;
+    Ok(reader)
 }
 
 /// A file in memory that contains `bytes` and is open for reading only. It exists until its last
@@ -427,21 +445,25 @@ pub fn in_memory(bytes: &[u8]) -> io::Result<File> {
 
 /// An empty file in memory, memfd_create(2).
 pub(super) fn anonymous() -> io::Result<File> {
-    // Kernels before 6.3 refuse the second flag; later ones may require it.
-    let flags = [MemfdFlags::CLOEXEC | MemfdFlags::NOEXEC_SEAL, MemfdFlags::CLOEXEC];
-    let make = |flags| rustix::fs::memfd_create(c"input", flags);
-    Ok(make(flags[0]).or_else(|_| make(flags[1]))?.into())
+    // Kernels before 6.3 refuse `NOEXEC_SEAL`; later ones may require it.
+    let fd = match rustix::fs::memfd_create(c"input", MemfdFlags::CLOEXEC | MemfdFlags::NOEXEC_SEAL)
+    {
+        Ok(fd) => fd,
+        Err(_) => rustix::fs::memfd_create(c"input", MemfdFlags::CLOEXEC)?,
+    };
+    Ok(File::from(fd))
 }
 
-/// Tells a file from the one that was at the same path before, and from itself before a change.
+/// A value that changes when the file at a path is modified or replaced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FileVersion {
     device: u64,
     inode: u64,
     length: u64,
-    /// Seconds and nanoseconds.
-    modified: (i64, i64),
-    changed: (i64, i64),
+    mtime_s: i64,
+    mtime_ns: i64,
+    ctime_s: i64,
+    ctime_ns: i64,
 }
 
 impl FileVersion {
@@ -450,13 +472,15 @@ impl FileVersion {
     /// # Errors
     /// Those of stat(2).
     pub fn of(path: &Path) -> io::Result<Self> {
-        let found = std::fs::metadata(path)?;
+        let stat = std::fs::metadata(path)?;
         Ok(Self {
-            device: found.dev(),
-            inode: found.ino(),
-            length: found.len(),
-            modified: (found.mtime(), found.mtime_nsec()),
-            changed: (found.ctime(), found.ctime_nsec()),
+            device: stat.dev(),
+            inode: stat.ino(),
+            length: stat.len(),
+            mtime_s: stat.mtime(),
+            mtime_ns: stat.mtime_nsec(),
+            ctime_s: stat.ctime(),
+            ctime_ns: stat.ctime_nsec(),
         })
     }
 }
@@ -467,7 +491,8 @@ impl FileVersion {
 /// Those of read(2), and one if it has more than `max_bytes`.
 pub fn read_limited(input: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    if input.take(max_bytes + 1).read_to_end(&mut bytes)? as u64 > max_bytes {
+    input.take(max_bytes + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > max_bytes {
         return Err(io::Error::other(format!("it is larger than {max_bytes} bytes")));
     }
     Ok(bytes)
@@ -479,7 +504,8 @@ pub fn read_limited(input: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
 /// # Errors
 /// Those of poll(2).
 pub fn wait_readable(fd: BorrowedFd<'_>, limit: Duration) -> io::Result<bool> {
-    poll(fd, PollFlags::IN, limit).map(|found| !found.is_empty())
+    let events = poll(fd, PollFlags::IN, limit)?;
+    Ok(!events.is_empty())
 }
 
 /// Like [`wait_readable`], for the first of several descriptors.
@@ -489,7 +515,8 @@ pub fn wait_readable(fd: BorrowedFd<'_>, limit: Duration) -> io::Result<bool> {
 pub fn wait_for_any(fds: &[BorrowedFd<'_>], limit: Duration) -> io::Result<()> {
     let limit = Timespec::try_from(limit).map_err(|_| invalid("nobody waits so long"))?;
     let mut polled = Vec::from_iter(fds.iter().map(|fd| PollFd::new(fd, PollFlags::IN)));
-    Ok(retry_on_intr(|| rustix::event::poll(&mut polled, Some(&limit))).map(drop)?)
+    retry_on_intr(|| rustix::event::poll(&mut polled, Some(&limit)))?;
+    Ok(())
 }
 
 /// Whether a write of at most `PIPE_BUF` (4,096) bytes would not wait now.
@@ -497,13 +524,14 @@ pub fn wait_for_any(fds: &[BorrowedFd<'_>], limit: Duration) -> io::Result<()> {
 /// # Errors
 /// Those of poll(2).
 pub fn is_writable(fd: BorrowedFd<'_>) -> io::Result<bool> {
-    poll(fd, PollFlags::OUT, Duration::ZERO).map(|found| found.contains(PollFlags::OUT))
+    let events = poll(fd, PollFlags::OUT, Duration::ZERO)?;
+    Ok(events.contains(PollFlags::OUT))
 }
 
 /// Whether the reading end of this pipe or socket is closed.
 pub fn is_closed(fd: BorrowedFd<'_>) -> bool {
-    let gone = PollFlags::ERR | PollFlags::HUP | PollFlags::NVAL;
-    poll(fd, PollFlags::empty(), Duration::ZERO).is_ok_and(|found| found.intersects(gone))
+    let closed = PollFlags::ERR | PollFlags::HUP | PollFlags::NVAL;
+    poll(fd, PollFlags::empty(), Duration::ZERO).is_ok_and(|events| events.intersects(closed))
 }
 
 /// Waits at most `limit` for one of `events`, or until the other end is closed. Returns the events
@@ -517,8 +545,10 @@ fn poll(fd: BorrowedFd<'_>, events: PollFlags, limit: Duration) -> io::Result<Po
 
 /// Returns `name` if it is one component of a path, otherwise an error.
 fn component(name: &str) -> io::Result<&str> {
-    let is_plain = !["", ".", ".."].contains(&name) && !name.contains(['/', '\0']);
-    is_plain.then_some(name).ok_or_else(|| invalid("not a plain file name"))
+    if matches!(name, "" | "." | "..") || name.contains(['/', '\0']) {
+        return Err(invalid("not a plain file name"));
+    }
+    Ok(name)
 }
 
 #[cfg(test)]
@@ -625,39 +655,39 @@ mod tests {
     /// An agent was killed while its child was on the way to become the launcher, and the next
     /// agent met a lock that nobody would use: "another agent is using it".
     #[test]
-    fn a_lock_is_held_by_one_process_and_goes_with_it_but_not_to_its_child() {
+    fn a_lock_ends_with_its_process_and_is_not_inherited() {
         let (_temp, dir) = temp();
-        let (mut told, tell) = io::pipe().unwrap();
+        let (mut reader, writer) = io::pipe().unwrap();
         let ours = dir.file("lock", Access::Create).unwrap();
         // SAFETY: the child calls only what signal-safety(7) allows, and never returns.
         let holder = unsafe { libc::fork() };
         if holder == 0 {
-            hold_lock_and_fork(&ours, tell.as_raw_fd());
+            hold_lock_and_fork(&ours, writer.as_raw_fd());
         }
         let mut number = [0; 4];
-        told.read_exact(&mut number).unwrap();
+        reader.read_exact(&mut number).unwrap();
         let child = libc::pid_t::from_ne_bytes(number);
         assert!(child > 1, "the lock was free");
         assert!(!lock_exclusive(&ours).unwrap());
-        let looked_at = dir.file("lock", Access::Read).unwrap();
-        assert!(is_locked(&looked_at).unwrap());
+        let read_only = dir.file("lock", Access::Read).unwrap();
+        assert!(is_locked(&read_only).unwrap());
         kill(holder);
         // SAFETY: waits for a child of this test; asks for no status.
         assert_eq!(unsafe { libc::waitpid(holder, std::ptr::null_mut(), 0) }, holder);
-        assert!(!is_locked(&looked_at).unwrap());
+        assert!(!is_locked(&read_only).unwrap());
         assert!(lock_exclusive(&ours).unwrap());
         kill(child);
     }
 
-    /// Locks, forks, tells the child's number, or 0, and stays.
-    fn hold_lock_and_fork(file: &File, tell: RawFd) -> ! {
+    /// Locks, forks, writes the PID of the child or 0, and pauses forever.
+    fn hold_lock_and_fork(file: &File, writer: RawFd) -> ! {
         let locked = matches!(lock_exclusive(file), Ok(true));
         // SAFETY: both sides only wait from here on.
         let child = if locked { unsafe { libc::fork() } } else { 0 };
         let number = child.to_ne_bytes();
         if child != 0 || !locked {
             // SAFETY: reads four bytes from `number`.
-            unsafe { libc::write(tell, number.as_ptr().cast(), number.len()) };
+            unsafe { libc::write(writer, number.as_ptr().cast(), number.len()) };
         }
         loop {
             // SAFETY: the call has no arguments.
@@ -671,7 +701,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_in_place_of_a_directory_is_called_what_it_is() {
+    fn creating_a_directory_over_a_file_fails_with_enotdir() {
         let (temp, dir) = temp();
         dir.file("x", Access::Create).unwrap();
         for path in ["a/b/x", "a/b/x/y"] {

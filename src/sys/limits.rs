@@ -20,7 +20,7 @@ pub struct Limit {
     pub hard: u64,
 }
 
-/// A resource that a process can have less of.
+/// A resource that can be limited, getrlimit(2).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Resource {
     /// Bytes of writable memory that the process shares with no other one. This includes neither
@@ -54,7 +54,10 @@ impl Resource {
 
     /// How far this process may raise its limit.
     pub fn hard_limit(self) -> u64 {
-        get_directly(self).map_or(u64::MAX, |limit| limit.hard)
+        match get_directly(self) {
+            Ok(limit) => limit.hard,
+            Err(_) => u64::MAX,
+        }
     }
 }
 
@@ -68,7 +71,8 @@ static ORIGINAL: OnceLock<Limit> = OnceLock::new();
 pub fn raise_descriptors() -> io::Result<Limit> {
     let before = descriptors()?;
     ORIGINAL.get_or_init(|| before);
-    let after = Limit { soft: before.soft.max(before.hard.min(DESCRIPTORS_MAX)), ..before };
+    let wanted = before.hard.min(DESCRIPTORS_MAX);
+    let after = Limit { soft: before.soft.max(wanted), hard: before.hard };
     if after != before {
         set_descriptors(after)?;
     }
@@ -86,7 +90,10 @@ pub fn remember_original(limit: Limit) {
 /// # Errors
 /// Those of getrlimit(2).
 pub fn original_descriptors() -> io::Result<Limit> {
-    ORIGINAL.get().map_or_else(descriptors, |&limit| Ok(limit))
+    match ORIGINAL.get() {
+        Some(&limit) => Ok(limit),
+        None => descriptors(),
+    }
 }
 
 /// The current limit.
@@ -108,7 +115,7 @@ pub fn set_descriptors(limit: Limit) -> io::Result<()> {
     set_directly(Resource::Descriptors, limit).map_err(io::Error::from_raw_os_error)
 }
 
-/// Lowers a limit for good in a child before its execve(2). Even root can't raise it above the hard
+/// Lowers both limits in a child before its execve(2). Even root can't raise them above the hard
 /// limit of the parent.
 pub(super) fn lower_directly(resource: Resource, value: u64) -> Result<(), i32> {
     let hard = get_directly(resource)?.hard;
@@ -147,8 +154,9 @@ pub(super) fn get_directly(resource: Resource) -> Result<Limit, i32> {
 /// Both are 0 or the address of two `u64`.
 unsafe fn prlimit(resource: Resource, new: usize, old: usize) -> Result<(), i32> {
     let args = [0, resource.number(), new, old, 0];
-    // SAFETY: the caller's promise is the same.
-    unsafe { direct::call(libc::SYS_prlimit64, args) }.map(drop)
+    // SAFETY: the caller guarantees that both addresses are valid.
+    unsafe { direct::call(libc::SYS_prlimit64, args) }?;
+    Ok(())
 }
 
 #[cfg(test)]

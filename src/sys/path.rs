@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs::{File, Metadata};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
-use std::os::unix::ffi::OsStrExt;
+use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -47,22 +47,21 @@ impl PathHandle {
         let mut links = 0;
         while let Some(name) = remaining.pop() {
             let next = Self::entry(&current.0, &name)?;
-            let found = next.metadata()?;
-            let is_open = found.is_dir() && found.mode() & OTHERS_WRITE != 0;
-            if found.uid() != 0 || is_open && found.mode() & STICKY == 0 {
+            let metadata = next.metadata()?;
+            if !is_safe_component(&metadata) {
                 let why = "is not safe: another user than root owns it or may write to it";
-                let why = format!("{} {why}", walked.join(name).display());
-                return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
+                let message = format!("{} {why}", walked.join(name).display());
+                return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
             }
-            if !found.is_symlink() {
+            if metadata.is_symlink() {
+                links += 1;
+                if links > LINKS_MAX {
+                    return Err(Errno::LOOP.into());
+                }
+                remaining.extend(reversed_names(&next.read_link()?));
+            } else {
                 walked.push(name);
                 current = next;
-            } else if links < LINKS_MAX {
-                links += 1;
-                let target = rustix::fs::readlinkat(&next.0, "", Vec::new())?;
-                remaining.extend(reversed_names(OsStr::from_bytes(target.as_bytes()).as_ref()));
-            } else {
-                return Err(Errno::LOOP.into());
             }
         }
         Ok(current)
@@ -74,12 +73,14 @@ impl PathHandle {
     /// The same, and `PermissionDenied` if it is no such file.
     pub fn of_root_file(path: &Path) -> io::Result<Self> {
         // Most mistakes concern the file itself, and get the simpler message.
-        check_of_root(&path.symlink_metadata()?)?;
+        check_root_file(&path.symlink_metadata()?)?;
         let handle = Self::of_root(path)?;
-        check_of_root(&handle.metadata()?)?;
+        check_root_file(&handle.metadata()?)?;
         Ok(handle)
     }
 
+    /// The metadata of the file.
+    ///
     /// # Errors
     /// Those of fstat(2).
     pub fn metadata(&self) -> io::Result<Metadata> {
@@ -89,6 +90,12 @@ impl PathHandle {
     /// A path that leads to this very file, in this process and while the handle is open.
     pub fn magic_path(&self) -> PathBuf {
         PathBuf::from(format!("/proc/self/fd/{}", self.0.as_raw_fd()))
+    }
+
+    /// The target of this symbolic link.
+    fn read_link(&self) -> io::Result<PathBuf> {
+        let target = rustix::fs::readlinkat(&self.0, "", Vec::new())?;
+        Ok(PathBuf::from(OsString::from_vec(target.into_bytes())))
     }
 
     fn open_at(dir: impl AsFd, name: &OsStr, flags: OFlags) -> io::Result<Self> {
@@ -102,11 +109,24 @@ fn reversed_names(path: &Path) -> Vec<OsString> {
     path.components().rev().map(|part| part.as_os_str().to_owned()).collect()
 }
 
-fn check_of_root(found: &Metadata) -> io::Result<()> {
-    if found.is_file() && found.uid() == 0 && found.mode() & OTHERS_WRITE == 0 {
+/// Whether root owns a component of a path and, if it is a directory, no other user can replace
+/// root's entries in it.
+fn is_safe_component(metadata: &Metadata) -> bool {
+    if metadata.uid() != 0 {
+        return false;
+    }
+    if metadata.is_dir() && metadata.mode() & OTHERS_WRITE != 0 {
+        return metadata.mode() & STICKY != 0;
+    }
+    true
+}
+
+/// Checks that this is a regular file which root owns, and which only root can write.
+fn check_root_file(metadata: &Metadata) -> io::Result<()> {
+    if metadata.is_file() && metadata.uid() == 0 && metadata.mode() & OTHERS_WRITE == 0 {
         return Ok(());
     }
-    let link = if found.is_symlink() { "it is a symbolic link, but " } else { "" };
+    let link = if metadata.is_symlink() { "it is a symbolic link, but " } else { "" };
     let why = format!("{link}it must be a file that is owned by root and writable only by root");
     Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
 }

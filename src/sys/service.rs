@@ -1,6 +1,6 @@
 //! Messages to the service manager that has started this process, sd_notify(3).
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::linux::net::SocketAddrExt;
@@ -18,10 +18,14 @@ pub const LASTING: u8 = 78;
 /// # Errors
 /// When the service manager cannot be reached. The caller may log that and continue.
 pub fn notify(state: &str) -> io::Result<bool> {
-    match std::env::var_os("NOTIFY_SOCKET") {
-        Some(address) if !address.is_empty() => send(&address, state).map(|()| true),
-        Some(_) | None => Ok(false),
-    }
+    let Some(address) = notify_socket() else { return Ok(false) };
+    send(&address, state)?;
+    Ok(true)
+}
+
+/// The address of the service manager, if one has started this process.
+fn notify_socket() -> Option<OsString> {
+    std::env::var_os("NOTIFY_SOCKET").filter(|address| !address.is_empty())
 }
 
 fn send(address: &OsStr, state: &str) -> io::Result<()> {
@@ -32,14 +36,14 @@ fn send(address: &OsStr, state: &str) -> io::Result<()> {
     let socket = UnixDatagram::unbound()?;
     // A service manager that hangs must not block the event loop.
     socket.set_nonblocking(true)?;
-    socket.send_to_addr(state.as_bytes(), &address).map(drop)
+    socket.send_to_addr(state.as_bytes(), &address)?;
+    Ok(())
 }
 
-/// The exit code of a process that cannot start. A service manager learns from the code
-/// [`LASTING`] that another start would fail for the same reason, if `is_lasting`; everyone else
-/// gets 1.
+/// The exit code of a process that cannot start: [`LASTING`] under a service manager if another
+/// start would fail for the same reason, and otherwise 1.
 pub fn start_failure(is_lasting: bool) -> ExitCode {
-    let is_managed = std::env::var_os("NOTIFY_SOCKET").is_some_and(|address| !address.is_empty());
+    let is_managed = notify_socket().is_some();
     if is_managed && is_lasting { ExitCode::from(LASTING) } else { ExitCode::FAILURE }
 }
 
@@ -59,19 +63,22 @@ pub fn is_lasting(error: &io::Error) -> bool {
     )
 }
 
-/// Within which time the service manager wants to hear `WATCHDOG=1` again and again,
-/// sd_watchdog_enabled(3); `None` if it does not ask this process for that.
+/// The longest interval that the service manager allows between two `WATCHDOG=1`,
+/// sd_watchdog_enabled(3); `None` if it does not ask this process for them.
 pub fn watchdog() -> Option<Duration> {
-    let variable = |name| std::env::var(name).ok();
-    watchdog_of(variable("WATCHDOG_USEC"), variable("WATCHDOG_PID"), std::process::id())
+    let limit_us = std::env::var("WATCHDOG_USEC").ok();
+    let pid = std::env::var("WATCHDOG_PID").ok();
+    watchdog_of(limit_us, pid, std::process::id())
 }
 
-fn watchdog_of(limit_us: Option<String>, pid: Option<String>, me: u32) -> Option<Duration> {
-    if pid.is_some_and(|pid| pid.parse() != Ok(me)) {
+fn watchdog_of(limit_us: Option<String>, pid: Option<String>, own_pid: u32) -> Option<Duration> {
+    if pid.is_some_and(|pid| pid.parse() != Ok(own_pid)) {
         return None;
     }
-    let limit_us = limit_us?.parse().ok().filter(|&limit_us: &u64| limit_us > 0)?;
-    Some(Duration::from_micros(limit_us))
+    match limit_us?.parse() {
+        Ok(0) | Err(_) => None,
+        Ok(limit_us) => Some(Duration::from_micros(limit_us)),
+    }
 }
 
 /// Whether standard error is connected to the journal. `JOURNAL_STREAM` alone does not say so,
@@ -82,7 +89,8 @@ pub fn is_stderr_journal() -> bool {
 
 /// Whether `stream` is the `DEVICE:INODE` of `fd`.
 fn is_stream(stream: &str, fd: BorrowedFd<'_>) -> bool {
-    rustix::fs::fstat(fd).is_ok_and(|found| stream == format!("{}:{}", found.st_dev, found.st_ino))
+    let Ok(stat) = rustix::fs::fstat(fd) else { return false };
+    stream == format!("{}:{}", stat.st_dev, stat.st_ino)
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ impl SignalPipe {
             // it nor keeps the exit status of children.
             set_action(signal.number(), libc::SIG_DFL)?;
         }
-        change_mask(libc::SIG_SETMASK, &set)?;
+        set_mask(&set)?;
         let flags = libc::SFD_NONBLOCK | libc::SFD_CLOEXEC;
         // SAFETY: the kernel reads one sigset_t from `set`.
         let fd = check(unsafe { libc::signalfd(-1, &raw const set, flags) })?;
@@ -85,9 +85,7 @@ impl SignalPipe {
             check(count as libc::c_int)
         });
         match result {
-            Ok(_) => Ok(Signal::ALL
-                .into_iter()
-                .find(|signal| i64::from(signal.number()) == i64::from(info.ssi_signo))),
+            Ok(_) => Ok(Signal::from_number(info.ssi_signo)),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
             Err(error) => Err(error),
         }
@@ -103,6 +101,10 @@ impl AsFd for SignalPipe {
 impl Signal {
     const ALL: [Self; 6] =
         [Self::Terminate, Self::Interrupt, Self::Hangup, Self::User1, Self::Power, Self::Child];
+
+    fn from_number(number: u32) -> Option<Self> {
+        Self::ALL.into_iter().find(|signal| signal.number().cast_unsigned() == number)
+    }
 
     fn number(self) -> libc::c_int {
         match self {
@@ -130,13 +132,14 @@ pub fn block_all() -> io::Result<Blocked> {
     let mut all = set_of(&[]);
     // SAFETY: writes one sigset_t into `all`.
     unsafe { libc::sigfillset(&raw mut all) };
-    change_mask(libc::SIG_SETMASK, &all).map(|before| Blocked { before })
+    let before = set_mask(&all)?;
+    Ok(Blocked { before })
 }
 
 impl Drop for Blocked {
     fn drop(&mut self) {
         // This only fails for an invalid mask.
-        let restored = change_mask(libc::SIG_SETMASK, &self.before);
+        let restored = set_mask(&self.before);
         debug_assert!(restored.is_ok());
     }
 }
@@ -171,18 +174,13 @@ pub struct Changed {
 impl Changed {
     /// The signals whose actions currently differ from the default in this process.
     pub fn now() -> Self {
-        let is_changed = |&number: &libc::c_int| {
-            // SAFETY: a sigaction contains only numbers and an address, so all-zero bytes are a
-            // valid value.
-            let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
-            // SAFETY: writes one sigaction into `action`, and changes nothing.
-            let found = unsafe { libc::sigaction(number, std::ptr::null(), &raw mut action) };
-            // For signals that the C library reserves, the call returns EINVAL. Children do not
-            // inherit their actions.
-            found == 0 && action.sa_sigaction != libc::SIG_DFL
-        };
         let last = libc::SIGRTMAX().min(127);
-        let numbers = (1..=last).filter(is_changed).fold(0, |bits, number| bits | 1 << number);
+        let mut numbers = 0;
+        for number in 1..=last {
+            if has_changed_action(number) {
+                numbers |= 1 << number;
+            }
+        }
         Self {
             numbers,
             set_bytes: usize::try_from(last).unwrap_or(64).div_ceil(8),
@@ -190,18 +188,22 @@ impl Changed {
         }
     }
 
-    /// The same for a child in which SIGTERM must wait until it has a [`SignalPipe`].
+    /// Also keeps SIGTERM blocked in the child, until that has created its [`SignalPipe`].
     #[must_use]
     pub fn blocking_sigterm(self) -> Self {
         Self { blocked: [1 << (libc::SIGTERM - 1), 0], ..self }
     }
 
-    /// Restores the default actions of these signals and unblocks all signals, as a new program
-    /// expects. For a child before its execve(2): allocates no memory and does not use errno(3).
+    /// Restores the default actions of these signals and unblocks all but `blocked`, as a new
+    /// program expects. For a child before its execve(2): allocates no memory and does not use
+    /// errno(3).
     pub(super) fn set_defaults(self) -> Result<(), i32> {
         // This is larger than a sigaction on any system. Zero means the default action.
         let zero = [0_u64; 16];
-        for number in (0..128_usize).filter(|number| self.numbers >> number & 1 == 1) {
+        for number in 0..128_usize {
+            if self.numbers & (1 << number) == 0 {
+                continue;
+            }
             let args = [number, zero.as_ptr().expose_provenance(), 0, self.set_bytes, 0];
             // SAFETY: the kernel reads one sigaction from `zero`. The default action calls no
             // handler.
@@ -210,8 +212,21 @@ impl Changed {
         let blocked = self.blocked.as_ptr().expose_provenance();
         let args = [libc::SIG_SETMASK as usize, blocked, 0, self.set_bytes, 0];
         // SAFETY: the kernel reads one set of signals, of at most 128 bits, from `blocked`.
-        unsafe { direct::call(libc::SYS_rt_sigprocmask, args) }.map(drop)
+        unsafe { direct::call(libc::SYS_rt_sigprocmask, args) }?;
+        Ok(())
     }
+}
+
+/// Whether this process handles or ignores the signal `number`.
+fn has_changed_action(number: libc::c_int) -> bool {
+    // SAFETY: a sigaction contains only numbers and optional addresses, so all-zero bytes are a
+    // valid value.
+    let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
+    // SAFETY: writes one sigaction into `action`, and changes nothing.
+    let result = unsafe { libc::sigaction(number, std::ptr::null(), &raw mut action) };
+    // For signals that the C library reserves, the call returns EINVAL. Children do not inherit
+    // their actions.
+    result == 0 && action.sa_sigaction != libc::SIG_DFL
 }
 
 fn set_of(numbers: &[libc::c_int]) -> libc::sigset_t {
@@ -226,10 +241,11 @@ fn set_of(numbers: &[libc::c_int]) -> libc::sigset_t {
     set
 }
 
-fn change_mask(how: libc::c_int, set: &libc::sigset_t) -> io::Result<libc::sigset_t> {
+/// Replaces the signal mask of the calling thread, and returns the previous one.
+fn set_mask(set: &libc::sigset_t) -> io::Result<libc::sigset_t> {
     let mut before = set_of(&[]);
     // SAFETY: reads one sigset_t from `set` and writes one into `before`.
-    match unsafe { libc::pthread_sigmask(how, set, &raw mut before) } {
+    match unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, set, &raw mut before) } {
         0 => Ok(before),
         error => Err(io::Error::from_raw_os_error(error)),
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::net::{self, sockopt};
 
-/// Makes the kernel close a connection whose peer has acknowledged nothing for `patience`, at least
+/// Makes the kernel close a connection whose peer has acknowledged nothing for `timeout`, at least
 /// a second (tcp(7), `TCP_USER_TIMEOUT`). Also enables keepalive probes after the same time of
 /// silence. Without the timeout, a connection with unacknowledged data stays open for up to a
 /// quarter of an hour after the peer has lost its power. Without the probes, an idle connection
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_takes_its_patience_and_a_file_has_none() {
+    fn a_timeout_can_be_set_on_a_stream_but_not_on_a_file() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         give_up_after(&stream, Duration::from_secs(5)).unwrap();

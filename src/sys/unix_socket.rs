@@ -8,7 +8,7 @@ use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-use super::file::{Dir, FILE_MODE};
+use super::file::{Dir, FILE_MODE, parent_of};
 use super::process::Pid;
 use super::{check, invalid, user};
 
@@ -32,15 +32,24 @@ pub fn bind(dir: &Dir, name: &str) -> io::Result<UnixListener> {
 /// `AddrInUse` if a process listens there, or if the file is no socket; else those of open(2),
 /// bind(2) and listen(2).
 pub fn bind_shared(path: &Path) -> io::Result<UnixListener> {
-    let name = path.file_name().and_then(OsStr::to_str).ok_or_else(|| invalid("no file name"))?;
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let dir = Dir::open(parent.unwrap_or(Path::new(".")))?;
-    let is_left_over = dir.metadata(name)?.is_some_and(|found| found.is_socket)
-        && connect(&dir, name).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
-    if is_left_over {
+    let Some(name) = path.file_name().and_then(OsStr::to_str) else {
+        return Err(invalid("no file name"));
+    };
+    let dir = Dir::open(parent_of(path).unwrap_or(Path::new(".")))?;
+    remove_stale_socket(&dir, name)?;
+    bind_with(&dir, name, SHARED_MODE)
+}
+
+/// Removes `name` if it is a socket on which no process listens.
+fn remove_stale_socket(dir: &Dir, name: &str) -> io::Result<()> {
+    let is_socket = dir.metadata(name)?.is_some_and(|metadata| metadata.is_socket);
+    if is_socket
+        && let Err(error) = connect(dir, name)
+        && error.kind() == io::ErrorKind::ConnectionRefused
+    {
         dir.unlink(name)?;
     }
-    bind_with(&dir, name, SHARED_MODE)
+    Ok(())
 }
 
 fn bind_with(dir: &Dir, name: &str, mode: u32) -> io::Result<UnixListener> {
@@ -70,7 +79,7 @@ pub fn connect(dir: &Dir, name: &str) -> io::Result<UnixStream> {
 /// # Errors
 /// Those of getsockopt(2).
 pub fn peer_uid(stream: &impl AsFd) -> io::Result<u32> {
-    peer_credentials(stream).map(|found| found.uid)
+    Ok(peer_credentials(stream)?.uid)
 }
 
 /// All groups that the process at the other end had when the connection was made.
@@ -91,7 +100,8 @@ pub fn peer_groups(stream: &impl AsFd) -> io::Result<Vec<u32>> {
 /// # Errors
 /// Those of getsockopt(2).
 pub fn peer_process(stream: &impl AsFd) -> io::Result<Option<Pid>> {
-    peer_credentials(stream).map(|found| Pid::new(found.pid.unsigned_abs()))
+    let credentials = peer_credentials(stream)?;
+    Ok(Pid::new(credentials.pid.unsigned_abs()))
 }
 
 /// A descriptor that is readable once the process of [`peer_process`] has ended.
@@ -106,9 +116,9 @@ pub fn peer_pidfd(stream: &impl AsFd) -> io::Result<OwnedFd> {
 }
 
 fn peer_credentials(stream: &impl AsFd) -> io::Result<libc::ucred> {
-    let mut found = [libc::ucred { pid: 0, uid: 0, gid: 0 }];
-    read_option(stream, libc::SO_PEERCRED, &mut found)?;
-    Ok(found[0])
+    let mut credentials = [libc::ucred { pid: 0, uid: 0, gid: 0 }];
+    read_option(stream, libc::SO_PEERCRED, &mut credentials)?;
+    Ok(credentials[0])
 }
 
 /// Reads an option whose value is a list of `T`, which consists of numbers. Returns its length.
@@ -116,7 +126,8 @@ fn read_option<T>(stream: &impl AsFd, option: libc::c_int, values: &mut [T]) -> 
     let mut length = size_of_val(values) as libc::socklen_t;
     let fd = stream.as_fd().as_raw_fd();
     let start = values.as_mut_ptr().cast();
-    // SAFETY: the kernel writes at most `length` bytes, which is the size of `values`.
+    // SAFETY: the kernel writes at most `length` bytes, which is the size of `values`. Each
+    // caller passes integers or a struct of integers, for which any bytes are valid.
     check(unsafe { libc::getsockopt(fd, libc::SOL_SOCKET, option, start, &raw mut length) })?;
     Ok(length as usize / size_of::<T>())
 }

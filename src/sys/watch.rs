@@ -1,4 +1,4 @@
-//! Tells when the entries of directories change: inotify(7).
+//! Reports changes of the entries of directories: inotify(7).
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -18,15 +18,15 @@ impl DirWatch {
     /// Watches those of `dirs` that can be watched.
     ///
     /// # Errors
-    /// If the first one cannot, as when a limit of the system is reached.
+    /// If the first one cannot be watched, as when a limit of the system is reached.
     pub fn new(dirs: &[&Path]) -> io::Result<Self> {
         let watch = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
         let entries = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
         let changes = entries | WatchFlags::CLOSE_WRITE | WatchFlags::ATTRIB;
-        for (at, dir) in dirs.iter().enumerate() {
-            let added = inotify::add_watch(&watch, *dir, changes);
-            if at == 0 {
-                added?;
+        if let Some((required, optional)) = dirs.split_first() {
+            inotify::add_watch(&watch, *required, changes)?;
+            for dir in optional {
+                let _ = inotify::add_watch(&watch, *dir, changes);
             }
         }
         Ok(Self(watch))
