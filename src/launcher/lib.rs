@@ -8,49 +8,50 @@
 //!
 //! [`run`] is the launcher; an agent uses [`start`], [`connect`] and [`protocol`]. The program
 //! `bellwether-launcher` is [`command::main`].
+//!
+//! # Where to start an audit
+//!
+//! The launcher may run as root, and does not trust its agent. Follow an order from the socket to
+//! the process:
+//!
+//! | module | job |
+//! |---|---|
+//! | [`protocol`] | decodes the requests of the agent |
+//! | `policy` | decides which users, units and secrets an order may have |
+//! | `rights` | switches between the file access rights of the agent, a job and root |
+//! | `table` | keeps the state of each run; uses no process, clock or socket |
+//! | `secrets` | hands secrets to a run, and masks them in its output |
+//! | `process` | starts, signals and measures the processes of runs |
+//! | `unit` | starts and follows units of systemd |
+//! | [`spool`] | writes the output of runs to files |
+//! | `service` | the event loop that connects all these, and the upgrade in place |
 #![forbid(unsafe_code)]
 
-mod account;
-mod cgroups;
-mod child;
 pub mod command;
-mod ends;
-mod explain;
-mod grants;
-mod leftovers;
-mod link;
-mod mask;
-mod mounts;
 mod policy;
-mod policy_file;
+mod process;
 pub mod programs;
 pub mod protocol;
 pub mod reload;
 mod rights;
-mod secret_source;
 mod secrets;
 mod service;
-mod slot;
 pub mod spool;
 mod table;
 #[cfg(test)]
 mod testing;
-mod tracker;
-mod tree;
 mod unit;
-mod upgrade_state;
-mod users;
 
-pub use child::JOB_UMASK;
-pub use grants::Grants;
-pub use policy_file::{POLICY_KEYS, ParsedPolicy, PolicyFile, PolicyKey, parse_policy};
+pub use policy::file::{POLICY_KEYS, ParsedPolicy, PolicyFile, PolicyKey, parse_policy};
+pub use policy::grants::Grants;
+pub use policy::secret_source::SecretGrant;
+pub use process::child::JOB_UMASK;
 pub use reload::ReloadReport;
-pub use secret_source::SecretGrant;
+pub use service::upgrade_state::UpgradeState;
 pub use spool::SpoolLimits;
 pub use spool::directories::choose_spool;
 pub use table::STOP_GRACE_MAX;
 pub use unit::{decode_reply, supervise};
-pub use upgrade_state::UpgradeState;
 
 use std::ffi::CString;
 use std::io;
@@ -62,7 +63,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bellwether_sys::file::{Access, Dir};
-use bellwether_sys::process::{self, Pid};
+use bellwether_sys::process::Pid;
 use bellwether_sys::spawn::{Image, OrRoot, SpawnStep, StartError};
 use bellwether_sys::{self as sys, file, limits, signal, spawn, unix_socket, user};
 
@@ -124,7 +125,7 @@ impl Resume {
 /// calling process must have one thread and no children.
 pub fn run(settings: &LauncherSettings, policy: Option<PathBuf>) -> ExitCode {
     if settings.after_stop {
-        return match cgroups::clean_up() {
+        return match process::cgroups::clean_up() {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
                 log::error!(why:% = error; "cannot disable the controllers of the cgroup");
@@ -133,13 +134,13 @@ pub fn run(settings: &LauncherSettings, policy: Option<PathBuf>) -> ExitCode {
         };
     }
     // The memory contains the secrets of jobs.
-    if let Err(error) = process::forbid_dumps() {
+    if let Err(error) = sys::process::forbid_dumps() {
         log::error!(why:% = error; "cannot forbid core dumps");
         return ExitCode::FAILURE;
     }
     // Best effort: an agent starts the launcher as /proc/self/exe, so the process would otherwise
     // be called `exe`.
-    let _ = process::set_name(c"bellwether");
+    let _ = sys::process::set_name(c"bellwether");
     let policy = policy.map(|path| PolicyFile { path });
     let dir = settings.dir.display();
     let upgrade_state = match settings.resume {
@@ -228,7 +229,7 @@ pub fn start(exe: &Path, dir: &Path) -> Result<Pid, StartError> {
         Err(error) => {
             // Reap the process, so that it does not remain a zombie. It exits immediately after its
             // report, so this loop is short.
-            while let Ok(None) = process::reap(spawned.pid) {
+            while let Ok(None) = sys::process::reap(spawned.pid) {
                 std::thread::yield_now();
             }
             Err(error)

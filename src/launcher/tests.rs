@@ -685,7 +685,7 @@ fn term_ends_a_launcher_and_its_runs_and_the_agent_learns_of_their_ends() {
     agent.ack(1);
     agent.ack(2);
     assert!(rig.wait_for_end());
-    assert_eq!(rig.dir.metadata(ends::FILE).unwrap(), None, "all was acknowledged");
+    assert_eq!(rig.dir.metadata(table::ends::FILE).unwrap(), None, "all was acknowledged");
     wait_until_gone(process);
 }
 

@@ -21,7 +21,7 @@ use bellwether_base::exec::unit::{UNIT_FAILED, UnitFailure};
 use bellwether_base::ident::{Instance, NodeId, RunId};
 use bellwether_base::time::Mono;
 
-use super::spool::SpoolLimits;
+use crate::spool::SpoolLimits;
 
 /// The newest version of this protocol. An agent may connect to a launcher of an older program
 /// version, because the launcher keeps running after the agent that started it has ended. The agent

@@ -8,11 +8,11 @@ use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::RunId;
 use bellwether_sys::clock;
 
-use super::super::RELOAD_SOCKET;
-use super::super::protocol::LauncherReply;
-use super::super::reload::ReloadReport;
-use super::super::table::RUNS_MAX;
 use super::{ORDERS_PER_TURN, Service};
+use crate::RELOAD_SOCKET;
+use crate::protocol::LauncherReply;
+use crate::reload::ReloadReport;
+use crate::table::RUNS_MAX;
 
 impl Service {
     /// Passes a command to the table, unless it concerns an order that is not carried out yet.

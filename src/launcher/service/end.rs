@@ -6,10 +6,10 @@ use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_base::time::Mono;
 use bellwether_sys::clock;
 
-use super::super::table::STOP_GRACE_MAX;
-use super::super::unit::is_shutting_down;
-use super::super::{IDLE_EXIT, ends};
 use super::Service;
+use crate::IDLE_EXIT;
+use crate::table::{STOP_GRACE_MAX, ends};
+use crate::unit::is_shutting_down;
 
 /// How long a launcher that is to stop waits for killed processes, beyond the grace period.
 const KILL_WAIT: Duration = Duration::from_secs(5);

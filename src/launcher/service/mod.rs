@@ -5,11 +5,13 @@
 
 mod admit;
 mod end;
+mod link;
 mod orphans;
-mod renew;
 mod start;
 mod track;
 mod units;
+mod upgrade;
+pub(crate) mod upgrade_state;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -31,22 +33,24 @@ use bellwether_sys::process;
 use bellwether_sys::signal::{self, Signal, SignalPipe};
 use bellwether_sys::{clock, limits, random, unix_socket};
 
-use super::cgroups::Cgroups;
-use super::child::{Children, Surroundings};
-use super::leftovers::Leftovers;
-use super::link::AgentLink;
-use super::policy::Policy;
-use super::policy_file::PolicyFile;
-use super::protocol::{self, LauncherReply, LauncherRequest};
-use super::reload::ReloadReport;
-use super::secrets::RunSecrets;
-use super::slot::LeaderExit;
-use super::spool::Spool;
-use super::table::{LauncherEffect, Table};
-use super::tracker::Tracker;
-use super::unit::record::{Origin, UnitRuns};
-use super::upgrade_state::UpgradeState;
-use super::{IDLE_EXIT, LauncherSettings, PID, SOCKET, ends, take_lock};
+use crate::policy::Policy;
+use crate::policy::file::PolicyFile;
+use crate::process::cgroups::Cgroups;
+use crate::process::child::{Children, Surroundings};
+use crate::process::leftovers::Leftovers;
+use crate::process::tracker::Tracker;
+use crate::protocol::{self, LauncherReply, LauncherRequest};
+use crate::reload::ReloadReport;
+use crate::secrets::RunSecrets;
+use crate::spool::Spool;
+use crate::table::slot::LeaderExit;
+use crate::table::{LauncherEffect, Table, ends};
+use crate::unit::record::{Origin, UnitRuns};
+use crate::{IDLE_EXIT, LauncherSettings, PID, SOCKET, take_lock};
+use link::AgentLink;
+use orphans::Orphan;
+use upgrade::Successor;
+use upgrade_state::UpgradeState;
 
 /// Maximum number of orders that one turn carries out. Each leaves two descriptors open until the
 /// next turn, which every later child must copy and close.
@@ -61,9 +65,6 @@ const BUFFER_BYTES: usize = 64 * 1024;
 /// How long a new connection may take to send its hello message. No other connection is served
 /// during this time.
 const HELLO_WAIT: Duration = Duration::from_secs(10);
-
-use orphans::Orphan;
-use renew::Successor;
 
 const LISTENER: Token = Token(0);
 const SIGNALS: Token = Token(1);
@@ -505,7 +506,7 @@ impl Service {
 
     fn admit(&self, stream: &mut UnixStream) -> io::Result<()> {
         if !self.surroundings.policy.trusts(unix_socket::peer_uid(stream)?) {
-            return Err(super::other_user());
+            return Err(crate::other_user());
         }
         let interest = Interest::READABLE | Interest::WRITABLE;
         self.poll.registry().register(stream, LINK, interest)

@@ -13,10 +13,10 @@ use bellwether_sys::clock::{self, UNKNOWN_BOOT};
 use bellwether_sys::process::{self, Pid};
 use bellwether_sys::signal::FatalSignal;
 
-use super::super::tracker::TrackedRun;
-use super::super::tree::ProcessList;
-use super::super::users::LOOKUP_TIMEOUT;
 use super::Service;
+use crate::policy::users::LOOKUP_TIMEOUT;
+use crate::process::tracker::TrackedRun;
+use crate::process::tree::ProcessList;
 
 /// The time between SIGTERM and SIGKILL.
 const ORPHAN_GRACE: Duration = Duration::from_secs(10);

@@ -9,10 +9,10 @@ use bellwether_base::exec::order::{SpawnOrder, StartStage};
 use bellwether_sys::clock;
 use bellwether_sys::spawn::{Containment, SpawnProgress};
 
-use super::super::child::{Child, SpawnError, stage_of};
-use super::super::explain::explain;
-use super::super::tracker::{TrackedRun, label_of};
 use super::{CHILDREN, Service};
+use crate::process::child::{Child, SpawnError, stage_of};
+use crate::process::explain::explain;
+use crate::process::tracker::{TrackedRun, label_of};
 
 impl Service {
     /// Starts the process of `order`.

@@ -8,10 +8,10 @@ use bellwether_sys::cgroup::Cgroup;
 use bellwether_sys::clock;
 use bellwether_sys::process::{self, Pid};
 
-use super::super::slot::{LeaderExit, Usage};
-use super::super::tracker::{TrackedRun, list_processes};
-use super::super::tree::ProcessList;
 use super::Service;
+use crate::process::tracker::{TrackedRun, list_processes};
+use crate::process::tree::ProcessList;
+use crate::table::slot::{LeaderExit, Usage};
 
 impl Service {
     /// Does what is due for the processes of runs.

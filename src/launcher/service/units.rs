@@ -9,12 +9,12 @@ use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::RunId;
 use bellwether_sys::clock;
 
-use super::super::child::{Child, SpawnError};
-use super::super::slot::LeaderExit;
-use super::super::tracker::TrackedRun;
-use super::super::unit::record::{Origin, UnitEnd};
-use super::super::unit::supervisor::Mode;
 use super::Service;
+use crate::process::child::{Child, SpawnError};
+use crate::process::tracker::TrackedRun;
+use crate::table::slot::LeaderExit;
+use crate::unit::record::{Origin, UnitEnd};
+use crate::unit::supervisor::Mode;
 
 impl Service {
     /// Starts the supervisor for `order`. It needs no cgroup, because the unit has its own.

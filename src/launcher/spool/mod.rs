@@ -25,7 +25,7 @@ use bellwether_base::time::Mono;
 use bellwether_sys::clock;
 use bellwether_sys::file::{Access, Dir};
 
-use super::rights::FileRights;
+use crate::rights::FileRights;
 
 pub use directories::{DIRECTORY, LINK, SpoolDirectories, file_name};
 pub use layout::{FILE_BYTES, SpoolFile};

@@ -6,6 +6,8 @@
 //! replies uses no additional memory. The table removes a run when the agent has acknowledged its
 //! end, but never while the run may have a process.
 
+pub(crate) mod ends;
+pub(crate) mod slot;
 mod stop;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,8 +23,8 @@ use bellwether_base::time::{Mono, Now};
 use bellwether_base::timer::TimerQueue;
 use bellwether_sys::signal::FatalSignal;
 
-use super::protocol::LauncherReply;
-use super::slot::{Failure, LeaderExit, RunSlot, SlotState, Usage, is_allowed};
+use crate::protocol::LauncherReply;
+use slot::{Failure, LeaderExit, RunSlot, SlotState, Usage, is_allowed};
 
 /// Maximum number of runs in the table, including those whose end is not acknowledged.
 pub(super) const RUNS_MAX: usize = 10_000;

@@ -7,7 +7,7 @@ use bellwether_base::exec::order::{AbnormalEnd, EndCause, ListedRun};
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_base::time::{Mono, Now};
 
-use super::super::slot::{Failure, RunSlot, SlotState};
+use super::slot::{Failure, RunSlot, SlotState};
 use super::{RUNS_MAX, Table};
 
 /// The longest grace period of a run when the launcher is stopped.

@@ -15,7 +15,7 @@ const LINES_MAX: usize = 128;
 
 /// The filter for the output of one run. It has no `Debug`, so that no log can show it.
 #[derive(Default)]
-pub(super) struct OutputMask {
+pub(crate) struct OutputMask {
     needles: Vec<Needle>,
     /// The output that was not passed on yet.
     held: Vec<u8>,
@@ -37,7 +37,7 @@ fields!(Needle { bytes, borders, matched });
 impl OutputMask {
     /// Masks `value` from now on, with or without the white space around it. Also masks its long
     /// lines, and its words as a shell prints them if the variable has no quotes.
-    pub(super) fn add(&mut self, value: &[u8]) {
+    pub(crate) fn add(&mut self, value: &[u8]) {
         self.add_needle(value.trim_ascii());
         let words = value.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
         self.add_needle(&words.collect::<Vec<_>>().join(&b' '));
@@ -61,12 +61,12 @@ impl OutputMask {
     }
 
     /// The size of all values, in bytes.
-    pub(super) fn size_bytes(&self) -> usize {
+    pub(crate) fn size_bytes(&self) -> usize {
         self.needles.iter().map(|needle| needle.bytes.len()).sum()
     }
 
     /// Adds output, and returns what can be passed on.
-    pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<u8> {
+    pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<u8> {
         for (end, &byte) in (self.held.len() as u32 + 1..).zip(bytes) {
             for needle in &mut self.needles {
                 if needle.step(byte) {
@@ -85,7 +85,7 @@ impl OutputMask {
     }
 
     /// Returns what is held back, at the end of the output.
-    pub(super) fn finish(&mut self) -> Vec<u8> {
+    pub(crate) fn finish(&mut self) -> Vec<u8> {
         self.release(self.held.len() as u32)
     }
 

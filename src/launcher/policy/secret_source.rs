@@ -34,7 +34,7 @@ fields!(SecretGrant { name, source, users });
 
 impl SecretGrant {
     /// Reads the value of a line.
-    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         let mut words = text.split([' ', '\t', ',']).filter(|it| !it.is_empty()).map(str::to_owned);
         let name = words.next().unwrap_or_default();
         let source = words.next().unwrap_or_default();
@@ -52,7 +52,7 @@ impl SecretGrant {
     }
 
     /// The file with the value.
-    pub(super) fn path(&self) -> Result<PathBuf, String> {
+    pub(crate) fn path(&self) -> Result<PathBuf, String> {
         let Some(name) = self.source.strip_prefix(CREDENTIAL) else {
             return Ok(self.source.clone().into());
         };
@@ -73,7 +73,7 @@ impl SecretGrant {
 ///
 /// # Errors
 /// A message that begins with the path.
-pub(super) fn read_value(path: &Path, is_of_root: bool) -> Result<Vec<u8>, String> {
+pub(crate) fn read_value(path: &Path, is_of_root: bool) -> Result<Vec<u8>, String> {
     read(path, is_of_root).map_err(|error| format!("{}: {error}", path.display()))
 }
 

@@ -16,17 +16,17 @@ use bellwether_base::time::Mono;
 use bellwether_sys::signal::FatalSignal;
 
 use super::cgroups::Cgroups;
-use super::protocol::LauncherReply;
 use super::tracker::TrackedRun;
 use super::tree::ProcessList;
+use crate::protocol::LauncherReply;
 
 /// Most questions that wait for a sweep. Servers repeat those that are dropped.
 const QUESTIONS_MAX: usize = 64;
 
 /// The runs that may have processes, now or when they have ended.
 #[derive(Debug, Default)]
-pub(super) struct Leftovers {
-    pub(super) runs: BTreeMap<RunId, KeptRun>,
+pub(crate) struct Leftovers {
+    pub(crate) runs: BTreeMap<RunId, KeptRun>,
     questions: Vec<LeftoverQuestion>,
     /// How many runs have ended since the last look at all of them.
     unchecked: usize,
@@ -34,7 +34,7 @@ pub(super) struct Leftovers {
 
 /// One of these runs.
 #[derive(Clone, Debug)]
-pub(super) struct KeptRun {
+pub(crate) struct KeptRun {
     job: String,
     kill_grace: Duration,
     /// `None` while the run is open.
@@ -48,7 +48,7 @@ fields!(KeptRun { job, kill_grace, tracked, kill_at });
 
 impl Leftovers {
     /// Notes that the run of `order` has a process.
-    pub(super) fn started(&mut self, order: &SpawnOrder, cgroups: &Cgroups) {
+    pub(crate) fn started(&mut self, order: &SpawnOrder, cgroups: &Cgroups) {
         if !is_delivery(order.run)
             && let Some(job) = order.variable("BELLWETHER_JOB_NAME")
         {
@@ -60,7 +60,7 @@ impl Leftovers {
     }
 
     /// Notes that a run has ended. Returns whether a sweep is needed.
-    pub(super) fn ended(&mut self, run: RunId, mut tracked: TrackedRun) -> bool {
+    pub(crate) fn ended(&mut self, run: RunId, mut tracked: TrackedRun) -> bool {
         tracked.detach(false);
         self.runs.entry(run).and_modify(|kept| kept.tracked = Some(tracked));
         self.unchecked += 1;
@@ -68,7 +68,7 @@ impl Leftovers {
     }
 
     /// Adds the runs that earlier launchers have left in cgroups.
-    pub(super) fn adopt(&mut self, cgroups: &Cgroups) {
+    pub(crate) fn adopt(&mut self, cgroups: &Cgroups) {
         for (run, kept) in cgroups.origins().flat_map(|it| <(RunId, KeptRun)>::from_bytes(&it)) {
             let tracked = Some(TrackedRun::orphan(Some(run), 0, true));
             self.runs.entry(run).or_insert(KeptRun { tracked, ..kept });
@@ -76,7 +76,7 @@ impl Leftovers {
     }
 
     /// Has the next sweep respond to `question`.
-    pub(super) fn ask(&mut self, question: LeftoverQuestion, now: Mono) {
+    pub(crate) fn ask(&mut self, question: LeftoverQuestion, now: Mono) {
         if let Some(kept) = question.kill.and_then(|run| self.runs.get_mut(&run))
             && question.job.as_ref() == Some(&kept.job)
             && let Some(tracked) = &mut kept.tracked
@@ -91,7 +91,7 @@ impl Leftovers {
 
     /// Sends the signals that are due, and passes the responses to `reply`. Returns whether
     /// processes must still end.
-    pub(super) fn sweep(
+    pub(crate) fn sweep(
         &mut self,
         (list, cgroups, now): (Option<&ProcessList>, &Cgroups, Mono),
         mut reply: impl FnMut(LauncherReply),
@@ -140,10 +140,10 @@ mod tests {
     use bellwether_sys::process::{Pid, Stat};
 
     use super::*;
+    use crate::process::tracker::label_of;
+    use crate::process::tree::{ListedProcess, Tie};
     use crate::rights::FileRights;
     use crate::testing::{order, run};
-    use crate::tracker::label_of;
-    use crate::tree::{ListedProcess, Tie};
 
     /// No process of this machine has such an id, and the tests request no signal.
     const FIRST_PID: u32 = 1 << 23;

@@ -5,6 +5,12 @@
 //! Directory services need not list the members of a group, so a user whom only a group may admit
 //! is looked up when an order names it.
 
+mod account;
+pub(crate) mod file;
+pub(crate) mod grants;
+pub(crate) mod secret_source;
+pub(crate) mod users;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
@@ -22,13 +28,12 @@ use bellwether_sys::user::{self, Identity};
 use bellwether_sys::watch::DirWatch;
 use bellwether_sys::{clock, procfs};
 
-use super::account;
-use super::grants::Grants;
-use super::policy_file::{ParsedPolicy, PolicyFile, invalid};
-use super::rights::FileRights;
-use super::spool::directories::open_of_root;
-use super::unit::timers::Timers;
-use super::users::{JobUser, Lookup, Users};
+use crate::rights::FileRights;
+use crate::spool::directories::open_of_root;
+use crate::unit::timers::Timers;
+use file::{ParsedPolicy, PolicyFile, invalid};
+use grants::Grants;
+use users::{JobUser, Lookup, Users};
 
 /// After a change of these files, all users are looked up before their next run.
 const USER_FILES: [&str; 3] = ["/etc/passwd", "/etc/group", "/etc/shadow"];
@@ -293,7 +298,7 @@ impl Policy {
     /// Whether a process of the user `uid` may give orders.
     pub(super) fn trusts(&self, uid: u32) -> bool {
         match self {
-            Self::Own(_) => super::is_trusted(uid),
+            Self::Own(_) => crate::is_trusted(uid),
             Self::File(policy) => uid == policy.agent_uid || uid == 0,
         }
     }

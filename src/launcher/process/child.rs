@@ -23,15 +23,15 @@ use bellwether_sys::spawn::{
 use bellwether_sys::{clock, file, limits, signal};
 
 use super::mounts;
-use super::policy::Policy;
-use super::programs::LAUNCHER_PROGRAM;
-use super::rights::FileRights;
-use super::secrets::RunSecrets;
-use super::users::JobUser;
+use crate::policy::Policy;
+use crate::policy::users::JobUser;
+use crate::programs::LAUNCHER_PROGRAM;
+use crate::rights::FileRights;
+use crate::secrets::RunSecrets;
 
 /// Maximum number of pipes that processes hold after the end of their runs, and never more than a
 /// quarter of all descriptors. A further pipe is closed when its run ends.
-pub(super) const LEFT_OPEN_MAX: usize = 4_096;
+pub(crate) const LEFT_OPEN_MAX: usize = 4_096;
 
 /// The umask of jobs.
 pub const JOB_UMASK: u32 = 0o022;
@@ -44,23 +44,23 @@ const DEFAULT_LANG: &str = "C.UTF-8";
 
 /// The properties that all job processes share. They are looked up once.
 #[derive(Debug)]
-pub(super) struct Surroundings {
+pub(crate) struct Surroundings {
     null: File,
-    pub(super) descriptors: limits::Limit,
+    pub(crate) descriptors: limits::Limit,
     signals: signal::Changed,
     /// Which users jobs may have.
-    pub(super) policy: Policy,
+    pub(crate) policy: Policy,
 }
 
 /// Why a process can't be started: the step, its errno, and a message, or an empty text.
-pub(super) type SpawnError = (StartStage, i32, String);
+pub(crate) type SpawnError = (StartStage, i32, String);
 
 impl Surroundings {
     /// Looks up the properties.
     ///
     /// # Errors
     /// If there are no free descriptors.
-    pub(super) fn new(policy: Policy) -> io::Result<Self> {
+    pub(crate) fn new(policy: Policy) -> io::Result<Self> {
         let null = file::empty()?;
         let descriptors = limits::original_descriptors()?;
         let signals = signal::Changed::now();
@@ -112,7 +112,7 @@ impl Surroundings {
 
     /// Starts the process of `order`. Does not wait for its execve(2). `None` if the `deadline` has
     /// passed, for instance while a secret was read from a file system that hangs.
-    pub(super) fn start(
+    pub(crate) fn start(
         &self,
         order: &SpawnOrder,
         deadline: Option<Mono>,
@@ -161,7 +161,7 @@ impl Surroundings {
 
     /// Starts this program as root with `args`, as the supervisor for `run`. It does not miss a
     /// SIGTERM that comes at once.
-    pub(super) fn start_supervisor(
+    pub(crate) fn start_supervisor(
         &self,
         run: RunId,
         args: Vec<String>,
@@ -255,7 +255,7 @@ fn refused(error: StartError) -> SpawnError {
 }
 
 /// The stage and errno of a failed start, in the form that the launcher reports to the agent.
-pub(super) fn stage_of(error: StartError) -> (StartStage, i32) {
+pub(crate) fn stage_of(error: StartError) -> (StartStage, i32) {
     let stage = match error.step {
         SpawnStep::Pipe => StartStage::Pipe,
         SpawnStep::Fork => StartStage::Fork,
@@ -271,23 +271,23 @@ pub(super) fn stage_of(error: StartError) -> (StartStage, i32) {
 
 /// A process and its pipes.
 #[derive(Debug)]
-pub(super) struct Child {
+pub(crate) struct Child {
     /// The run.
-    pub(super) run: RunId,
+    pub(crate) run: RunId,
     /// The leader of the run's session. After the leader was reaped, this is only the number of the
     /// session.
-    pub(super) pid: Pid,
+    pub(crate) pid: Pid,
     /// The pipe with its output, until the end of file.
-    pub(super) output: Option<File>,
+    pub(crate) output: Option<File>,
     /// The pipe with the result of its execve(2), until the result has been read.
-    pub(super) report: Option<SpawnReport>,
+    pub(crate) report: Option<SpawnReport>,
     /// The report of the process that copies the output, if there is one.
-    pub(super) copier: Option<SpawnReport>,
+    pub(crate) copier: Option<SpawnReport>,
 }
 
 /// A child and its descriptors, for the next program in this process.
 #[derive(Debug)]
-pub(super) struct HeldChild {
+pub(crate) struct HeldChild {
     run: RunId,
     pid: u32,
     /// Whether the run has not ended.
@@ -301,7 +301,7 @@ fields!(HeldChild { run, pid, is_open, is_reaped, output, report });
 
 /// The children, by serial, run and process id.
 #[derive(Debug, Default)]
-pub(super) struct Children {
+pub(crate) struct Children {
     by_serial: HashMap<usize, Child>,
     by_run: HashMap<RunId, usize>,
     by_pid: HashMap<Pid, usize>,
@@ -311,18 +311,18 @@ pub(super) struct Children {
 
 impl Children {
     /// No children. `descriptors` is the maximum number of open descriptors of this process.
-    pub(super) fn new(descriptors: u64) -> Self {
+    pub(crate) fn new(descriptors: u64) -> Self {
         let quarter = usize::try_from(descriptors / 4).unwrap_or(usize::MAX);
         Self { left_open_max: quarter.min(LEFT_OPEN_MAX), ..Self::default() }
     }
 
     /// Whether there is neither a run nor an open pipe of one.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_serial.is_empty()
     }
 
     /// Adds a child, and returns its unique serial number.
-    pub(super) fn insert(&mut self, child: Child) -> usize {
+    pub(crate) fn insert(&mut self, child: Child) -> usize {
         let serial = self.next_serial;
         self.next_serial += 1;
         self.by_run.insert(child.run, serial);
@@ -332,7 +332,7 @@ impl Children {
     }
 
     /// All children, for the next program in this process.
-    pub(super) fn held(&self) -> Vec<HeldChild> {
+    pub(crate) fn held(&self) -> Vec<HeldChild> {
         let held = |(serial, child): (&usize, &Child)| HeldChild {
             run: child.run,
             pid: child.pid.get(),
@@ -345,7 +345,7 @@ impl Children {
     }
 
     /// The descriptors of all children.
-    pub(super) fn descriptors(&self) -> Vec<BorrowedFd<'_>> {
+    pub(crate) fn descriptors(&self) -> Vec<BorrowedFd<'_>> {
         let all = self.by_serial.values().flat_map(|child| {
             let output = child.output.as_ref().map(AsFd::as_fd);
             output.into_iter().chain(child.report.as_ref().map(AsFd::as_fd))
@@ -357,7 +357,7 @@ impl Children {
     ///
     /// # Errors
     /// If its descriptors are not open.
-    pub(super) fn resume(&mut self, held: &HeldChild) -> io::Result<usize> {
+    pub(crate) fn resume(&mut self, held: &HeldChild) -> io::Result<usize> {
         let inherited = |number: Option<u32>| number.map(process::inherited).transpose();
         let pid = Pid::new(held.pid).ok_or(io::ErrorKind::InvalidData)?;
         let output = inherited(held.output)?.map(File::from);
@@ -376,22 +376,22 @@ impl Children {
     }
 
     /// The child with this serial number.
-    pub(super) fn get_mut(&mut self, serial: usize) -> Option<&mut Child> {
+    pub(crate) fn get_mut(&mut self, serial: usize) -> Option<&mut Child> {
         self.by_serial.get_mut(&serial)
     }
 
     /// The serial number of the child with this process id; `None` after the child was reaped.
-    pub(super) fn of_pid(&self, pid: Pid) -> Option<usize> {
+    pub(crate) fn of_pid(&self, pid: Pid) -> Option<usize> {
         self.by_pid.get(&pid).copied()
     }
 
     /// The serial number of the run's child.
-    pub(super) fn serial_of(&self, run: RunId) -> Option<usize> {
+    pub(crate) fn serial_of(&self, run: RunId) -> Option<usize> {
         self.by_run.get(&run).copied()
     }
 
     /// The process id of the run, and whether the process has not been reaped yet.
-    pub(super) fn pid_of(&self, run: RunId) -> Option<(Pid, bool)> {
+    pub(crate) fn pid_of(&self, run: RunId) -> Option<(Pid, bool)> {
         let serial = self.by_run.get(&run)?;
         let pid = self.by_serial.get(serial)?.pid;
         Some((pid, self.by_pid.get(&pid) == Some(serial)))
@@ -399,7 +399,7 @@ impl Children {
 
     /// The process of the run, with the data that distinguishes it from later processes with the
     /// same number. `boot` is the id of the current boot of the system.
-    pub(super) fn process_of(&self, run: RunId, boot: BootId) -> Option<Process> {
+    pub(crate) fn process_of(&self, run: RunId, boot: BootId) -> Option<Process> {
         let (pid, _) = self.pid_of(run)?;
         // The process is missing only if the leader was reaped before the rest of its run ended.
         // The start time is then 0, which no running process has.
@@ -409,13 +409,13 @@ impl Children {
     }
 
     /// Notes that the process was reaped. The kernel may now reuse its number.
-    pub(super) fn reaped(&mut self, pid: Pid) {
+    pub(crate) fn reaped(&mut self, pid: Pid) {
         self.by_pid.remove(&pid);
     }
 
     /// Forgets a run. If a process still holds its pipe, the pipe stays until that process closes
     /// it. Returns false if the pipe was closed instead, because too many are open.
-    pub(super) fn release(&mut self, run: RunId) -> bool {
+    pub(crate) fn release(&mut self, run: RunId) -> bool {
         let Some(serial) = self.by_run.remove(&run) else { return true };
         let Some(child) = self.by_serial.get(&serial) else { return true };
         // The kernel may have reused the number for another child.
@@ -431,7 +431,7 @@ impl Children {
     }
 
     /// Closes the pipe with the output of a child. Returns the run, if the child still has one.
-    pub(super) fn output_ended(&mut self, serial: usize) -> Option<RunId> {
+    pub(crate) fn output_ended(&mut self, serial: usize) -> Option<RunId> {
         let child = self.by_serial.get_mut(&serial)?;
         child.output = None;
         // The process has ended, and this frees the memory for its start.

@@ -18,10 +18,10 @@ use bellwether_sys::process::Pid;
 use bellwether_sys::task::Task;
 use bellwether_sys::user::{self, Identity, LOOKUP_INTERVAL};
 
-use super::rights::FileRights;
+use crate::rights::FileRights;
 
 /// How long a lookup may take.
-pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// When a failed lookup is repeated if the jobs of its user fail in the meantime.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Two steps that are so far apart show a launcher that is in use. The end of a lookup comes
@@ -36,31 +36,31 @@ const LOOKUPS_MAX: usize = 8;
 
 /// A user of jobs.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct JobUser {
-    pub(super) name: String,
-    pub(super) home: String,
+pub(crate) struct JobUser {
+    pub(crate) name: String,
+    pub(crate) home: String,
     /// `None` for the user of the launcher.
-    pub(super) identity: Option<Identity>,
+    pub(crate) identity: Option<Identity>,
 }
 
 fields!(JobUser { name, home, identity });
 
 /// The result of a lookup.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Lookup {
-    pub(super) state: UserState,
-    pub(super) user: Option<JobUser>,
+pub(crate) struct Lookup {
+    pub(crate) state: UserState,
+    pub(crate) user: Option<JobUser>,
     /// The day since 1970 from which the account of the user is expired.
-    pub(super) expiry_day: Option<u64>,
+    pub(crate) expiry_day: Option<u64>,
     /// The ID and the listed members, if the name is that of a group.
-    pub(super) group: Option<(u32, Vec<String>)>,
+    pub(crate) group: Option<(u32, Vec<String>)>,
 }
 
 fields!(Lookup { state, user, expiry_day, group });
 
 /// The latest results, and the lookups in progress.
 #[derive(Debug)]
-pub(super) struct Users {
+pub(crate) struct Users {
     rights: FileRights,
     entries: BTreeMap<String, Entry>,
     /// The lookups in progress, and when each began.
@@ -90,12 +90,12 @@ impl Entry {
 }
 
 impl Users {
-    pub(super) fn new(rights: FileRights) -> Self {
+    pub(crate) fn new(rights: FileRights) -> Self {
         Self { rights, entries: BTreeMap::new(), running: BTreeMap::new(), stepped_at: Mono(0) }
     }
 
     /// Keeps track of exactly these users.
-    pub(super) fn set_names(&mut self, names: &BTreeSet<&String>) {
+    pub(crate) fn set_names(&mut self, names: &BTreeSet<&String>) {
         self.entries.retain(|name, _| names.contains(name));
         self.running.retain(|name, _| names.contains(name));
         for &name in names {
@@ -105,7 +105,7 @@ impl Users {
     }
 
     /// Ends all lookups, and makes runs wait for new results.
-    pub(super) fn invalidate(&mut self) {
+    pub(crate) fn invalidate(&mut self) {
         self.running.clear();
         for entry in self.entries.values_mut() {
             entry.expires = None;
@@ -113,12 +113,12 @@ impl Users {
     }
 
     /// The latest result for `name`.
-    pub(super) fn get(&self, name: &str) -> Option<&Lookup> {
+    pub(crate) fn get(&self, name: &str) -> Option<&Lookup> {
         self.entries.get(name).map(|entry| &entry.result)
     }
 
     /// Whether a run of `name` must wait for a lookup. If so, the lookup has begun.
-    pub(super) fn must_wait(&mut self, name: &str, now: Mono) -> bool {
+    pub(crate) fn must_wait(&mut self, name: &str, now: Mono) -> bool {
         let Some(entry) = self.entries.get(name) else { return false };
         let is_missing = entry.expires.is_none();
         let is_stale = entry.is_found_user() && entry.expires <= Some(now);
@@ -130,23 +130,23 @@ impl Users {
     }
 
     /// When [`Users::step`] has something to do. It may have until a lookup has ended.
-    pub(super) fn next_due(&self) -> Mono {
+    pub(crate) fn next_due(&self) -> Mono {
         let due = self.entries.values().map(Entry::due).min().filter(|_| self.running.is_empty());
         due.unwrap_or_default()
     }
 
     /// Whether all users have a valid result.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.entries.values().all(|entry| entry.expires.is_some())
     }
 
     /// Takes the result of the child `pid`, which has ended. Returns whether it was a lookup.
-    pub(super) fn child_ended(&mut self, pid: Pid, now: Mono) -> bool {
+    pub(crate) fn child_ended(&mut self, pid: Pid, now: Mono) -> bool {
         self.finish(|task, _| task.pid() == pid, now)
     }
 
     /// Ends the lookups that have timed out, and begins those that are due.
-    pub(super) fn step(&mut self, now: Mono) {
+    pub(crate) fn step(&mut self, now: Mono) {
         self.finish(|_, began| began + LOOKUP_TIMEOUT <= now, now);
         let is_in_use = IN_USE.contains(&now.since(self.stepped_at));
         self.stepped_at = now;
@@ -195,7 +195,7 @@ impl Users {
 
 impl Lookup {
     /// The ID of the user, if it is known.
-    pub(super) fn uid(&self) -> Option<u32> {
+    pub(crate) fn uid(&self) -> Option<u32> {
         Some(self.user.as_ref()?.identity.as_ref()?.uid)
     }
 

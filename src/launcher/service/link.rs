@@ -12,7 +12,7 @@ use bellwether_base::buffer::Buffer;
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::time::Mono;
 
-use super::protocol::{self, LauncherReply, LauncherRequest, RequestReader};
+use crate::protocol::{self, LauncherReply, LauncherRequest, RequestReader};
 
 /// While at least this many bytes wait to be written, the launcher creates no further replies.
 pub(super) const BACKLOG_MAX_BYTES: usize = 256 * 1024;

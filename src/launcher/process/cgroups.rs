@@ -23,8 +23,8 @@ use bellwether_sys::cgroup::{Cgroup, DEPTH_MAX};
 use bellwether_sys::process::{self, Pid};
 use bellwether_sys::{procfs, spawn};
 
-use super::rights::FileRights;
 use super::tree::Tie;
+use crate::rights::FileRights;
 
 /// The cgroup of the launcher itself.
 const LEAF: &str = "launcher";
@@ -47,7 +47,7 @@ const REMOVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The delegated cgroup, if there is one.
 #[derive(Debug)]
-pub(super) struct Cgroups {
+pub(crate) struct Cgroups {
     rights: FileRights,
     /// The cgroup with its path, or why there is none.
     root: Result<(Cgroup, String), String>,
@@ -60,7 +60,7 @@ pub(super) struct Cgroups {
 
 impl Cgroups {
     /// Takes over the cgroup of this process if that is delegated to it.
-    pub(super) fn open(rights: FileRights) -> Self {
+    pub(crate) fn open(rights: FileRights) -> Self {
         let root = rights.as_root(take_over);
         match &root {
             Ok((_, path)) => log::info!(cgroup = path.as_str(); "each run gets a cgroup"),
@@ -71,23 +71,23 @@ impl Cgroups {
 
     /// No cgroups, whatever this process has.
     #[cfg(test)]
-    pub(super) fn none(rights: FileRights) -> Self {
+    pub(crate) fn none(rights: FileRights) -> Self {
         let root = Err(String::new());
         Self { rights, root, unused: BTreeSet::new(), remove_at: None, is_failing: false }
     }
 
     /// How the processes of runs are found.
-    pub(super) fn method(&self) -> Tracking {
+    pub(crate) fn method(&self) -> Tracking {
         if self.root.is_ok() { Tracking::Cgroup } else { Tracking::Session }
     }
 
     /// The cgroup that `run` has or would have.
-    pub(super) fn of(&self, run: RunId) -> Option<Cgroup> {
+    pub(crate) fn of(&self, run: RunId) -> Option<Cgroup> {
         self.root.as_ref().ok().map(|(root, _)| root.child(&name_of(run)))
     }
 
     /// The tie of a process in the cgroup `path`, if that is the cgroup of a run or below one.
-    pub(super) fn tie_of(&self, path: &str) -> Option<Tie> {
+    pub(crate) fn tie_of(&self, path: &str) -> Option<Tie> {
         let below = path.strip_prefix(&self.root.as_ref().ok()?.1)?.strip_prefix('/')?;
         let name = below.split('/').next().filter(|name| name.starts_with(RUN_PREFIX))?;
         Some(Tie::Cgroup(name.to_owned()))
@@ -98,7 +98,7 @@ impl Cgroups {
     ///
     /// # Errors
     /// A message that says which limit cannot be enforced, and why.
-    pub(super) fn create(&mut self, run: RunId, limits: RunLimits) -> Result<Option<File>, String> {
+    pub(crate) fn create(&mut self, run: RunId, limits: RunLimits) -> Result<Option<File>, String> {
         let created = self.root.as_ref().map_err(String::clone).and_then(|(root, _)| {
             let cgroup = root.child(&name_of(run));
             let created = self.rights.as_root(|| create(&cgroup, limits));
@@ -124,31 +124,31 @@ impl Cgroups {
 
     /// Gives the cgroup of `run` the weight of a process with this niceness. The kernel compares
     /// the niceness of processes only within one cgroup.
-    pub(super) fn set_nice(&self, run: RunId, nice: u64) {
+    pub(crate) fn set_nice(&self, run: RunId, nice: u64) {
         let Some(cgroup) = self.of(run) else { return };
         // The file is missing without the controller, which then does not separate the runs either.
         let _ = self.rights.as_root(|| cgroup.write("cpu.weight.nice", &nice.to_string()));
     }
 
     /// Keeps `origin` with the cgroup of `run`, for [`Cgroups::origins`]. The run does not need it.
-    pub(super) fn set_origin(&self, run: RunId, origin: &[u8]) {
+    pub(crate) fn set_origin(&self, run: RunId, origin: &[u8]) {
         self.rights.as_root(|| self.of(run).map(|cgroup| cgroup.set_attribute(ORIGIN, origin)));
     }
 
     /// What is kept with the cgroups that belong to no open run.
-    pub(super) fn origins(&self) -> impl Iterator<Item = Vec<u8>> {
+    pub(crate) fn origins(&self) -> impl Iterator<Item = Vec<u8>> {
         self.unused.iter().filter_map(|it| self.root.as_ref().ok()?.0.child(it).attribute(ORIGIN))
     }
 
     /// Sends SIGKILL to all processes in the cgroup of `run`, even to those that are forking.
     /// Returns whether it could: this needs Linux 5.14.
-    pub(super) fn kill(&self, run: RunId) -> bool {
+    pub(crate) fn kill(&self, run: RunId) -> bool {
         let kill = |cgroup: Cgroup| self.rights.as_root(|| cgroup.write("cgroup.kill", "1"));
         self.of(run).is_some_and(|cgroup| kill(cgroup).is_ok())
     }
 
     /// Removes the cgroup of `run`: now, or when the processes that the run has left have ended.
-    pub(super) fn release(&mut self, run: RunId, now: Mono) {
+    pub(crate) fn release(&mut self, run: RunId, now: Mono) {
         if self.of(run).is_some_and(|cgroup| self.rights.as_root(|| cgroup.remove()).is_err()) {
             self.unused.insert(name_of(run));
             self.remove_at.get_or_insert(now + REMOVE_INTERVAL);
@@ -156,7 +156,7 @@ impl Cgroups {
     }
 
     /// Takes over the cgroups that belong to none of the `open` runs, and restores their limits.
-    pub(super) fn adopt_others(&mut self, open: &BTreeSet<RunId>, now: Mono) {
+    pub(crate) fn adopt_others(&mut self, open: &BTreeSet<RunId>, now: Mono) {
         let Ok((root, _)) = &self.root else { return };
         let open: BTreeSet<String> = open.iter().copied().map(name_of).collect();
         let names = root.children().unwrap_or_default().into_iter();
@@ -173,12 +173,12 @@ impl Cgroups {
     }
 
     /// When [`Cgroups::handle_timeout`] must be called at the latest.
-    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+    pub(crate) fn poll_timeout(&self) -> Option<Mono> {
         self.remove_at
     }
 
     /// Removes the unused cgroups that have become empty, if that is due.
-    pub(super) fn handle_timeout(&mut self, now: Mono) {
+    pub(crate) fn handle_timeout(&mut self, now: Mono) {
         if self.remove_at.is_some_and(|at| at <= now) {
             self.remove_unused(now);
         }
@@ -186,7 +186,7 @@ impl Cgroups {
 
     /// Disables the controllers. Otherwise systemd cannot start the next launcher in the delegated
     /// cgroup while a process is left below it. After a crash, [`clean_up`] does this.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         let Ok((root, _)) = &self.root else { return };
         if let Err(why) = self.rights.as_root(|| disable_controllers(root, DEPTH_MAX)) {
             log::warn!(why:%; "cannot disable the controllers of the cgroup");
@@ -206,7 +206,7 @@ impl Cgroups {
 ///
 /// # Errors
 /// If the kernel refuses.
-pub(super) fn clean_up() -> io::Result<()> {
+pub(crate) fn clean_up() -> io::Result<()> {
     let own = procfs::cgroup(Pid::own()).unwrap_or_default();
     let root = own.strip_suffix(CONTROL).and_then(Cgroup::at).filter(is_delegated);
     let has_leaf = |root: &Cgroup| root.children().is_ok_and(|it| it.iter().any(|it| it == LEAF));
@@ -214,7 +214,7 @@ pub(super) fn clean_up() -> io::Result<()> {
 }
 
 /// The name of the cgroup of `run`.
-pub(super) fn name_of(run: RunId) -> String {
+pub(crate) fn name_of(run: RunId) -> String {
     format!("{RUN_PREFIX}{run}")
 }
 

@@ -45,7 +45,7 @@ impl Grants {
     }
 
     /// The groups in all lines.
-    pub(super) fn groups(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &String> {
         let of_secrets = self.secrets.iter().flat_map(|secret| &secret.users);
         self.all().chain(of_secrets).filter(|name| name.starts_with(GROUP_PREFIX))
     }
@@ -67,7 +67,7 @@ impl Grants {
     }
 
     /// The grants that were saved last; none if the file is missing or damaged.
-    pub(super) fn load(dir: &Dir) -> Self {
+    pub(crate) fn load(dir: &Dir) -> Self {
         let mut bytes = Vec::new();
         let file = dir.file(FILE, Access::Read);
         let read = file.and_then(|file| file.take(FILE_MAX_BYTES).read_to_end(&mut bytes));
@@ -75,29 +75,29 @@ impl Grants {
     }
 
     /// Saves the grants of a valid file. Logs a failure.
-    pub(super) fn save(&self, dir: &Dir) {
+    pub(crate) fn save(&self, dir: &Dir) {
         if let Err(why) = dir.replace(FILE, &self.to_bytes()) {
             log::warn!(file = FILE, why:%; "cannot save the last valid policy");
         }
     }
 
     /// Like [`Grants::names`], with repetitions.
-    pub(super) fn all(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &String> {
         self.default_user.iter().chain(&self.users).chain(&self.any_writer)
     }
 }
 
 /// A list at the end of a structure. An empty one has no bytes.
-pub(super) enum IfAny {}
+pub(crate) enum IfAny {}
 
 impl IfAny {
-    pub(super) fn encode<T: Codec>(list: &[T], out: &mut Encoder) {
+    pub(crate) fn encode<T: Codec>(list: &[T], out: &mut Encoder) {
         if !list.is_empty() {
             out.list(list.iter(), |out, item| item.encode(out));
         }
     }
 
-    pub(super) fn decode<T: Codec>(input: &mut Decoder<'_>) -> Decoded<Vec<T>> {
+    pub(crate) fn decode<T: Codec>(input: &mut Decoder<'_>) -> Decoded<Vec<T>> {
         if input.remaining() == 0 {
             return Ok(Vec::new());
         }

@@ -25,28 +25,28 @@ const UNIT_GRACE_MS: u64 = 24 * 3_600_000;
 
 /// A run.
 #[derive(Clone, Debug)]
-pub(super) struct RunSlot {
-    pub(super) state: SlotState,
-    pub(super) started: Now,
+pub(crate) struct RunSlot {
+    pub(crate) state: SlotState,
+    pub(crate) started: Now,
     /// The process of the run. It is looked up for the first reply that needs it.
-    pub(super) process: Option<Process>,
+    pub(crate) process: Option<Process>,
     /// Whether the launcher may have reported to an agent that the run is running.
-    pub(super) is_reported: bool,
+    pub(crate) is_reported: bool,
     /// Why it could not start, or not end as usual.
-    pub(super) failure: Option<Failure>,
+    pub(crate) failure: Option<Failure>,
     /// Whether a process may still write to its output.
-    pub(super) has_writer: bool,
-    pub(super) timeout: Option<Duration>,
-    pub(super) kill_grace: Duration,
-    pub(super) deadline: Option<Mono>,
-    pub(super) tail: TailBuffer,
+    pub(crate) has_writer: bool,
+    pub(crate) timeout: Option<Duration>,
+    pub(crate) kill_grace: Duration,
+    pub(crate) deadline: Option<Mono>,
+    pub(crate) tail: TailBuffer,
     /// How many bytes of its output the spool keeps.
-    pub(super) output_limit: u64,
+    pub(crate) output_limit: u64,
 }
 
 /// What has gone wrong with a run.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     Start(StartFailure),
     End(AbnormalEnd, Wall),
 }
@@ -71,7 +71,7 @@ impl Codec for Failure {
 
 /// How far a run has come.
 #[derive(Clone, Debug)]
-pub(super) enum SlotState {
+pub(crate) enum SlotState {
     /// Between fork(2) and execve(2).
     Starting,
     /// The program runs.
@@ -93,7 +93,7 @@ pub(super) enum SlotState {
 
 impl RunSlot {
     /// A run that is ordered at `now`.
-    pub(super) fn new(order: &SpawnOrder, now: Now) -> Self {
+    pub(crate) fn new(order: &SpawnOrder, now: Now) -> Self {
         let grace_ms =
             if order.extras.unit.is_empty() { order.kill_grace_ms } else { UNIT_GRACE_MS };
         Self {
@@ -113,7 +113,7 @@ impl RunSlot {
 
     /// A run of an earlier launcher, whose end no agent has acknowledged. `None` if it had not
     /// ended.
-    pub(super) fn restored(entry: ListedRun, now: Now) -> Option<Self> {
+    pub(crate) fn restored(entry: ListedRun, now: Now) -> Option<Self> {
         let state = match entry {
             ListedRun::Running(..) => return None,
             ListedRun::Ended(exit) => SlotState::Ended(exit, None),
@@ -139,7 +139,7 @@ impl RunSlot {
     /// The state of the run in the form that the launcher reports to the agent. After a run was
     /// reported as running, it can only end. `identify` returns the process of the run, and is
     /// called only if the process is needed and unknown.
-    pub(super) fn entry(
+    pub(crate) fn entry(
         &mut self,
         identify: impl FnOnce() -> Option<Process>,
     ) -> Option<ListedRun> {
@@ -166,12 +166,12 @@ impl RunSlot {
     }
 
     /// Whether the run has no process any more.
-    pub(super) fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         matches!(self.state, SlotState::Ended(..) | SlotState::Failed(..))
     }
 
     /// How many bytes of its output are kept.
-    pub(super) fn kept_bytes(&self) -> usize {
+    pub(crate) fn kept_bytes(&self) -> usize {
         match &self.state {
             SlotState::Ended(exit, _) => exit.tail.len(),
             SlotState::Failed(_, text) => text.len(),
@@ -182,18 +182,18 @@ impl RunSlot {
 
 /// The result of wait4(2) for the first process of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct LeaderExit {
+pub(crate) struct LeaderExit {
     /// How it ended.
-    pub(super) status: ExitStatus,
+    pub(crate) status: ExitStatus,
     /// Processor time in milliseconds.
-    pub(super) cpu_ms: u64,
+    pub(crate) cpu_ms: u64,
     /// The largest resident set in bytes.
-    pub(super) max_rss_bytes: u64,
+    pub(crate) max_rss_bytes: u64,
 }
 
 impl LeaderExit {
     /// The same end, with the usage of the whole run where that is higher.
-    pub(super) fn with(self, usage: Usage) -> Self {
+    pub(crate) fn with(self, usage: Usage) -> Self {
         let cpu_ms = self.cpu_ms.max(usage.cpu_ms);
         Self { cpu_ms, max_rss_bytes: self.max_rss_bytes.max(usage.max_rss_bytes), ..self }
     }
@@ -201,17 +201,17 @@ impl LeaderExit {
 
 /// What all processes of a run have used together; 0 if it is not known.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Usage {
+pub(crate) struct Usage {
     /// Processor time in milliseconds.
-    pub(super) cpu_ms: u64,
+    pub(crate) cpu_ms: u64,
     /// The largest sample of their resident memory, in bytes.
-    pub(super) max_rss_bytes: u64,
+    pub(crate) max_rss_bytes: u64,
 }
 
 /// The last bytes of a run's output, and the total number of bytes. An empty buffer allocates no
 /// memory.
 #[derive(Clone, Debug)]
-pub(super) struct TailBuffer {
+pub(crate) struct TailBuffer {
     bytes: VecDeque<u8>,
     limit: u32,
     total: u64,
@@ -219,12 +219,12 @@ pub(super) struct TailBuffer {
 
 impl TailBuffer {
     /// Keeps at most `limit` bytes, and never more than [`TAIL_MAX_BYTES`].
-    pub(super) fn new(limit: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         Self { bytes: VecDeque::new(), limit: limit.min(TAIL_MAX_BYTES) as u32, total: 0 }
     }
 
     /// Adds output. Keeps at most the last `room` bytes of the whole output.
-    pub(super) fn push(&mut self, bytes: &[u8], room: usize) {
+    pub(crate) fn push(&mut self, bytes: &[u8], room: usize) {
         self.total = self.total.saturating_add(bytes.len() as u64);
         let limit = room.min(self.limit as usize);
         let added = &bytes[bytes.len().saturating_sub(limit)..];
@@ -235,19 +235,19 @@ impl TailBuffer {
     }
 
     /// Removes and returns the bytes.
-    pub(super) fn take(&mut self) -> Vec<u8> {
+    pub(crate) fn take(&mut self) -> Vec<u8> {
         let mut bytes = Vec::from(std::mem::take(&mut self.bytes));
         bytes.shrink_to_fit();
         bytes
     }
 
     /// How many bytes are kept.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.bytes.len()
     }
 
     /// The total number of output bytes, including those that were dropped.
-    pub(super) fn total_bytes(&self) -> u64 {
+    pub(crate) fn total_bytes(&self) -> u64 {
         self.total
     }
 }
@@ -281,7 +281,7 @@ fields!(TailBuffer { bytes, limit, total });
 
 /// Whether `order` may be carried out. The agent talks to the network, so the launcher checks its
 /// orders again.
-pub(super) fn is_allowed(order: &SpawnOrder) -> bool {
+pub(crate) fn is_allowed(order: &SpawnOrder) -> bool {
     let fits = |text: &str, limit: usize| !text.contains('\0') && text.len() < limit;
     let has_program = match &order.program {
         _ if !order.extras.unit.is_empty() => check_name(&order.extras.unit).is_ok(),

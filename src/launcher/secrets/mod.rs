@@ -3,6 +3,8 @@
 //! The files of a run are in a directory of their own, on a file system in memory. Its name tells
 //! the data directory of the launcher, so that the next launcher finds what a crash has left.
 
+mod mask;
+
 use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::{self, File, Permissions};
@@ -20,11 +22,11 @@ use bellwether_base::time::Mono;
 use bellwether_sys::file::{self, Access, Dir, TMPFS_MAGIC};
 use bellwether_sys::{process, random, user};
 
-use super::mask::OutputMask;
-use super::policy::Policy;
-use super::rights::FileRights;
-use super::secret_source::read_value;
-use super::users::JobUser;
+use crate::policy::Policy;
+use crate::policy::secret_source::read_value;
+use crate::policy::users::JobUser;
+use crate::rights::FileRights;
+use mask::OutputMask;
 
 /// The directory with the secrets of a launcher without a policy, in the data directory.
 const OWN_SECRETS: &str = "secrets";

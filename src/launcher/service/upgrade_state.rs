@@ -12,38 +12,38 @@ use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fiel
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_sys::{file, process};
 
-use super::child::HeldChild;
-use super::grants::IfAny;
-use super::leftovers::KeptRun;
-use super::slot::RunSlot;
-use super::spool::SpoolLimits;
-use super::tracker::TrackedRun;
+use crate::policy::grants::IfAny;
+use crate::process::child::HeldChild;
+use crate::process::leftovers::KeptRun;
+use crate::process::tracker::TrackedRun;
+use crate::spool::SpoolLimits;
+use crate::table::slot::RunSlot;
 
 /// The state.
 #[derive(Debug)]
 pub struct UpgradeState {
-    pub(super) head: Head,
+    pub(crate) head: Head,
     /// The launcher stays the same for its agent.
-    pub(super) instance: Instance,
+    pub(crate) instance: Instance,
     /// The table.
-    pub(super) slots: Vec<(RunId, RunSlot)>,
-    pub(super) children: Vec<HeldChild>,
+    pub(crate) slots: Vec<(RunId, RunSlot)>,
+    pub(crate) children: Vec<HeldChild>,
     /// The descriptor with the lock of the data directory.
-    pub(super) lock: u32,
+    pub(crate) lock: u32,
     /// The socket for agents.
-    pub(super) listener: u32,
+    pub(crate) listener: u32,
     /// The soft and the hard limit on descriptors with which jobs start.
-    pub(super) descriptors: (u64, u64),
+    pub(crate) descriptors: (u64, u64),
     /// The user and the group of the agent, if there is a policy.
-    pub(super) agent: Option<(u32, u32)>,
-    pub(super) spool: Option<SpoolLimits>,
+    pub(crate) agent: Option<(u32, u32)>,
+    pub(crate) spool: Option<SpoolLimits>,
     /// Whether the table has runs from the file of an earlier launcher.
-    pub(super) has_earlier_ends: bool,
+    pub(crate) has_earlier_ends: bool,
     /// What is known about the processes of open runs. Format 1 ends before this.
-    pub(super) tracked: Vec<(RunId, TrackedRun)>,
+    pub(crate) tracked: Vec<(RunId, TrackedRun)>,
     /// The descriptor of a file in memory with the secrets of open runs, if one has any. These runs
     /// are also in `tracked`.
-    pub(super) secrets: Option<u32>,
+    pub(crate) secrets: Option<u32>,
 }
 
 fields!(UpgradeState {
@@ -63,11 +63,11 @@ fields!(UpgradeState {
 
 /// The beginning of the state.
 #[derive(Debug, Default)]
-pub(super) struct Head {
+pub(crate) struct Head {
     /// [`UpgradeState::FORMAT`]. Before format 3, nothing else is here.
-    pub(super) format: u32,
-    pub(super) kills_leftovers: Vec<RunId>,
-    pub(super) leftovers: Vec<(RunId, KeptRun)>,
+    pub(crate) format: u32,
+    pub(crate) kills_leftovers: Vec<RunId>,
+    pub(crate) leftovers: Vec<(RunId, KeptRun)>,
 }
 
 impl Codec for Head {
@@ -113,7 +113,7 @@ impl UpgradeState {
     ///
     /// # Errors
     /// If this program can't take over.
-    pub(super) fn read(mut file: impl Read) -> io::Result<Self> {
+    pub(crate) fn read(mut file: impl Read) -> io::Result<Self> {
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
         let wrong = |error| io::Error::new(io::ErrorKind::InvalidData, format!("it {error}"));
@@ -124,7 +124,7 @@ impl UpgradeState {
     ///
     /// # Errors
     /// Those of [`UpgradeState::read`].
-    pub(super) fn take(descriptor: u32) -> io::Result<Self> {
+    pub(crate) fn take(descriptor: u32) -> io::Result<Self> {
         Self::read(File::from(process::inherited(descriptor)?))
     }
 
@@ -132,7 +132,7 @@ impl UpgradeState {
     ///
     /// # Errors
     /// If they are not open.
-    pub(super) fn place(&self) -> io::Result<(File, UnixListener)> {
+    pub(crate) fn place(&self) -> io::Result<(File, UnixListener)> {
         Ok((process::inherited(self.lock)?.into(), process::inherited(self.listener)?.into()))
     }
 
@@ -140,7 +140,7 @@ impl UpgradeState {
     ///
     /// # Errors
     /// Those of memfd_create(2).
-    pub(super) fn write(&self) -> io::Result<File> {
+    pub(crate) fn write(&self) -> io::Result<File> {
         file::in_memory(&self.to_bytes())
     }
 }

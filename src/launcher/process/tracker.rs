@@ -34,7 +34,7 @@ const PAUSE_FACTOR: u32 = 9;
 
 /// The open runs, and when they are looked at next.
 #[derive(Debug, Default)]
-pub(super) struct Tracker {
+pub(crate) struct Tracker {
     runs: BTreeMap<RunId, TrackedRun>,
     /// The next sweep; `None` while no run is being ended.
     sweep_at: Option<Mono>,
@@ -45,16 +45,16 @@ pub(super) struct Tracker {
 
 /// The processes of one run.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct TrackedRun {
+pub(crate) struct TrackedRun {
     /// The first process, and the number of its group; 0 if that may be another group by now.
     leader: u32,
-    pub(super) tree: ProcessTree,
+    pub(crate) tree: ProcessTree,
     phase: Phase,
-    pub(super) has_cgroup: bool,
+    pub(crate) has_cgroup: bool,
     /// The limit on the memory of all processes, in bytes.
-    pub(super) memory_limit: Option<u64>,
+    pub(crate) memory_limit: Option<u64>,
     /// The largest sample of their resident memory, in bytes.
-    pub(super) max_rss_bytes: u64,
+    pub(crate) max_rss_bytes: u64,
 }
 
 /// What the next sweep does with the processes of a run.
@@ -71,16 +71,16 @@ enum Phase {
 
 /// The result of a sweep for one run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Swept {
+pub(crate) struct Swept {
     /// Whether a process is left.
-    pub(super) is_alive: bool,
+    pub(crate) is_alive: bool,
     /// The errno(3), if the launcher may not end a process.
-    pub(super) refusal: Option<i32>,
+    pub(crate) refusal: Option<i32>,
 }
 
 impl Tracker {
     /// Begins to track a run.
-    pub(super) fn insert(&mut self, run: RunId, tracked: TrackedRun, now: Mono) {
+    pub(crate) fn insert(&mut self, run: RunId, tracked: TrackedRun, now: Mono) {
         if tracked.is_sampled() {
             self.sample_at.get_or_insert(now + SAMPLE_INTERVAL);
         }
@@ -91,32 +91,32 @@ impl Tracker {
     }
 
     /// Forgets a run, and returns what was known about it.
-    pub(super) fn remove(&mut self, run: RunId) -> Option<TrackedRun> {
+    pub(crate) fn remove(&mut self, run: RunId) -> Option<TrackedRun> {
         self.runs.remove(&run)
     }
 
     /// What is known about a run.
-    pub(super) fn get(&self, run: RunId) -> Option<&TrackedRun> {
+    pub(crate) fn get(&self, run: RunId) -> Option<&TrackedRun> {
         self.runs.get(&run)
     }
 
     /// The same, to change it.
-    pub(super) fn get_mut(&mut self, run: RunId) -> Option<&mut TrackedRun> {
+    pub(crate) fn get_mut(&mut self, run: RunId) -> Option<&mut TrackedRun> {
         self.runs.get_mut(&run)
     }
 
     /// All runs.
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (RunId, &mut TrackedRun)> {
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (RunId, &mut TrackedRun)> {
         self.runs.iter_mut().map(|(run, tracked)| (*run, tracked))
     }
 
     /// A copy of all runs, for the next program in this process.
-    pub(super) fn runs(&self) -> Vec<(RunId, TrackedRun)> {
+    pub(crate) fn runs(&self) -> Vec<(RunId, TrackedRun)> {
         self.runs.iter().map(|(run, tracked)| (*run, tracked.clone())).collect()
     }
 
     /// Has the next sweep send the signal to the processes of `run`.
-    pub(super) fn signal(&mut self, run: RunId, signal: FatalSignal) {
+    pub(crate) fn signal(&mut self, run: RunId, signal: FatalSignal) {
         if let Some(tracked) = self.runs.get_mut(&run) {
             tracked.signal(signal);
             self.request_sweep();
@@ -124,46 +124,46 @@ impl Tracker {
     }
 
     /// The runs to which the next sweep will send SIGTERM.
-    pub(super) fn awaiting_sigterm(&self) -> impl Iterator<Item = RunId> {
+    pub(crate) fn awaiting_sigterm(&self) -> impl Iterator<Item = RunId> {
         self.runs.iter().filter(|(_, it)| it.phase == Phase::Terminating).map(|(run, _)| *run)
     }
 
     /// Notes that a child was reaped. It may have been the last process of a run that is ending.
-    pub(super) fn child_reaped(&mut self) {
+    pub(crate) fn child_reaped(&mut self) {
         if self.sweep_at.is_some() {
             self.request_sweep();
         }
     }
 
     /// Makes a sweep due as soon as the pause after the last one has passed.
-    pub(super) fn request_sweep(&mut self) {
+    pub(crate) fn request_sweep(&mut self) {
         self.sweep_at = Some(self.rested_at);
     }
 
     /// When the next sweep or sample is due.
-    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+    pub(crate) fn poll_timeout(&self) -> Option<Mono> {
         self.sweep_at.into_iter().chain(self.sample_at).min()
     }
 
     /// Whether a sweep is due.
-    pub(super) fn is_sweep_due(&self, now: Mono) -> bool {
+    pub(crate) fn is_sweep_due(&self, now: Mono) -> bool {
         self.sweep_at.is_some_and(|at| at <= now)
     }
 
     /// Whether a sample is due.
-    pub(super) fn is_sample_due(&self, now: Mono) -> bool {
+    pub(crate) fn is_sample_due(&self, now: Mono) -> bool {
         self.sample_at.is_some_and(|at| at <= now)
     }
 
     /// Notes a sweep that took the processor time `cost`, and whether processes must still end.
-    pub(super) fn swept(&mut self, cost: Duration, now: Mono, has_survivors: bool) {
+    pub(crate) fn swept(&mut self, cost: Duration, now: Mono, has_survivors: bool) {
         let pause = cost * PAUSE_FACTOR;
         self.rested_at = now + pause.max(SWEEP_PAUSE);
         self.sweep_at = has_survivors.then(|| now + pause.max(SWEEP_INTERVAL));
     }
 
     /// Notes a sample that took the processor time `cost`.
-    pub(super) fn sampled(&mut self, cost: Duration, now: Mono) {
+    pub(crate) fn sampled(&mut self, cost: Duration, now: Mono) {
         let pause = (cost * PAUSE_FACTOR).max(SAMPLE_INTERVAL);
         self.sample_at = self.runs.values().any(TrackedRun::is_sampled).then(|| now + pause);
     }
@@ -171,7 +171,7 @@ impl Tracker {
 
 impl TrackedRun {
     /// A run whose first process is the child `leader`.
-    pub(super) fn new(
+    pub(crate) fn new(
         run: RunId,
         leader: Pid,
         has_cgroup: bool,
@@ -183,7 +183,7 @@ impl TrackedRun {
     }
 
     /// A run of an earlier launcher, whose first process had the id `leader`.
-    pub(super) fn orphan(run: Option<RunId>, leader: u32, has_cgroup: bool) -> Self {
+    pub(crate) fn orphan(run: Option<RunId>, leader: u32, has_cgroup: bool) -> Self {
         let mut roots = Vec::new();
         if let Some(run) = run {
             roots.push(Tie::Mark(ProcessMark::new(label_of(run), leader)));
@@ -198,7 +198,7 @@ impl TrackedRun {
 
     /// Notes what leads to a daemon whose mark `pam_limits` has reset, as it does in su(1): the
     /// output of `child`, and the id of the execution in the environment of `order`.
-    pub(super) fn add_traces(&mut self, order: &SpawnOrder, child: &Child) {
+    pub(crate) fn add_traces(&mut self, order: &SpawnOrder, child: &Child) {
         // The process that copies the output must outlive those of the run.
         if child.copier.is_none()
             && let Some(pipe) = &child.output
@@ -213,7 +213,7 @@ impl TrackedRun {
 
     /// Notes that the session and the group of `leader` belong to the run. Its start time is needed
     /// unless it is a child of this process.
-    pub(super) fn confirm_leader(&mut self, leader: Pid, start_ticks: Option<u64>) {
+    pub(crate) fn confirm_leader(&mut self, leader: Pid, start_ticks: Option<u64>) {
         self.leader = leader.get();
         self.tree.add(Tie::Session(self.leader));
         if let Some(ticks) = start_ticks {
@@ -222,7 +222,7 @@ impl TrackedRun {
     }
 
     /// Has the next sweep send the signal, unless an earlier one has sent it or a stronger one.
-    pub(super) fn signal(&mut self, signal: FatalSignal) {
+    pub(crate) fn signal(&mut self, signal: FatalSignal) {
         self.phase = self.phase.max(match signal {
             FatalSignal::Terminate => Phase::Terminating,
             FatalSignal::Kill => Phase::Killing,
@@ -230,25 +230,25 @@ impl TrackedRun {
     }
 
     /// Notes that the program before this one has sent SIGTERM, or also SIGKILL.
-    pub(super) fn was_signalled(&mut self, is_killed: bool) {
+    pub(crate) fn was_signalled(&mut self, is_killed: bool) {
         self.phase = if is_killed { Phase::Killing } else { Phase::Grace };
     }
 
     /// Notes that the run has ended, so that the numbers of its group and sessions may be reused.
     /// No further signal is due unless the processes are `ending`.
-    pub(super) fn detach(&mut self, ending: bool) {
+    pub(crate) fn detach(&mut self, ending: bool) {
         self.leader = 0;
         self.tree.forget_sessions();
         self.phase = if ending { self.phase } else { Phase::Running };
     }
 
     /// Whether the processes must end.
-    pub(super) fn is_ending(&self) -> bool {
+    pub(crate) fn is_ending(&self) -> bool {
         self.phase != Phase::Running
     }
 
     /// Whether the launcher enforces the limit on memory, because no cgroup does.
-    pub(super) fn is_polled(&self) -> bool {
+    pub(crate) fn is_polled(&self) -> bool {
         !self.has_cgroup && self.memory_limit.is_some()
     }
 
@@ -257,7 +257,7 @@ impl TrackedRun {
     }
 
     /// The processes of the run in `list`. `has_child` says that its leader has not been reaped.
-    pub(super) fn find<'l>(
+    pub(crate) fn find<'l>(
         &mut self,
         list: &'l ProcessList,
         has_child: bool,
@@ -270,7 +270,7 @@ impl TrackedRun {
 
     /// Sends the signal that is due to the processes of `run`. Without a list, only its process
     /// group and its cgroup are reached.
-    pub(super) fn sweep(
+    pub(crate) fn sweep(
         &mut self,
         run: Option<RunId>,
         list: Option<&ProcessList>,
@@ -327,7 +327,7 @@ impl TrackedRun {
 }
 
 /// The label in the mark of the processes of `run`.
-pub(super) fn label_of(run: RunId) -> u32 {
+pub(crate) fn label_of(run: RunId) -> u32 {
     (run.group.0 as u32) << 4 ^ run.attempt ^ run.node.get()
 }
 
@@ -337,7 +337,7 @@ pub(super) fn label_of(run: RunId) -> u32 {
 ///
 /// # Errors
 /// If /proc cannot be read now.
-pub(super) fn list_processes(
+pub(crate) fn list_processes(
     cgroups: &Cgroups,
     trusts: &dyn Fn(Pid) -> bool,
     has_policy: bool,

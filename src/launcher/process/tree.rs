@@ -12,7 +12,7 @@ use bellwether_sys::procfs::ProcessMark;
 
 /// Something that a process has, and that may show to which run it belongs.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(super) enum Tie {
+pub(crate) enum Tie {
     /// Its id and its start time, which no other process has.
     Process(u32, u64),
     /// Its parent.
@@ -33,16 +33,16 @@ pub(super) enum Tie {
 
 /// A process in a [`ProcessList`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct ListedProcess {
-    pub(super) pid: Pid,
-    pub(super) stat: Stat,
+pub(crate) struct ListedProcess {
+    pub(crate) pid: Pid,
+    pub(crate) stat: Stat,
     /// The ties that `stat` does not show.
-    pub(super) ties: Vec<Tie>,
+    pub(crate) ties: Vec<Tie>,
 }
 
 /// All processes but the launcher.
 #[derive(Debug)]
-pub(super) struct ProcessList {
+pub(crate) struct ProcessList {
     /// The session of the launcher. A new child is in it for a moment.
     own_session: u32,
     by_pid: HashMap<u32, ListedProcess>,
@@ -51,7 +51,7 @@ pub(super) struct ProcessList {
 
 impl ProcessList {
     /// A list of `processes`, as a launcher in `own_session` sees them.
-    pub(super) fn new(own_session: u32, processes: Vec<ListedProcess>) -> Self {
+    pub(crate) fn new(own_session: u32, processes: Vec<ListedProcess>) -> Self {
         let mut by_tie: HashMap<Tie, Vec<u32>> = HashMap::new();
         for process in &processes {
             let Stat { parent, session, .. } = process.stat;
@@ -65,21 +65,21 @@ impl ProcessList {
     }
 
     /// The process with this id.
-    pub(super) fn get(&self, pid: u32) -> Option<&ListedProcess> {
+    pub(crate) fn get(&self, pid: u32) -> Option<&ListedProcess> {
         self.by_pid.get(&pid)
     }
 }
 
 impl ListedProcess {
     /// The tie that only this process has.
-    pub(super) fn identity(&self) -> Tie {
+    pub(crate) fn identity(&self) -> Tie {
         Tie::Process(self.pid.get(), self.stat.start_ticks)
     }
 }
 
 /// What is known about the processes of one run.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct ProcessTree {
+pub(crate) struct ProcessTree {
     /// The ties that always lead to the run.
     roots: Vec<Tie>,
     /// The ties that its processes had in the last list. A session that was empty there is
@@ -89,27 +89,27 @@ pub(super) struct ProcessTree {
 
 impl ProcessTree {
     /// The processes that have one of `roots`, and their relatives.
-    pub(super) fn new(roots: Vec<Tie>) -> Self {
+    pub(crate) fn new(roots: Vec<Tie>) -> Self {
         Self { roots, found: Vec::new() }
     }
 
     /// Adds a tie that always leads to the run.
-    pub(super) fn add_root(&mut self, tie: Tie) {
+    pub(crate) fn add_root(&mut self, tie: Tie) {
         self.roots.push(tie);
     }
 
     /// Adds a tie that is known to lead to the run now.
-    pub(super) fn add(&mut self, tie: Tie) {
+    pub(crate) fn add(&mut self, tie: Tie) {
         self.found.push(tie);
     }
 
     /// Forgets all that a later process may have too, because no list is made for some time.
-    pub(super) fn forget_sessions(&mut self) {
+    pub(crate) fn forget_sessions(&mut self) {
         self.found.retain(|tie| matches!(tie, Tie::Process(..)));
     }
 
     /// Returns the processes of the run in `list`, and remembers them for the next list.
-    pub(super) fn find<'l>(&mut self, list: &'l ProcessList) -> Vec<&'l ListedProcess> {
+    pub(crate) fn find<'l>(&mut self, list: &'l ProcessList) -> Vec<&'l ListedProcess> {
         let mut waiting: Vec<Tie> = self.found.drain(..).chain(self.roots.clone()).collect();
         let mut followed = HashSet::new();
         let mut pids = HashSet::new();

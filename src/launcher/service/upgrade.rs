@@ -18,12 +18,12 @@ use bellwether_sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
 use bellwether_sys::spawn::{Image, OrRoot, SpawnReport, spawn};
 use bellwether_sys::{clock, limits, signal};
 
-use super::super::table::Table;
-use super::super::users::LOOKUP_TIMEOUT;
-use super::super::{RELOAD_SOCKET, ReloadReport, Resume};
 use super::Service;
+use super::upgrade_state::{Head, UpgradeState};
+use crate::policy::users::LOOKUP_TIMEOUT;
 use crate::programs::LAUNCHER_PROGRAM;
-use crate::upgrade_state::{Head, UpgradeState};
+use crate::table::Table;
+use crate::{RELOAD_SOCKET, ReloadReport, Resume};
 
 /// How long a program may take to answer before another one may be asked.
 const CHECK_WAIT: Duration = Duration::from_secs(10);

@@ -162,11 +162,11 @@ impl PolicyFile {
         }
     }
 
-    pub(super) fn unknown_agent(&self, name: &str) -> String {
+    pub(crate) fn unknown_agent(&self, name: &str) -> String {
         format!("{}: agent-user: there is no user {name:?} on this host", self.name())
     }
 
-    pub(super) fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         escape_control(&self.path.to_string_lossy())
     }
 }
@@ -247,7 +247,7 @@ fn find(name: &str) -> Result<&'static PolicyKey, String> {
     })
 }
 
-pub(super) fn invalid(message: &str) -> io::Error {
+pub(crate) fn invalid(message: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, message)
 }
 

@@ -12,18 +12,18 @@ use bellwether_base::exec::order::{LauncherEvent, ListedRun};
 use bellwether_base::ident::RunId;
 use bellwether_sys::file::{Access, Dir};
 
-use super::protocol::{self, EventReader};
-use super::table::Table;
+use super::Table;
+use crate::protocol::{self, EventReader};
 
 /// The name of the file.
-pub(super) const FILE: &str = "launcher.ends";
+pub(crate) const FILE: &str = "launcher.ends";
 /// The version of the messages in the file, which a launcher also reads after a downgrade.
 const PROTOCOL_VERSION: u32 = 6;
 /// The largest file that is read: more than the longest table of a launcher takes.
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The runs in the table of an earlier launcher; none if there is no file or it is damaged.
-pub(super) fn read(dir: &Dir) -> Vec<(RunId, ListedRun)> {
+pub(crate) fn read(dir: &Dir) -> Vec<(RunId, ListedRun)> {
     let mut bytes = Vec::new();
     let file = dir.file(FILE, Access::Read);
     match file.and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes)) {
@@ -46,7 +46,7 @@ pub(super) fn read(dir: &Dir) -> Vec<(RunId, ListedRun)> {
 }
 
 /// Writes the ended runs of `table`. Deletes the file if there are none.
-pub(super) fn write(dir: &Dir, table: &mut Table) {
+pub(crate) fn write(dir: &Dir, table: &mut Table) {
     let (runs, alive) = table.counts();
     let mut bytes = Vec::new();
     table.agent_came();
@@ -66,6 +66,6 @@ pub(super) fn write(dir: &Dir, table: &mut Table) {
 }
 
 /// Whether the file has no name any more, for instance because its directory was deleted.
-pub(super) fn is_deleted(file: &File) -> bool {
+pub(crate) fn is_deleted(file: &File) -> bool {
     file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
 }

@@ -39,7 +39,7 @@ enum Found {
 }
 
 /// A clause of less than 512 bytes that says why `image` has not started.
-pub(super) fn explain(image: &Image, error: StartError) -> String {
+pub(crate) fn explain(image: &Image, error: StartError) -> String {
     match error.step {
         SpawnStep::Directory => directory(image, error.errno),
         SpawnStep::Exec => program(image, error.errno),
