@@ -8,18 +8,19 @@ pub const KEEP_MAX_BYTES: usize = 256;
 #[derive(Debug, Default)]
 pub struct Buffer {
     bytes: Vec<u8>,
-    used: usize,
+    /// How many bytes at the front were consumed.
+    consumed: usize,
 }
 
 impl Buffer {
     /// The bytes in the buffer.
     pub fn rest(&self) -> &[u8] {
-        self.bytes.get(self.used..).unwrap_or_default()
+        self.bytes.get(self.consumed..).unwrap_or_default()
     }
 
     /// The number of bytes.
     pub fn len(&self) -> usize {
-        self.bytes.len() - self.used
+        self.bytes.len() - self.consumed
     }
 
     /// Whether the buffer is empty.
@@ -29,30 +30,32 @@ impl Buffer {
 
     /// The bytes to append to.
     pub fn end(&mut self) -> &mut Vec<u8> {
-        if self.used > 0 {
-            self.bytes.drain(..self.used);
-            self.used = 0;
+        if self.consumed > 0 {
+            self.bytes.drain(..self.consumed);
+            self.consumed = 0;
         }
         &mut self.bytes
     }
 
     /// Appends `bytes`. If they are the larger part, the buffer takes over their memory.
     pub fn append(&mut self, mut bytes: Vec<u8>) {
-        let before = self.len();
-        if bytes.len() <= before.max(KEEP_MAX_BYTES) {
-            return self.end().extend_from_slice(&bytes);
+        let old_length = self.len();
+        let added = bytes.len();
+        if added <= old_length.max(KEEP_MAX_BYTES) {
+            self.end().extend_from_slice(&bytes);
+            return;
         }
-        let count = bytes.len();
-        bytes.resize(before + count, 0);
-        bytes.copy_within(..count, before);
-        bytes[..before].copy_from_slice(self.rest());
-        *self = Self { bytes, used: 0 };
+        // Make room for the old bytes in front of the new ones.
+        bytes.resize(old_length + added, 0);
+        bytes.copy_within(..added, old_length);
+        bytes[..old_length].copy_from_slice(self.rest());
+        *self = Self { bytes, consumed: 0 };
     }
 
     /// Removes `count` bytes from the front, which must be there. An empty buffer frees its memory.
     pub fn consume(&mut self, count: usize) {
         assert!(count <= self.len(), "only what is there can be used up");
-        self.used += count;
+        self.consumed += count;
         if self.is_empty() {
             self.clear();
         }
@@ -60,7 +63,7 @@ impl Buffer {
 
     /// Drops everything.
     pub fn clear(&mut self) {
-        self.used = 0;
+        self.consumed = 0;
         self.bytes.clear();
         if self.bytes.capacity() > KEEP_MAX_BYTES {
             self.bytes = Vec::new();

@@ -1,4 +1,5 @@
-//! Positions in a text, messages that refer to them, and base64.
+//! Text from outside in messages: positions, quoting and escaping. Also checks of UTF-8, and the
+//! encodings for URLs and base64.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -78,10 +79,10 @@ pub fn shortened(text: &str, max: usize) -> &str {
 
 /// The first `max` of `names` for people, such as `a, b, c and 7 more`.
 pub fn abridged<S: Borrow<str>>(names: &[S], max: usize) -> String {
-    match names.split_at(names.len().min(max)) {
-        (first, []) => first.join(", "),
-        (first, rest) => format!("{} and {} more", first.join(", "), rest.len()),
+    if names.len() <= max {
+        return names.join(", ");
     }
+    format!("{} and {} more", names[..max].join(", "), names.len() - max)
 }
 
 /// Returns `text` in quotes, with control characters escaped, and shortened if it is long.
@@ -122,9 +123,9 @@ pub fn escape_control(text: &str) -> String {
     out
 }
 
-/// The name of a character that people can't see, or that they take for another one: programs for
-/// texts put these in the place of a space, a quote or a hyphen. `None` for all others, and for
-/// ASCII.
+/// The name of a character that people can't see, or that they take for another one: word
+/// processors put these in the place of a space, a quote or a hyphen. `None` for all others, and
+/// for ASCII.
 pub fn deceptive(c: char) -> Option<String> {
     let name = match c {
         c if c.is_ascii() => return None,
@@ -133,7 +134,7 @@ pub fn deceptive(c: char) -> Option<String> {
         '\u{200b}' => "a zero-width space",
         '\u{feff}' => "a byte-order mark",
         '\u{ad}' => "a soft hyphen",
-        // Some languages and pictures need these two, so they are not always invisible.
+        // Some languages and emoji need these two, so they are not always invisible.
         '\u{200c}' | '\u{200d}' => "a zero-width joiner",
         '\u{2010}'..='\u{2015}' | '\u{2212}' => "a dash",
         '\u{2018}'..='\u{201f}' | '«' | '»' => "a curly quote",
@@ -149,12 +150,17 @@ pub fn deceptive(c: char) -> Option<String> {
 
 /// The character with which `bytes` begin; U+FFFD if they are not UTF-8.
 pub fn first_char(bytes: &[u8]) -> Option<char> {
-    String::from_utf8_lossy(bytes.get(..4).unwrap_or(bytes)).chars().next()
+    const CHAR_MAX_BYTES: usize = 4;
+    let start = &bytes[..bytes.len().min(CHAR_MAX_BYTES)];
+    String::from_utf8_lossy(start).chars().next()
 }
 
 /// `c` for an error message: in quotes, or by its name if it is [`deceptive`].
 pub fn character(c: char) -> String {
-    deceptive(c).unwrap_or_else(|| format!("'{}'", escape_control(&c.to_string())))
+    match deceptive(c) {
+        Some(name) => name,
+        None => format!("'{}'", escape_control(&c.to_string())),
+    }
 }
 
 /// Whether people can't see `c`, or see nothing but a space.
@@ -217,18 +223,26 @@ pub fn other_format(bytes: &[u8]) -> Option<&'static str> {
 pub fn escape_json(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for c in json.chars() {
-        if c.is_control() { out.push_str(&format!("\\u{:04x}", u32::from(c))) } else { out.push(c) }
+        if c.is_control() {
+            out.push_str(&format!("\\u{:04x}", u32::from(c)));
+        } else {
+            out.push(c);
+        }
     }
     out
 }
 
 /// `text` as a part of a path or a query of a URL.
 pub fn percent_encoded(text: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    let encode = |byte: u8| {
-        if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }
-    };
-    text.bytes().map(encode).collect()
+    let mut out = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            out.push(char::from(byte));
+        } else {
+            out.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    out
 }
 
 /// The standard alphabet of base64 (RFC 4648, section 4).
@@ -238,11 +252,17 @@ const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 pub fn to_base64(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
     for group in bytes.chunks(3) {
-        let byte = |at: usize| u32::from(group.get(at).copied().unwrap_or(0));
-        let word = byte(0) << 16 | byte(1) << 8 | byte(2);
-        for at in 0..4 {
-            let symbol = ALPHABET[(word >> (18 - 6 * at)) as usize & 63];
-            text.push(if at <= group.len() { char::from(symbol) } else { '=' });
+        let mut padded = [0; 3];
+        padded[..group.len()].copy_from_slice(group);
+        let word = u32::from_be_bytes([0, padded[0], padded[1], padded[2]]);
+        // A group needs one symbol more than it has bytes.
+        for index in 0..4 {
+            if index <= group.len() {
+                let value = (word >> (18 - 6 * index)) & 0x3f;
+                text.push(char::from(ALPHABET[value as usize]));
+            } else {
+                text.push('=');
+            }
         }
     }
     text
@@ -260,8 +280,8 @@ pub fn from_base64(text: &str) -> Result<Vec<u8>, usize> {
     let mut word = 0_u32;
     let mut bits = 0;
     for (at, symbol) in symbols.iter().enumerate() {
-        let value = ALPHABET.iter().position(|known| known == symbol);
-        word = word << 6 | value.ok_or(at)? as u32;
+        let Some(value) = ALPHABET.iter().position(|known| known == symbol) else { return Err(at) };
+        word = (word << 6) | value as u32;
         bits += 6;
         if bits >= 8 {
             bits -= 8;

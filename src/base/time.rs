@@ -100,25 +100,30 @@ impl Second {
     /// The date and time in UTC. Times outside the years 1970 to 9999 are replaced by the first or
     /// the last second of that range.
     pub fn utc(self) -> UtcTime {
-        let seconds = self.0.clamp(0, 253_402_300_799);
+        const LAST_SECOND_OF_9999: i64 = 253_402_300_799;
+        const DAYS_PER_ERA: i64 = 146_097;
+        let seconds = self.0.clamp(0, LAST_SECOND_OF_9999);
         let days = seconds / 86_400;
-        let time = seconds % 86_400;
-        // Years begin in March here, so that a leap day is the last day of its year.
-        let since_march_0 = days + 719_468;
-        let era = since_march_0 / 146_097;
-        let day = since_march_0 % 146_097;
-        let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-        let day = day - (365 * year + year / 4 - year / 100);
-        let march_month = (5 * day + 2) / 153;
-        let month = (march_month + 2) % 12 + 1;
+        let second_of_day = seconds % 86_400;
+        // This is Howard Hinnant's `civil_from_days`. An era has 400 years. Years begin in March
+        // here, so that a leap day is the last day of its year.
+        let days_since_year_0 = days + 719_468;
+        let era = days_since_year_0 / DAYS_PER_ERA;
+        let day_of_era = days_since_year_0 % DAYS_PER_ERA;
+        let leap_days = day_of_era / 1_460 - day_of_era / 36_524 + day_of_era / 146_096;
+        let year_of_era = (day_of_era - leap_days) / 365;
+        let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+        let months_since_march = (5 * day_of_year + 2) / 153;
+        let month = (months_since_march + 2) % 12 + 1;
         UtcTime {
-            year: era * 400 + year + i64::from(month <= 2),
+            year: era * 400 + year_of_era + i64::from(month <= 2),
             month,
-            day: day - (153 * march_month + 2) / 5 + 1,
+            day: day_of_year - (153 * months_since_march + 2) / 5 + 1,
+            // 1970 began on a Thursday.
             weekday: (days + 4) % 7,
-            hour: time / 3_600,
-            minute: time / 60 % 60,
-            second: time % 60,
+            hour: second_of_day / 3_600,
+            minute: second_of_day / 60 % 60,
+            second: second_of_day % 60,
         }
     }
 }

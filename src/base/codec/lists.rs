@@ -84,6 +84,7 @@ macro_rules! codec_variants {
 
             /// Encodes the fields without the number of the variant.
             pub fn encode_fields(&self, out: &mut $crate::codec::Encoder) {
+                // Unused if no variant has fields.
                 let _ = &out;
                 match self {$(
                     Self::$variant $(($($item),*))? $({$($field),*})? => {
@@ -101,6 +102,7 @@ macro_rules! codec_variants {
                 kind: u8,
                 input: &mut $crate::codec::Decoder<'_>,
             ) -> $crate::codec::Decoded<Self> {
+                // Unused if no variant has fields.
                 let _ = &input;
                 Ok(match kind {
                     $($number => {
@@ -115,7 +117,8 @@ macro_rules! codec_variants {
 
         impl $crate::codec::Codec for $name {
             fn encode(&self, out: &mut $crate::codec::Encoder) {
-                self.encode_fields(out.u8(self.kind()));
+                out.u8(self.kind());
+                self.encode_fields(out);
             }
 
             fn decode(input: &mut $crate::codec::Decoder<'_>) -> $crate::codec::Decoded<Self> {

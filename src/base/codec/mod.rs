@@ -333,7 +333,8 @@ pub trait Codec: Sized {
     fn from_bytes(bytes: &[u8]) -> Decoded<Self> {
         let mut input = Decoder::new(bytes);
         let value = Self::decode(&mut input)?;
-        input.finish().map(|()| value)
+        input.finish()?;
+        Ok(value)
     }
 
     /// The value as `journal dump` prints it; `null` for types that are never printed.
@@ -343,7 +344,7 @@ pub trait Codec: Sized {
 
     /// Encodes `values` without their number.
     fn encode_all(values: &[Self], out: &mut Encoder) {
-        for value in values.iter() {
+        for value in values {
             value.encode(out);
         }
     }

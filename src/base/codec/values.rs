@@ -130,14 +130,18 @@ impl<T: Codec> Codec for Option<T> {
     }
 
     fn show(&self) -> Printed {
-        self.as_ref().map_or(Printed::Null, T::show)
+        match self {
+            Some(value) => value.show(),
+            None => Printed::Null,
+        }
     }
 }
 
 impl<T: Codec> Codec for Vec<T> {
     fn encode(&self, out: &mut Encoder) {
         assert!(u32::try_from(self.len()).is_ok(), "a list must have fewer than 2^32 values");
-        T::encode_all(self, out.u32(self.len() as u32));
+        out.u32(self.len() as u32);
+        T::encode_all(self, out);
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {

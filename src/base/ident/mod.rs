@@ -161,18 +161,14 @@ impl Lineage {
     /// The lineage after another start, `boot`.
     #[must_use]
     pub fn and(&self, boot: Boot) -> Self {
+        let mut gaps = Vec::new();
+        if self.newest != Boot(0) {
+            put_leb128(&mut gaps, boot.0.saturating_sub(self.newest.0));
+        }
+        gaps.extend_from_slice(&self.before);
+        // The oldest gaps no longer fit.
         let mut before = [0; BEFORE_BYTES];
-        let mut age = boot.0.saturating_sub(self.newest.0);
-        let mut next = Vec::new();
-        while age > 0 && self.newest != Boot(0) {
-            let more = if age > 0x7f { 0x80 } else { 0 };
-            next.push((age & 0x7f) as u8 | more);
-            age >>= 7;
-        }
-        let bytes = next.into_iter().chain(self.before);
-        for (to, byte) in before.iter_mut().zip(bytes) {
-            *to = byte;
-        }
+        before.copy_from_slice(&gaps[..BEFORE_BYTES]);
         Self { newest: boot, before }
     }
 
@@ -183,24 +179,36 @@ impl Lineage {
 
     /// Whether `boot` was a start of this directory; `None` if it is older than all known starts.
     pub fn has(&self, boot: Boot) -> Option<bool> {
-        let mut at = self.newest.0;
-        let mut age = 0_u64;
-        let mut bits = 0;
+        // Go back from the newest start, one gap at a time, until `boot` is reached or passed.
+        let mut start = self.newest.0;
+        let mut gap = 0_u64;
+        let mut shift = 0;
         for byte in self.before {
-            if at <= boot.0 {
+            if start <= boot.0 {
                 break;
             }
             if byte == 0 {
                 return Some(false);
             }
-            age |= u64::from(byte & 0x7f).checked_shl(bits).unwrap_or(0);
-            bits += 7;
-            if byte & 0x80 == 0 {
-                at = at.saturating_sub(age);
-                (age, bits) = (0, 0);
+            gap |= u64::from(byte & 0x7f).checked_shl(shift).unwrap_or(0);
+            shift += 7;
+            let is_last_byte_of_gap = byte & 0x80 == 0;
+            if is_last_byte_of_gap {
+                start = start.saturating_sub(gap);
+                gap = 0;
+                shift = 0;
             }
         }
-        (at <= boot.0).then_some(at == boot.0)
+        if start > boot.0 { None } else { Some(start == boot.0) }
+    }
+}
+
+/// Appends `number` in LEB128 encoding, or nothing if it is 0.
+fn put_leb128(out: &mut Vec<u8>, mut number: u64) {
+    while number > 0 {
+        let continuation = if number > 0x7f { 0x80 } else { 0 };
+        out.push((number & 0x7f) as u8 | continuation);
+        number >>= 7;
     }
 }
 
@@ -283,15 +291,20 @@ fn check_characters(
     if name.is_empty() {
         return Err("must not be empty".into());
     }
-    let is_wrong = |&(_, c): &(usize, char)| !is_letter(c) && !matches!(c, '_' | '.' | '-');
-    if let Some((at, c)) = name.chars().enumerate().find(is_wrong) {
+    for (index, c) in name.chars().enumerate() {
+        if is_letter(c) || matches!(c, '_' | '.' | '-') {
+            continue;
+        }
         let shown = character(c);
-        let column = at + 1;
+        let column = index + 1;
         return Err(format!(
             "has {shown} at column {column}; {letters}, digits, '_', '.' and '-' are allowed"
         ));
     }
-    if name.starts_with(['.', '-']) { Err("must not start with '.' or '-'".into()) } else { Ok(()) }
+    if name.starts_with(['.', '-']) {
+        return Err("must not start with '.' or '-'".into());
+    }
+    Ok(())
 }
 
 #[cfg(any(test, feature = "testing"))]
