@@ -13,6 +13,9 @@ use std::time::Duration;
 use bellwether_base::time::Wall;
 use bellwether_sys::file;
 
+/// Print each message of this boot in full and without metadata, and then the cursor.
+const OPTIONS: [&str; 6] =
+    ["--quiet", "--no-pager", "--all", "--output=cat", "--boot=0", "--show-cursor"];
 /// How long journalctl may be silent.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// The beginning of the line that `--show-cursor` adds after the last message.
@@ -28,7 +31,7 @@ pub(super) struct Reader {
     /// Usually empty.
     namespace: String,
     since: Wall,
-    /// The last message that was printed.
+    /// The position of the last message that was printed.
     cursor: Option<String>,
 }
 
@@ -43,15 +46,23 @@ impl Reader {
         if file::is_closed(io::stdout().as_fd()) {
             return Ok(());
         }
+        let mut tail = Vec::new();
+        let result = run(&mut self.command(matches, until), &mut tail);
+        let (messages, cursor) = split_cursor(&tail);
+        write_output(messages);
+        if let Some(cursor) = cursor {
+            self.cursor = Some(String::from_utf8_lossy(cursor).into_owned());
+        }
+        match result {
+            // If nothing matches, `--show-cursor` of systemd 252 exits with 1 and prints nothing.
+            Err(Failure::Silent(status)) if status.code() == Some(1) && tail.is_empty() => Ok(()),
+            result => result,
+        }
+    }
+
+    fn command(&self, matches: &[String], until: Option<Wall>) -> Command {
         let mut command = journalctl(&self.namespace);
-        command.args([
-            "--quiet",
-            "--no-pager",
-            "--all",
-            "--output=cat",
-            "--boot=0",
-            "--show-cursor",
-        ]);
+        command.args(OPTIONS);
         match &self.cursor {
             Some(cursor) => command.arg(format!("--after-cursor={cursor}")),
             None => command.arg(format!("--since={}", timestamp(self.since))),
@@ -60,20 +71,7 @@ impl Reader {
             command.arg(format!("--until={}", timestamp(Wall(ms + 1))));
         }
         command.args(matches);
-        let mut end = Vec::new();
-        let mut result = run(&mut command, &mut end);
-        // If no message matches, `--show-cursor` of systemd 252 exits with 1 and prints nothing.
-        if end.is_empty()
-            && matches!(result, Err(Failure::Silent(status)) if status.code() == Some(1))
-        {
-            result = Ok(());
-        }
-        let (messages, cursor) = split_cursor(&end);
-        write_output(messages);
-        if let Some(cursor) = cursor {
-            self.cursor = Some(String::from_utf8_lossy(cursor).into_owned());
-        }
-        result
+        command
     }
 }
 
@@ -112,7 +110,9 @@ pub(super) fn sync(namespace: &str) -> Result<(), Failure> {
 pub(super) fn write_output(bytes: &[u8]) {
     let mut output = io::stdout();
     // The launcher may be gone.
-    let _ = output.write_all(bytes).and_then(|()| output.flush());
+    if output.write_all(bytes).is_ok() {
+        let _ = output.flush();
+    }
 }
 
 fn journalctl(namespace: &str) -> Command {
@@ -127,12 +127,12 @@ fn timestamp(Wall(ms): Wall) -> String {
     format!("@{}.{:03}", ms / 1_000, ms % 1_000)
 }
 
-/// Passes on what `command` prints, except for the last bytes, which stay in `end`. The program
-/// inherits the blocked SIGTERM.
-fn run(command: &mut Command, end: &mut Vec<u8>) -> Result<(), Failure> {
+/// Passes on what `command` prints, except for the last bytes, which may have the cursor and stay
+/// in `tail`. The program inherits the blocked SIGTERM.
+fn run(command: &mut Command, tail: &mut Vec<u8>) -> Result<(), Failure> {
     let (errors, error_writer) = file::pipe()?;
     let mut child = command.stdout(Stdio::piped()).stderr(error_writer).spawn()?;
-    if let Err(why) = forward(&mut child, end) {
+    if let Err(why) = forward(&mut child, tail) {
         child.kill()?;
         child.wait()?;
         return Err(why.into());
@@ -148,7 +148,7 @@ fn run(command: &mut Command, end: &mut Vec<u8>) -> Result<(), Failure> {
     Err(if message.is_empty() { Failure::Silent(status) } else { Failure::Message(message) })
 }
 
-fn forward(child: &mut Child, end: &mut Vec<u8>) -> io::Result<()> {
+fn forward(child: &mut Child, tail: &mut Vec<u8>) -> io::Result<()> {
     let mut pipe = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
     let mut buffer = [0; 16 * 1_024];
     loop {
@@ -159,20 +159,23 @@ fn forward(child: &mut Child, end: &mut Vec<u8>) -> io::Result<()> {
         if count == 0 {
             return Ok(());
         }
-        end.extend(&buffer[..count]);
-        let surplus = end.len().saturating_sub(CURSOR_LINE_MAX_BYTES);
-        write_output(&end[..surplus]);
-        end.drain(..surplus);
+        tail.extend(&buffer[..count]);
+        let surplus = tail.len().saturating_sub(CURSOR_LINE_MAX_BYTES);
+        write_output(&tail[..surplus]);
+        tail.drain(..surplus);
     }
 }
 
-/// The messages in the `end` of the output, and the cursor if the last line has one.
-fn split_cursor(end: &[u8]) -> (&[u8], Option<&[u8]>) {
-    let text = end.strip_suffix(b"\n").unwrap_or(end);
-    let last_line = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-    match text[last_line..].strip_prefix(CURSOR_PREFIX) {
-        Some(cursor) => (&end[..last_line], Some(cursor)),
-        None => (end, None),
+/// The messages in the `tail` of the output, and the cursor if the last line has one.
+fn split_cursor(tail: &[u8]) -> (&[u8], Option<&[u8]>) {
+    let text = tail.strip_suffix(b"\n").unwrap_or(tail);
+    let last_line_start = match text.iter().rposition(|&byte| byte == b'\n') {
+        Some(newline) => newline + 1,
+        None => 0,
+    };
+    match text[last_line_start..].strip_prefix(CURSOR_PREFIX) {
+        Some(cursor) => (&tail[..last_line_start], Some(cursor)),
+        None => (tail, None),
     }
 }
 

@@ -22,7 +22,8 @@ pub(crate) trait Record: Codec {
 
     /// Reads the file in the directory of a run; `None` if there is none.
     fn read(dir: &Path) -> Option<Self> {
-        Self::from_bytes(&fs::read(dir.join(Self::FILE)).ok()?).ok()
+        let bytes = fs::read(dir.join(Self::FILE)).ok()?;
+        Self::from_bytes(&bytes).ok()
     }
 
     /// Replaces the file.
@@ -41,6 +42,7 @@ pub(crate) struct Origin {
 /// What a supervisor writes before it starts the unit, and again when that has an invocation.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Attempt {
+    /// The output of the run begins at this time in the journal.
     pub(super) since: Wall,
     /// The namespace of the unit's journal; usually empty.
     pub(super) namespace: String,
@@ -78,7 +80,7 @@ pub(crate) enum UnitEnd {
     Skipped(AbnormalEnd),
     /// The system is shutting down.
     Shutdown,
-    /// Nobody knows.
+    /// The result is unknown.
     Unknown,
 }
 
@@ -120,12 +122,7 @@ impl UnitRuns {
     pub(crate) fn open(data: &Dir, rights: FileRights) -> io::Result<(Self, Vec<Origin>)> {
         let (device, inode) = data.id()?;
         let dir = PathBuf::from(format!("/run/bellwether-units.{device:x}-{inode:x}"));
-        let origins: Vec<Origin> = rights.as_root(|| {
-            // In a container, every user may be able to create names in /run.
-            let Ok(dir) = Dir::open_of_root(&dir) else { return Vec::new() };
-            let entries = fs::read_dir(dir.magic_path()).into_iter().flatten().flatten();
-            entries.filter_map(|entry| Origin::read(&entry.path())).collect()
-        });
+        let origins = rights.as_root(|| read_origins(&dir));
         let runs = origins.iter().map(|origin| origin.order.run).collect();
         Ok((Self { rights, dir, runs }, origins))
     }
@@ -147,7 +144,7 @@ impl UnitRuns {
         self.rights.as_root(|| {
             Dir::create(&self.dir)?;
             Dir::open_of_root(&self.dir)?;
-            // From here on, only root can change what the path of the run leads to.
+            // That has checked that only root can change what the path of the run leads to.
             self.runs.insert(run);
             Dir::create(&dir)?;
             origin.write(&dir)
@@ -161,10 +158,20 @@ impl UnitRuns {
 
     /// Forgets `run`, if it is one of them.
     pub(crate) fn remove(&mut self, run: RunId) {
-        if self.runs.remove(&run)
-            && let Err(why) = self.rights.as_root(|| fs::remove_dir_all(self.dir_of(run)))
-        {
+        let was_known = self.runs.remove(&run);
+        if !was_known {
+            return;
+        }
+        if let Err(why) = self.rights.as_root(|| fs::remove_dir_all(self.dir_of(run))) {
             log::warn!(run:%, why:%; "cannot remove the files of a run");
         }
     }
+}
+
+/// The origins of the runs in `dir`; none unless only root can have created it.
+fn read_origins(dir: &Path) -> Vec<Origin> {
+    // In a container, every user may be able to create names in /run.
+    let Ok(dir) = Dir::open_of_root(dir) else { return Vec::new() };
+    let Ok(entries) = fs::read_dir(dir.magic_path()) else { return Vec::new() };
+    entries.flatten().filter_map(|entry| Origin::read(&entry.path())).collect()
 }

@@ -34,13 +34,15 @@ pub(super) fn watch(unit: &str, namespace: &str, run: &Path) -> io::Result<()> {
         run: run.into(),
         known: BTreeSet::new(),
     };
-    thread::Builder::new().spawn(move || search.repeat()).map(drop)
+    thread::Builder::new().spawn(move || search.repeat())?;
+    Ok(())
 }
 
 /// The IDs that the supervisors of the directory `run` have noted.
 pub(super) fn noted(run: &Path) -> Vec<String> {
+    let Ok(entries) = fs::read_dir(run) else { return Vec::new() };
     let mut ids = Vec::new();
-    for entry in fs::read_dir(run).into_iter().flatten().flatten() {
+    for entry in entries.flatten() {
         if let Some(id) = entry.file_name().to_string_lossy().strip_prefix(PREFIX) {
             ids.push(id.to_owned());
         }
@@ -49,8 +51,10 @@ pub(super) fn noted(run: &Path) -> Vec<String> {
 }
 
 struct Search {
+    /// The directory in which journald has a file for each open stream.
     streams: PathBuf,
     unit: String,
+    /// The directory of the run.
     run: PathBuf,
     /// The files that the last search has found.
     known: BTreeSet<OsString>,
@@ -63,7 +67,8 @@ impl Search {
         loop {
             let modified = fs::metadata(&self.streams).and_then(|it| it.modified()).ok();
             let has_changed = modified != last_modified;
-            // Two changes within a tick of the kernel's clock have the same time.
+            // Two changes within a tick of the kernel's clock have the same time, so each change is
+            // followed by two searches.
             if has_changed || had_changed {
                 self.note_new_streams();
             }
@@ -75,7 +80,8 @@ impl Search {
 
     fn note_new_streams(&mut self) {
         let before = std::mem::take(&mut self.known);
-        for entry in fs::read_dir(&self.streams).into_iter().flatten().flatten() {
+        let Ok(entries) = fs::read_dir(&self.streams) else { return };
+        for entry in entries.flatten() {
             self.known.insert(entry.file_name());
             if before.contains(&entry.file_name()) {
                 continue;
@@ -99,7 +105,7 @@ fn id_of<'a>(state: &'a str, unit: &str) -> Option<&'a str> {
     let is_id = id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     // The file has the escapes of C. In the name of a unit, only a backslash needs one.
     let is_own = value("UNIT=")? == unit.replace('\\', "\\\\");
-    (is_id && is_own).then_some(id)
+    if is_id && is_own { Some(id) } else { None }
 }
 
 #[cfg(test)]

@@ -12,16 +12,18 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bellwether_base::exec::order::{AbnormalEnd, ExitStatus};
+use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_base::exec::unit::{UnitFailure, timer_warning};
-use bellwether_base::time::{Mono, Wall};
+use bellwether_base::time::Mono;
 use bellwether_sys::signal::{Signal, SignalPipe};
 use bellwether_sys::{clock, file};
 
-use super::bus::{Bus, CALL_WAIT, Properties};
+use super::bus::{Bus, CALL_WAIT};
+use super::message::{Properties, Reply};
+use super::output::{Output, print};
 use super::record::{Attempt, Origin, Outcome, Record, UnitEnd};
-use super::verdict::{self, FAILED, Observation, Verdict, get};
-use super::{journal, shutdown, streams};
+use super::shutdown;
+use super::verdict::{self, FAILED, Observation, Verdict, property};
 
 /// The first argument of a supervisor that starts its unit. The directory of the run follows, and
 /// then the deadline in nanoseconds, if there is one.
@@ -62,51 +64,64 @@ impl Mode {
 
     fn parse(args: &[OsString]) -> Option<Self> {
         match args {
-            [mode, _, deadline] if mode == START => {
-                Some(Self::Start(Some(Mono(deadline.to_str()?.parse().ok()?))))
+            [mode, _dir, deadline] if mode == START => {
+                let deadline_ns = deadline.to_str()?.parse().ok()?;
+                Some(Self::Start(Some(Mono(deadline_ns))))
             }
-            [mode, _] if mode == START => Some(Self::Start(None)),
-            [mode, _] if mode == RESUME => Some(Self::Resume),
+            [mode, _dir] if mode == START => Some(Self::Start(None)),
+            [mode, _dir] if mode == RESUME => Some(Self::Resume),
             _ => None,
         }
     }
 }
 
-/// Is a supervisor until its run has ended, if `args` are those of one.
+/// If `args` are those of a supervisor, acts as one until its run has ended.
 pub fn supervise(args: &[OsString]) -> Option<ExitCode> {
     let mode = Mode::parse(args)?;
-    let ended = Supervisor::open(args[1].as_ref()).and_then(|mut it| it.run(mode));
-    let Err(why) = ended else { return Some(ExitCode::SUCCESS) };
-    print(&format!("bellwether: cannot follow the unit: {why}\n"));
-    Some(ExitCode::FAILURE)
+    let dir = Path::new(&args[1]);
+    match Supervisor::open(dir).and_then(|mut supervisor| supervisor.run(mode)) {
+        Ok(()) => Some(ExitCode::SUCCESS),
+        Err(why) => {
+            print(&format!("bellwether: cannot follow the unit: {why}\n"));
+            Some(ExitCode::FAILURE)
+        }
+    }
 }
 
 struct Supervisor {
+    /// The directory of the run.
     dir: PathBuf,
+    /// The name of the unit.
     name: String,
+    /// The file that all supervisors of this unit try to lock.
     lock: File,
     signals: SignalPipe,
+    /// `None` before the first call, and after one that has failed.
     bus: Option<Bus>,
     seen: Observation,
-    /// `None` until the first output is printed.
-    output: Option<journal::Reader>,
-    /// Why the journal may lack the last output.
-    sync_error: Option<journal::Failure>,
+    output: Output,
+    /// Whether this process has received SIGTERM.
     must_stop: bool,
+}
+
+/// Whether systemd was asked to start the unit.
+enum StartRequest {
+    Sent,
+    DeadlinePassed,
 }
 
 impl Supervisor {
     fn open(dir: &Path) -> io::Result<Self> {
-        let name = Origin::read(dir).ok_or(io::ErrorKind::NotFound)?.order.extras.unit;
+        let origin = Origin::read(dir).ok_or(io::ErrorKind::NotFound)?;
+        let name = origin.order.extras.unit;
         Ok(Self {
             signals: SignalPipe::new()?,
             lock: File::create(dir.with_file_name(&name))?,
+            output: Output::new(&name, dir),
             dir: dir.into(),
             name,
             bus: None,
             seen: Observation::default(),
-            output: None,
-            sync_error: None,
             must_stop: false,
         })
     }
@@ -115,13 +130,13 @@ impl Supervisor {
         match mode {
             Mode::Start(deadline) => {
                 if let Some(verdict) = self.start(deadline)? {
-                    self.conclude(verdict, 0)?;
+                    self.write_outcome(verdict, 0)?;
                 }
             }
             Mode::Resume => {
                 self.seen.has_gap = true;
                 if let Some(attempt) = Attempt::read(&self.dir) {
-                    self.watch_streams(&attempt);
+                    self.output.watch_streams(&attempt);
                 }
             }
         }
@@ -130,78 +145,67 @@ impl Supervisor {
         if outcome.end == EXPIRED {
             return Ok(());
         }
-        if let Some(attempt) = Attempt::read(&self.dir) {
-            self.print_rest(&attempt, &outcome);
+        match Attempt::read(&self.dir) {
+            Some(attempt) => self.output.finish(&attempt, &outcome),
+            None => print(&outcome.message),
         }
-        print(&outcome.message);
         Ok(())
     }
 
-    /// Starts the unit, or says why not.
+    /// Starts the unit, or returns why it was not started.
     fn start(&mut self, deadline: Option<Mono>) -> io::Result<Option<Verdict>> {
         let name = self.name.clone();
-        let is_taken = !file::lock_exclusive(&self.lock)?;
-        let unit = match self.ask(|bus| bus.properties(&name)) {
+        let has_lock = file::lock_exclusive(&self.lock)?;
+        let unit = match self.call(|bus| bus.properties(&name)) {
             Ok(unit) => unit,
             Err(why) => {
                 let remedy = "the node needs systemd and the system bus of D-Bus";
                 let why = format!("cannot be started: {why}; {remedy}");
-                return Ok(Some((verdict::failed(UnitFailure::NoSystemd), why)));
+                return Ok(Some(Verdict::new(verdict::failed(UnitFailure::NoSystemd), &why)));
             }
         };
         // The changes so far belong to an earlier invocation.
         self.seen = Observation::default();
-        let warnings = self.warnings(&unit);
-        if let Some(refusal) = verdict::refusal(&name, &unit, is_taken) {
+        let warnings = self.timer_warnings(&unit);
+        if let Some(refusal) = verdict::refusal(&name, &unit, !has_lock) {
             print(&warnings);
             return Ok(Some(refusal));
         }
+        self.read_signals()?;
         // The supervisor of the next launcher may have been faster.
-        if self.must_stop()? || Outcome::read(&self.dir).is_some() {
-            return Ok(Some((UnitEnd::Exited(FAILED), "was not started".into())));
+        if self.must_stop || Outcome::read(&self.dir).is_some() {
+            return Ok(Some(Verdict::new(UnitEnd::Exited(FAILED), "was not started")));
         }
         let attempt = Attempt {
             since: clock::now().wall,
-            namespace: get(&unit, "LogNamespace").into(),
-            old_invocation: get(&unit, "InvocationID").into(),
-            old_check: get(&unit, "ConditionTimestampMonotonic").into(),
+            namespace: property(&unit, "LogNamespace").into(),
+            old_invocation: property(&unit, "InvocationID").into(),
+            old_check: property(&unit, "ConditionTimestampMonotonic").into(),
             invocation: String::new(),
             warnings,
         };
         attempt.write(&self.dir)?;
-        self.watch_streams(&attempt);
+        self.output.watch_streams(&attempt);
         // A new connection may take long, so the deadline is checked after it is made.
-        let mut is_late = false;
-        let reply = self.ask(|bus| {
-            is_late = deadline.is_some_and(|at| at <= clock::mono());
-            if is_late {
-                return Ok(Ok(Vec::new()));
-            }
-            bus.manager("StartUnit", "ss", &[&name, "replace"])
-        });
-        if is_late {
-            return Ok(Some((EXPIRED, String::new())));
-        }
-        // The call may have worked despite an error, so only the state of the unit decides.
-        if let Err(why) = reply {
-            print(&format!("bellwether: {name} may not have started: {why}\n"));
+        match self.call(|bus| start_before(deadline, bus, &name)) {
+            Ok(StartRequest::Sent) => {}
+            Ok(StartRequest::DeadlinePassed) => return Ok(Some(Verdict::new(EXPIRED, ""))),
+            // The call may have worked despite an error, so only the state of the unit decides.
+            Err(why) => print(&format!("bellwether: {name} may not have started: {why}\n")),
         }
         Ok(None)
     }
 
-    fn watch_streams(&self, attempt: &Attempt) {
-        if let Err(why) = streams::watch(&self.name, &attempt.namespace, &self.dir) {
-            print(&format!("bellwether: output may be missing: {why}\n"));
-        }
-    }
-
     /// A line for each active timer that starts the unit, too.
-    fn warnings(&mut self, unit: &Properties) -> String {
+    fn timer_warnings(&mut self, unit: &Properties) -> String {
         let mut lines = String::new();
-        for timer in get(unit, "TriggeredBy").split(' ').filter(|it| it.ends_with(".timer")) {
-            let found = self.ask(|bus| bus.properties(timer));
-            if found.is_ok_and(|found| get(&found, "ActiveState") == "active") {
-                lines += &format!("bellwether: warning: {}\n", timer_warning(&self.name, timer));
+        for trigger in property(unit, "TriggeredBy").split(' ') {
+            if !trigger.ends_with(".timer") {
+                continue;
+            }
+            let Ok(timer) = self.call(|bus| bus.properties(trigger)) else { continue };
+            if property(&timer, "ActiveState") == "active" {
+                lines += &format!("bellwether: warning: {}\n", timer_warning(&self.name, trigger));
             }
         }
         lines
@@ -211,133 +215,116 @@ impl Supervisor {
     fn follow(&mut self) -> io::Result<Outcome> {
         let name = self.name.clone();
         let mut print_at = clock::mono() + PAUSE_MIN;
-        let mut heard = clock::mono();
+        let mut last_reply_at = clock::mono();
         let mut is_stopping = false;
         loop {
             // In this order: whoever had the lock before has written all that it will.
-            let judges = file::lock_exclusive(&self.lock)?;
+            let has_lock = file::lock_exclusive(&self.lock)?;
             if let Some(outcome) = Outcome::read(&self.dir) {
                 return Ok(outcome);
             }
             let attempt = Attempt::read(&self.dir);
             if print_at <= clock::mono() {
-                print_at = self.print_some(attempt.as_ref());
+                print_at = self.print_new_output(attempt.as_ref());
             }
-            let must_stop = self.must_stop()? && attempt.is_some();
-            match self.ask(|bus| bus.properties(&name)) {
+            self.read_signals()?;
+            let must_send_stop = self.must_stop && attempt.is_some() && !is_stopping;
+            match self.call(|bus| bus.properties(&name)) {
                 Ok(unit) => {
-                    heard = clock::mono();
+                    last_reply_at = clock::mono();
                     self.seen.add(unit.clone());
-                    if judges && self.judge(&unit, attempt)? {
-                        continue;
+                    if has_lock {
+                        let has_ended = self.judge(&unit, attempt)?;
+                        if has_ended {
+                            continue;
+                        }
                     }
-                    if must_stop && !is_stopping && verdict::is_busy(&unit) {
-                        let stop =
-                            |bus: &mut Bus| bus.manager("StopUnit", "ss", &[&name, "replace"]);
-                        is_stopping = self.ask(stop).is_ok();
-                        // The reply may have come behind the last signal.
+                    if must_send_stop && verdict::is_busy(&unit) {
+                        is_stopping = self.call(|bus| bus.stop_unit(&name)).is_ok();
+                        // Do not wait: the unit's last change may have arrived before the reply.
                         if is_stopping {
                             continue;
                         }
                     }
                 }
-                Err(why) if clock::mono().since(heard) >= SILENCE_MAX => {
-                    self.conclude((UnitEnd::Unknown, format!("may still be active: {why}")), 0)?;
+                Err(why) if clock::mono().since(last_reply_at) >= SILENCE_MAX => {
+                    let why = format!("may still be active: {why}");
+                    self.write_outcome(Verdict::new(UnitEnd::Unknown, &why), 0)?;
                 }
                 Err(_) => {}
             }
-            let mut sources = vec![self.signals.as_fd()];
-            sources.extend(self.bus.as_ref().map(AsFd::as_fd));
-            file::wait_for_any(&sources, print_at.since(clock::mono()))?;
+            self.wait_until(print_at)?;
         }
     }
 
+    /// Waits for a signal or a message on the bus, at most until `deadline`.
+    fn wait_until(&self, deadline: Mono) -> io::Result<()> {
+        let mut sources = vec![self.signals.as_fd()];
+        if let Some(bus) = &self.bus {
+            sources.push(bus.as_fd());
+        }
+        file::wait_for_any(&sources, deadline.since(clock::mono()))
+    }
+
     /// Writes the outcome if the run has ended. Returns whether it has.
-    fn judge(&mut self, unit: &Properties, known: Option<Attempt>) -> io::Result<bool> {
-        let Some(known) = known else {
+    fn judge(&mut self, unit: &Properties, stored: Option<Attempt>) -> io::Result<bool> {
+        let Some(stored) = stored else {
             let why = "was not started, because the launcher has crashed";
-            return self.conclude((UnitEnd::Exited(FAILED), why.into()), 0).map(|()| true);
+            self.write_outcome(Verdict::new(UnitEnd::Exited(FAILED), why), 0)?;
+            return Ok(true);
         };
-        let mut attempt = known.clone();
+        let mut attempt = stored.clone();
         let Some(mut verdict) = verdict::judge(unit, &mut attempt, &self.seen) else {
-            if attempt != known {
+            if attempt != stored {
                 // Only a later supervisor needs it, and this one notes it again.
                 let _ = attempt.write(&self.dir);
             }
             return Ok(false);
         };
         // At a shutdown, systemd stops the unit and the launcher in any order.
-        if verdict.0 != UnitEnd::Succeeded && self.ask(shutdown::ask) == Ok(true) {
-            verdict = (UnitEnd::Shutdown, "was stopped, because the system shuts down".into());
+        if verdict.end != UnitEnd::Succeeded && self.call(shutdown::query) == Ok(true) {
+            verdict = Verdict::new(UnitEnd::Shutdown, "was stopped, because the system shuts down");
         }
-        self.sync_error = journal::sync(&attempt.namespace).err();
-        // The largest number stands for an unknown time.
-        let cpu_ns = get(unit, "CPUUsageNSec").parse::<i64>().unwrap_or(0);
-        let cpu_ns = if attempt.invocation.is_empty() { 0 } else { cpu_ns.unsigned_abs() };
-        self.conclude(verdict, cpu_ns / 1_000_000).map(|()| true)
+        self.output.sync(&attempt);
+        let cpu_ms = if attempt.invocation.is_empty() { 0 } else { cpu_ms_of(unit) };
+        self.write_outcome(verdict, cpu_ms)?;
+        Ok(true)
     }
 
-    fn conclude(&self, (end, why): Verdict, cpu_ms: u64) -> io::Result<()> {
-        let message =
-            if why.is_empty() { why } else { format!("bellwether: {} {why}\n", self.name) };
-        Outcome { end, message, cpu_ms, at: clock::now() }.write(&self.dir)
+    fn write_outcome(&self, verdict: Verdict, cpu_ms: u64) -> io::Result<()> {
+        let message = if verdict.explanation.is_empty() {
+            String::new()
+        } else {
+            format!("bellwether: {} {}\n", self.name, verdict.explanation)
+        };
+        let outcome = Outcome { end: verdict.end, message, cpu_ms, at: clock::now() };
+        outcome.write(&self.dir)
     }
 
     /// Prints the new output, and returns when to do that again.
-    fn print_some(&mut self, attempt: Option<&Attempt>) -> Mono {
-        let begun = clock::mono();
+    fn print_new_output(&mut self, attempt: Option<&Attempt>) -> Mono {
+        let began = clock::mono();
         if let Some(attempt) = attempt {
-            // A call that fails leaves its part to the last one.
-            let _ = self.print_output(attempt, None);
+            self.output.print_new(attempt);
         }
         let now = clock::mono();
-        now + (now.since(begun) * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)
+        let pause = now.since(began) * PAUSE_FACTOR;
+        now + pause.clamp(PAUSE_MIN, PAUSE_MAX)
     }
 
-    /// Prints the last output, and the messages of systemd unless the unit has succeeded.
-    fn print_rest(&mut self, attempt: &Attempt, outcome: &Outcome) {
-        let until = Some(outcome.at.wall);
-        if let Some(why) = self.print_output(attempt, until).err().or(self.sync_error.take()) {
-            print(&format!("bellwether: output may be missing: journalctl: {why}\n"));
-        }
-        if streams::noted(&self.dir).len() > streams::MAX {
-            print("bellwether: output may be missing: the unit has too many commands\n");
-        }
-        if !matches!(outcome.end, UnitEnd::Succeeded | UnitEnd::Exited(ExitStatus::Code(0))) {
-            let matches = ["_PID=1".into(), format!("UNIT={}", self.name)];
-            let _ = journal::Reader::new("", attempt.since).print(&matches, until);
-        }
-    }
-
-    fn print_output(
-        &mut self,
-        attempt: &Attempt,
-        until: Option<Wall>,
-    ) -> Result<(), journal::Failure> {
-        if self.output.is_none() {
-            print(&attempt.warnings);
-        }
-        let mut matches = vec![format!("_SYSTEMD_UNIT={}", self.name)];
-        for id in streams::noted(&self.dir) {
-            matches.extend(["+".into(), format!("_STREAM_ID={id}")]);
-        }
-        let first = || journal::Reader::new(&attempt.namespace, attempt.since);
-        self.output.get_or_insert_with(first).print(&matches, until)
-    }
-
-    fn must_stop(&mut self) -> io::Result<bool> {
+    fn read_signals(&mut self) -> io::Result<()> {
         while let Some(signal) = self.signals.next()? {
-            self.must_stop |= signal == Signal::Terminate;
+            if signal == Signal::Terminate {
+                self.must_stop = true;
+            }
         }
-        Ok(self.must_stop)
+        Ok(())
     }
 
-    /// Makes a call, on a new connection if the last one has failed.
-    fn ask<T>(
-        &mut self,
-        call: impl FnOnce(&mut Bus) -> io::Result<Result<T, String>>,
-    ) -> Result<T, String> {
-        match self.call(call) {
+    /// Makes a call, on a new connection if the last one has failed. The error is that of the
+    /// connection or that of systemd.
+    fn call<T>(&mut self, method: impl FnOnce(&mut Bus) -> io::Result<Reply<T>>) -> Reply<T> {
+        match self.with_bus(method) {
             Ok(reply) => reply,
             Err(error) => {
                 self.seen.has_gap = true;
@@ -346,12 +333,10 @@ impl Supervisor {
         }
     }
 
-    fn call<T>(&mut self, call: impl FnOnce(&mut Bus) -> io::Result<T>) -> io::Result<T> {
-        let mut bus = match self.bus.take() {
-            Some(bus) => bus,
-            None => self.connect()?,
-        };
-        let reply = call(&mut bus)?;
+    /// Keeps the connection only if `method` returns no error.
+    fn with_bus<T>(&mut self, method: impl FnOnce(&mut Bus) -> io::Result<T>) -> io::Result<T> {
+        let mut bus = self.take_or_connect()?;
+        let reply = method(&mut bus)?;
         for changes in bus.take_changes() {
             self.seen.add(changes);
         }
@@ -359,13 +344,34 @@ impl Supervisor {
         Ok(reply)
     }
 
-    fn connect(&self) -> io::Result<Bus> {
+    fn take_or_connect(&mut self) -> io::Result<Bus> {
+        if let Some(bus) = self.bus.take() {
+            return Ok(bus);
+        }
         let mut bus = Bus::connect(CALL_WAIT)?;
         bus.hold(&self.name)?;
         Ok(bus)
     }
 }
 
-fn print(text: &str) {
-    journal::write_output(text.as_bytes());
+/// Asks systemd to start `unit`, unless the deadline has passed.
+fn start_before(
+    deadline: Option<Mono>,
+    bus: &mut Bus,
+    unit: &str,
+) -> io::Result<Reply<StartRequest>> {
+    if deadline.is_some_and(|deadline| deadline <= clock::mono()) {
+        return Ok(Ok(StartRequest::DeadlinePassed));
+    }
+    let reply = bus.start_unit(unit)?;
+    Ok(reply.map(|()| StartRequest::Sent))
+}
+
+/// The processor time of the last invocation; 0 if systemd has not measured it.
+fn cpu_ms_of(unit: &Properties) -> u64 {
+    match property(unit, "CPUUsageNSec").parse() {
+        // The largest number stands for an unknown time.
+        Ok(u64::MAX) | Err(_) => 0,
+        Ok(cpu_ns) => cpu_ns / 1_000_000,
+    }
 }

@@ -5,7 +5,7 @@
 use bellwether_base::exec::order::{AbnormalEnd, ExitStatus};
 use bellwether_base::exec::unit::{UNIT_FAILED, UnitFailure};
 
-use super::bus::Properties;
+use super::message::Properties;
 use super::record::{Attempt, UnitEnd};
 
 pub(super) const FAILED: ExitStatus = ExitStatus::Code(UNIT_FAILED);
@@ -14,10 +14,29 @@ pub(super) const FAILED: ExitStatus = ExitStatus::Code(UNIT_FAILED);
 /// it has `Type=oneshot`.
 const CLEAN_SIGNALS: [i32; 4] = [1, 2, 13, 15];
 
-/// The end of a run, and what its output says about that after the name of the unit.
-pub(super) type Verdict = (UnitEnd, String);
+// The values of `ExecMainCode`: 0 until the main process has ended, then a code of waitid(2).
+const NOT_ENDED: &str = "0";
+const CLD_EXITED: &str = "1";
+const CLD_KILLED: &str = "2";
+const CLD_DUMPED: &str = "3";
+/// The value of a boolean property that is false.
+const FALSE: &str = "0";
 
-/// A property with which a unit has no run with one start and an end.
+/// How a run has ended.
+#[derive(Debug)]
+pub(super) struct Verdict {
+    pub(super) end: UnitEnd,
+    /// What the output says about that after the name of the unit; may be empty.
+    pub(super) explanation: String,
+}
+
+impl Verdict {
+    pub(super) fn new(end: UnitEnd, explanation: &str) -> Self {
+        Self { end, explanation: explanation.to_owned() }
+    }
+}
+
+/// A property that must have one value, or else a run has no single start and end.
 struct Unsuitable {
     key: &'static str,
     /// The only value that is allowed, as systemd reports it.
@@ -27,11 +46,11 @@ struct Unsuitable {
 }
 
 const UNSUITABLE: [Unsuitable; 5] = [
-    Unsuitable { key: "RemainAfterExit", allowed: "0", setting: "no" },
+    Unsuitable { key: "RemainAfterExit", allowed: FALSE, setting: "no" },
     Unsuitable { key: "Restart", allowed: "no", setting: "no" },
     Unsuitable { key: "RestartForceExitStatus", allowed: "", setting: "" },
-    Unsuitable { key: "RefuseManualStart", allowed: "0", setting: "no" },
-    Unsuitable { key: "RefuseManualStop", allowed: "0", setting: "no" },
+    Unsuitable { key: "RefuseManualStart", allowed: FALSE, setting: "no" },
+    Unsuitable { key: "RefuseManualStop", allowed: FALSE, setting: "no" },
 ];
 
 /// What a supervisor has seen of its unit since the start.
@@ -50,8 +69,8 @@ impl Observation {
     /// Adds new values of properties. systemd sends those of the process before the state.
     pub(super) fn add(&mut self, changes: Properties) {
         self.unit.extend(changes);
-        let has_ended = get(&self.unit, "ExecMainCode") != "0";
-        if get(&self.unit, "ActiveState") == "deactivating" && !has_ended {
+        let has_ended = property(&self.unit, "ExecMainCode") != NOT_ENDED;
+        if property(&self.unit, "ActiveState") == "deactivating" && !has_ended {
             self.was_stopped = true;
         }
     }
@@ -63,53 +82,65 @@ pub(super) fn failed(failure: UnitFailure) -> UnitEnd {
 }
 
 /// A property; empty if the unit lacks it.
-pub(super) fn get<'a>(unit: &'a Properties, name: &str) -> &'a str {
-    unit.get(name).map_or("", String::as_str)
+pub(super) fn property<'a>(unit: &'a Properties, name: &str) -> &'a str {
+    match unit.get(name) {
+        Some(value) => value,
+        None => "",
+    }
 }
 
 /// Whether the unit runs, or has a job that waits.
 pub(super) fn is_busy(unit: &Properties) -> bool {
-    !is_down(unit) || !get(unit, "Job").starts_with("0 ")
+    // The value is the ID and the path of the job. The ID 0 stands for none.
+    let has_job = !property(unit, "Job").starts_with("0 ");
+    has_job || !is_down(unit)
 }
 
 fn is_down(unit: &Properties) -> bool {
-    ["inactive", "failed"].contains(&get(unit, "ActiveState"))
+    matches!(property(unit, "ActiveState"), "inactive" | "failed")
 }
 
 /// Why the unit `name` is not started. `is_taken` says that another run has it.
 pub(super) fn refusal(name: &str, unit: &Properties, is_taken: bool) -> Option<Verdict> {
-    let id = get(unit, "Id");
-    let wrong = UNSUITABLE.iter().find(|it| get(unit, it.key).trim() != it.allowed);
-    let verdict = match (get(unit, "LoadState"), wrong) {
-        ("not-found", _) => {
-            let why = "does not exist; install it, and run systemctl daemon-reload";
-            (failed(UnitFailure::Missing), why.into())
-        }
-        ("masked", _) => {
-            (failed(UnitFailure::Masked), format!("is masked; run systemctl unmask {name}"))
-        }
-        // The policy has allowed the name, not what it stands for.
-        ("loaded", _) if id != name => (
-            failed(UnitFailure::Alias),
-            format!("is an alias; name {id} in the job and the policy"),
-        ),
-        ("loaded", Some(Unsuitable { key, setting, .. })) => {
+    let load_state = property(unit, "LoadState");
+    if load_state != "loaded" {
+        return Some(not_loaded(name, load_state));
+    }
+    // The policy has allowed the name, not what it stands for.
+    let id = property(unit, "Id");
+    if id != name {
+        let why = format!("is an alias; name {id} in the job and the policy");
+        return Some(Verdict::new(failed(UnitFailure::Alias), &why));
+    }
+    for Unsuitable { key, allowed, setting } in &UNSUITABLE {
+        if property(unit, key).trim() != *allowed {
             let remedy = format!("set {key}={setting} with systemctl edit {name}");
-            (
-                failed(UnitFailure::Unsuitable),
-                format!("sets {key}=, which a job cannot use; {remedy}"),
-            )
+            let why = format!("sets {key}=, which a job cannot use; {remedy}");
+            return Some(Verdict::new(failed(UnitFailure::Unsuitable), &why));
         }
-        ("loaded", None) if is_taken || is_busy(unit) => {
-            (UnitEnd::Skipped(AbnormalEnd::AlreadyActive), "is already active".into())
+    }
+    if is_taken || is_busy(unit) {
+        let end = UnitEnd::Skipped(AbnormalEnd::AlreadyActive);
+        return Some(Verdict::new(end, "is already active"));
+    }
+    None
+}
+
+fn not_loaded(name: &str, load_state: &str) -> Verdict {
+    match load_state {
+        "not-found" => {
+            let why = "does not exist; install it, and run systemctl daemon-reload";
+            Verdict::new(failed(UnitFailure::Missing), why)
         }
-        ("loaded", None) => return None,
-        (state, _) => {
-            let why = format!("cannot be loaded ({state}); see systemctl status {name}");
-            (failed(UnitFailure::Invalid), why)
+        "masked" => {
+            let why = format!("is masked; run systemctl unmask {name}");
+            Verdict::new(failed(UnitFailure::Masked), &why)
         }
-    };
-    Some(verdict)
+        _ => {
+            let why = format!("cannot be loaded ({load_state}); see systemctl status {name}");
+            Verdict::new(failed(UnitFailure::Invalid), &why)
+        }
+    }
 }
 
 /// The end of the run, if it has ended. Notes its invocation in `attempt`. After a gap in which
@@ -119,82 +150,96 @@ pub(super) fn judge(
     attempt: &mut Attempt,
     seen: &Observation,
 ) -> Option<Verdict> {
-    let invocation = get(unit, "InvocationID");
+    let invocation = property(unit, "InvocationID");
     if attempt.invocation.is_empty() && invocation != attempt.old_invocation {
         invocation.clone_into(&mut attempt.invocation);
     }
-    let has_run = !attempt.invocation.is_empty();
-    if has_run && invocation == attempt.invocation {
-        return is_down(unit).then(|| result(unit, seen));
+    if attempt.invocation.is_empty() {
+        if is_busy(unit) {
+            return None;
+        }
+        if seen.has_gap {
+            return Some(forgotten());
+        }
+        return Some(not_started(unit, attempt));
     }
-    if !has_run && is_busy(unit) {
-        return None;
+    if invocation != attempt.invocation {
+        return Some(forgotten());
     }
-    let is_checked = get(unit, "ConditionTimestampMonotonic") != attempt.old_check;
-    Some(if has_run || seen.has_gap {
-        (UnitEnd::Unknown, "has ended, and systemd no longer knows how".into())
-    } else if is_checked && get(unit, "ConditionResult") == "0" {
-        (UnitEnd::Skipped(AbnormalEnd::ConditionFalse), "has a condition that is false".into())
-    } else if is_checked && get(unit, "AssertResult") == "0" {
-        (failed(UnitFailure::Assertion), "has an assertion that is false".into())
-    } else {
-        let why = "a dependency has failed, its start limit was hit, or the start was cancelled";
-        (failed(UnitFailure::NotStarted), format!("was not started: {why}"))
-    })
+    if is_down(unit) { Some(invocation_end(unit, seen)) } else { None }
 }
 
-/// The end of an invocation.
-fn result(unit: &Properties, seen: &Observation) -> Verdict {
-    let number = get(unit, "ExecMainStatus").parse().unwrap_or(0);
-    // The codes are CLD_EXITED, CLD_KILLED and CLD_DUMPED.
-    let code = get(unit, "ExecMainCode");
-    match get(unit, "Result") {
+fn forgotten() -> Verdict {
+    Verdict::new(UnitEnd::Unknown, "has ended, and systemd no longer knows how")
+}
+
+/// The end of a run for which systemd has begun no invocation.
+fn not_started(unit: &Properties, attempt: &Attempt) -> Verdict {
+    // Otherwise, the results of conditions and assertions are those of an earlier start.
+    let is_checked = property(unit, "ConditionTimestampMonotonic") != attempt.old_check;
+    if is_checked && property(unit, "ConditionResult") == FALSE {
+        Verdict::new(UnitEnd::Skipped(AbnormalEnd::ConditionFalse), "has a condition that is false")
+    } else if is_checked && property(unit, "AssertResult") == FALSE {
+        Verdict::new(failed(UnitFailure::Assertion), "has an assertion that is false")
+    } else {
+        let why = "a dependency has failed, its start limit was hit, or the start was cancelled";
+        Verdict::new(failed(UnitFailure::NotStarted), &format!("was not started: {why}"))
+    }
+}
+
+fn invocation_end(unit: &Properties, seen: &Observation) -> Verdict {
+    let code = property(unit, "ExecMainCode");
+    // An exit code or a signal, as `code` says.
+    let number = property(unit, "ExecMainStatus").parse().unwrap_or(0);
+    match property(unit, "Result") {
         "exec-condition" => {
             let why = "has an ExecCondition= that is false";
-            (UnitEnd::Skipped(AbnormalEnd::ConditionFalse), why.into())
+            Verdict::new(UnitEnd::Skipped(AbnormalEnd::ConditionFalse), why)
         }
         // For systemd, a service that `systemctl stop` has interrupted may be a success.
-        "success" | "signal" if code == "2" && seen.was_stopped => {
+        "success" | "signal" if code == CLD_KILLED && seen.was_stopped => {
             stopped(ExitStatus::Signal(number))
         }
-        "success" if code == "1" && seen.was_stopped && !stops_itself(unit) => {
+        "success" if code == CLD_EXITED && seen.was_stopped && !stops_itself(unit) => {
             stopped(ExitStatus::Code(number))
         }
-        "success" if code == "2" && !accepts_signal(unit, number) => {
-            (UnitEnd::Exited(ExitStatus::Signal(number)), "was stopped by a signal".into())
+        "success" if code == CLD_KILLED && !accepts_signal(unit, number) => {
+            Verdict::new(UnitEnd::Exited(ExitStatus::Signal(number)), "was stopped by a signal")
         }
         "success" if seen.was_stopped || seen.has_gap => {
-            (UnitEnd::Exited(ExitStatus::Code(0)), String::new())
+            Verdict::new(UnitEnd::Exited(ExitStatus::Code(0)), "")
         }
-        "success" => (UnitEnd::Succeeded, String::new()),
+        "success" => Verdict::new(UnitEnd::Succeeded, ""),
         result => {
             let status = match code {
-                "2" | "3" => Some(ExitStatus::Signal(number)),
-                "1" if result == "exit-code" && number != 0 => Some(ExitStatus::Code(number)),
+                CLD_KILLED | CLD_DUMPED => Some(ExitStatus::Signal(number)),
+                CLD_EXITED if result == "exit-code" && number != 0 => {
+                    Some(ExitStatus::Code(number))
+                }
                 _ => None,
             };
-            (failure(result, status), format!("has failed with the result {result}"))
+            Verdict::new(failure(result, status), &format!("has failed with the result {result}"))
         }
     }
 }
 
 fn stopped(status: ExitStatus) -> Verdict {
-    (UnitEnd::Failed(status, AbnormalEnd::Unit(UnitFailure::Stopped)), "was stopped".into())
+    Verdict::new(UnitEnd::Failed(status, AbnormalEnd::Unit(UnitFailure::Stopped)), "was stopped")
 }
 
 /// Whether systemd may begin to stop the unit because its main process is about to end, as after
 /// `STOPPING=1`.
 fn stops_itself(unit: &Properties) -> bool {
-    get(unit, "NotifyAccess") != "none" || ["dbus", "forking"].contains(&get(unit, "Type"))
+    property(unit, "NotifyAccess") != "none" || matches!(property(unit, "Type"), "dbus" | "forking")
 }
 
 /// Whether the unit's own settings have made a success of `signal`, as `ExecStart=-` and
 /// `SuccessExitStatus=` do.
 fn accepts_signal(unit: &Properties, signal: i32) -> bool {
-    if get(unit, "Type") == "oneshot" || !CLEAN_SIGNALS.contains(&signal) {
+    if property(unit, "Type") == "oneshot" || !CLEAN_SIGNALS.contains(&signal) {
         return true;
     }
-    let (_codes, signals) = get(unit, "SuccessExitStatus").split_once(' ').unwrap_or_default();
+    let (_codes, signals) = property(unit, "SuccessExitStatus").split_once(' ').unwrap_or_default();
     signals.split(',').any(|listed| listed == signal.to_string())
 }
 
@@ -231,8 +276,8 @@ mod tests {
 
     #[track_caller]
     fn check(found: Option<Verdict>, wanted: Option<(UnitEnd, &str)>, row: &str) {
-        assert_eq!(found.as_ref().map(|it| it.0), wanted.map(|it| it.0), "{row}");
-        if let (Some((_, found)), Some((_, wanted))) = (found, wanted) {
+        assert_eq!(found.as_ref().map(|it| it.end), wanted.map(|it| it.0), "{row}");
+        if let (Some(Verdict { explanation: found, .. }), Some((_, wanted))) = (found, wanted) {
             assert!(found.contains(wanted) && found.is_empty() == wanted.is_empty(), "{found}");
         }
     }
@@ -330,7 +375,7 @@ mod tests {
             (own_end, true, "", (doubtful, "")),
             (stop, false, "NotifyAccess=main", (doubtful, "")),
             (stop, false, "NotifyAccess=none,Type=forking", (doubtful, "")),
-            (stop, false, "NotifyAccess=none", (stopped(ExitStatus::Code(0)).0, "was stopped")),
+            (stop, false, "NotifyAccess=none", (stopped(ExitStatus::Code(0)).end, "was stopped")),
             (stop, false, fatal, (killed(15, UnitFailure::Stopped), "was stopped")),
             (stop, false, accepted, (killed(15, UnitFailure::Stopped), "was stopped")),
         ] {
