@@ -164,8 +164,11 @@ results() {
     outcome term succeeded 0 one SuccessExitStatus=SIGTERM 'ExecStart=sh -c "echo one; kill $$$$"'
     outcome forgiven succeeded 0 one Type=oneshot 'ExecStart=-sh -c "echo one; kill $$$$"'
     outcome code failed null 'was stopped' SuccessExitStatus=15 'ExecStart=sh -c "kill $$$$"'
+    outcome full failed 1 'result exit-code' Type=oneshot 'ExecStart=sh -c "echo no space; exit 1"'
+    check "its own error is the last line" test "$(bellwether output full | tail -n 1)" = 'no space'
     outcome pre failed 125 'Control process exited' ExecStartPre=false ExecStart=true
     because pre 'before or after the main process'
+    check "that of systemd is the last line" grep 'Control process exited' <(bellwether output pre | tail -n 1)
     outcome slow failed null 'result timeout' Type=oneshot TimeoutStartSec=1 'ExecStart=sleep 60'
     because slow 'timeout:'
     outcome hungry failed null 'result oom-kill' Type=oneshot MemoryMax=20M 'ExecStart=tail /dev/zero'
@@ -196,7 +199,8 @@ sessions() {
     check "it has left the unit" prints /session- last su .output
     outcome su-later failed 3 'its error' Type=oneshot 'ExecStartPre=sleep 2' \
         'ExecStart=sh -c "echo first; su - admin -c \"sleep 2; /opt/fail\""'
-    check "each line once" test "$(last su-later .output | grep -e first -e 'its error' | xargs)" = \
+    check "each line once" test \
+        "$(last su-later .output | sed '/; last message:$/q' | grep -e first -e 'its error' | xargs)" = \
         'first its error'
     outcome pam failed 3 'its error' Type=oneshot User=admin PAMName=login 'ExecStart=sh -c "/opt/fail; exit"'
     check "it has left the unit" prints /session- last pam .output

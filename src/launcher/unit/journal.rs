@@ -1,4 +1,4 @@
-//! Has journalctl(1) print the output of a unit to the standard output of this process.
+//! Reads the output of a unit with journalctl(1).
 //!
 //! It selects by unit and time. The ID of the invocation would miss the lines that journald reads
 //! after the unit has ended. `--follow` would not tell when the last line has been printed, and
@@ -25,13 +25,16 @@ const CURSOR_LINE_MAX_BYTES: usize = 1_024;
 /// How much of an error message of journalctl is shown, in bytes.
 const ERROR_MAX_BYTES: u64 = 512;
 
-/// Prints the messages of a journal from a certain time on, each once.
+/// Takes the text of messages, in pieces that may end anywhere.
+pub(super) type Sink<'a> = &'a mut dyn FnMut(&[u8]);
+
+/// Reads the messages of a journal from a certain time on, each once.
 #[derive(Debug)]
 pub(super) struct Reader {
     /// Usually empty.
     namespace: String,
     since: Wall,
-    /// The position of the last message that was printed.
+    /// The position of the last message that was read.
     cursor: Option<String>,
 }
 
@@ -40,16 +43,22 @@ impl Reader {
         Self { namespace: namespace.into(), since, cursor: None }
     }
 
-    /// Prints the new messages that `matches` select. No call may follow one with `until`.
-    pub(super) fn print(&mut self, matches: &[String], until: Option<Wall>) -> Result<(), Failure> {
+    /// Passes the new messages that `matches` select to `sink`. No call may follow one with
+    /// `until`.
+    pub(super) fn read(
+        &mut self,
+        matches: &[String],
+        until: Option<Wall>,
+        sink: Sink<'_>,
+    ) -> Result<(), Failure> {
         // The launcher has crashed, and the next supervisor prints everything.
         if file::is_closed(io::stdout().as_fd()) {
             return Ok(());
         }
         let mut tail = Vec::new();
-        let result = run(&mut self.command(matches, until), &mut tail);
+        let result = run(&mut self.command(matches, until), sink, &mut tail);
         let (messages, cursor) = split_cursor(&tail);
-        write_output(messages);
+        sink(messages);
         if let Some(cursor) = cursor {
             self.cursor = Some(String::from_utf8_lossy(cursor).into_owned());
         }
@@ -103,7 +112,7 @@ impl fmt::Display for Failure {
 
 /// Waits until the journal of `namespace` has all that was written so far.
 pub(super) fn sync(namespace: &str) -> Result<(), Failure> {
-    run(journalctl(namespace).arg("--sync"), &mut Vec::new())
+    run(journalctl(namespace).arg("--sync"), &mut write_output, &mut Vec::new())
 }
 
 /// Writes to the output of the run.
@@ -127,12 +136,12 @@ fn timestamp(Wall(ms): Wall) -> String {
     format!("@{}.{:03}", ms / 1_000, ms % 1_000)
 }
 
-/// Passes on what `command` prints, except for the last bytes, which may have the cursor and stay
-/// in `tail`. The program inherits the blocked SIGTERM.
-fn run(command: &mut Command, tail: &mut Vec<u8>) -> Result<(), Failure> {
+/// Passes what `command` prints to `sink`, except for the last bytes, which may have the cursor and
+/// stay in `tail`. The program inherits the blocked SIGTERM.
+fn run(command: &mut Command, sink: Sink<'_>, tail: &mut Vec<u8>) -> Result<(), Failure> {
     let (errors, error_writer) = file::pipe()?;
     let mut child = command.stdout(Stdio::piped()).stderr(error_writer).spawn()?;
-    if let Err(why) = forward(&mut child, tail) {
+    if let Err(why) = forward(&mut child, sink, tail) {
         child.kill()?;
         child.wait()?;
         return Err(why.into());
@@ -148,7 +157,7 @@ fn run(command: &mut Command, tail: &mut Vec<u8>) -> Result<(), Failure> {
     Err(if message.is_empty() { Failure::Silent(status) } else { Failure::Message(message) })
 }
 
-fn forward(child: &mut Child, tail: &mut Vec<u8>) -> io::Result<()> {
+fn forward(child: &mut Child, sink: Sink<'_>, tail: &mut Vec<u8>) -> io::Result<()> {
     let mut pipe = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
     let mut buffer = [0; 16 * 1_024];
     loop {
@@ -161,7 +170,7 @@ fn forward(child: &mut Child, tail: &mut Vec<u8>) -> io::Result<()> {
         }
         tail.extend(&buffer[..count]);
         let surplus = tail.len().saturating_sub(CURSOR_LINE_MAX_BYTES);
-        write_output(&tail[..surplus]);
+        sink(&tail[..surplus]);
         tail.drain(..surplus);
     }
 }
