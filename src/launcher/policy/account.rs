@@ -5,6 +5,7 @@
 
 use bellwether_base::exec::order::SpawnExtras;
 use bellwether_base::time::Wall;
+use bellwether_sys::user;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -19,15 +20,16 @@ pub(super) fn check(
     now: Wall,
 ) -> Result<(), String> {
     let name = &extras.user;
-    if let Some(wanted) = extras.uid.filter(|wanted| *wanted != uid) {
+    if let Some(wanted) = extras.uid
+        && wanted != uid
+    {
         return Err(format!(
             "run_as_uid: {name:?} now has the user id {uid}, not {wanted}; delete the job if that \
              is another person, or else set run_as_uid to {uid}"
         ));
     }
     // System accounts often expire on purpose, to prevent logins: see "u!" in sysusers.d(5).
-    let may_expire =
-        extras.uid.is_some() || !name.is_empty() && !bellwether_sys::user::is_system(uid);
+    let may_expire = extras.uid.is_some() || (!name.is_empty() && !user::is_system(uid));
     let today = u64::try_from(now.0 / DAY_MS).unwrap_or(0);
     if may_expire && expiry_day.is_some_and(|day| day <= today) {
         return Err(format!(

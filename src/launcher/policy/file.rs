@@ -16,6 +16,7 @@ use bellwether_sys::user;
 
 use super::grants::Grants;
 use super::secret_source::SecretGrant;
+use crate::rights::AgentIds;
 
 /// Longest name of a user, in bytes: `LOGIN_NAME_MAX` of Linux.
 const NAME_MAX_BYTES: usize = 256;
@@ -151,11 +152,15 @@ impl PolicyFile {
     ///
     /// # Errors
     /// `InvalidInput` if the file must be corrected; `Other` if the user may be found later.
-    pub fn agent(&self, parsed: &ParsedPolicy) -> io::Result<(u32, u32)> {
-        let name = parsed.agent_user.as_ref().ok_or_else(|| invalid(&parsed.errors.join("; ")))?;
+    pub fn agent(&self, parsed: &ParsedPolicy) -> io::Result<AgentIds> {
+        let Some(name) = &parsed.agent_user else {
+            return Err(invalid(&parsed.errors.join("; ")));
+        };
         let key = format!("{}: agent-user", self.name());
         match user::look_up_name(&CString::new(name.as_str())?) {
-            Ok(Some(found)) if found.uid != 0 => Ok((found.uid, found.gid)),
+            Ok(Some(account)) if account.uid != 0 => {
+                Ok(AgentIds { uid: account.uid, gid: account.gid })
+            }
             Ok(Some(_)) => Err(invalid(&format!("{key}: an agent that is root needs no policy"))),
             Ok(None) => Err(io::Error::other(self.unknown_agent(name))),
             Err(error) => Err(io::Error::other(format!("{key}: cannot be looked up: {error}"))),
@@ -173,78 +178,135 @@ impl PolicyFile {
 
 /// The valid values and the errors in the policy file `name`, which contains `bytes`.
 pub fn parse_policy(name: &str, bytes: &[u8]) -> ParsedPolicy {
-    let (entries, errors) = key_value::parse(name, bytes, find);
-    let mut errors: Vec<String> = errors.into_iter().map(|error| error.message).collect();
-    let mut users = |key| {
-        users_of(key, &entries).unwrap_or_else(|error| {
-            errors.push(format!("{name}: {key}: {error}"));
-            Vec::new()
-        })
+    let (lines, syntax_errors) = key_value::parse(name, bytes, find_key);
+    let errors = syntax_errors.into_iter().map(|error| error.message).collect();
+    let mut parser = ValueParser { file_name: name, lines: &lines, errors };
+    let agent_user = parser.users("agent-user").pop();
+    let grants = Grants {
+        default_user: parser.users("default-user").pop(),
+        users: parser.users("users"),
+        any_writer: parser.users("any-writer"),
+        spool_dir: parser.spool_dir(),
+        secrets: parser.secrets(),
+        units: parser.units(),
     };
-    let agent_user = users("agent-user").pop();
-    let default_user = users("default-user").pop();
-    let listed = users("users");
-    let any_writer = users("any-writer");
-    let users = listed;
-    let spool_dir = entries.iter().find(|entry| entry.key.name == "spool-dir");
-    let mut spool_dir = spool_dir.map(|entry| entry.value.to_owned());
-    if spool_dir.take_if(|path| !path.starts_with('/')).is_some() {
-        errors.push(format!("{name}: spool-dir: must begin with /"));
-    }
-    let mut secrets = Vec::new();
-    for Entry { value, line, column, .. } in entries.iter().filter(|it| it.key.name == "secret") {
-        match SecretGrant::parse(value) {
-            Ok(secret) => secrets.push(secret),
-            Err(why) => errors.push(format!("{name}:{line}:{column}: secret: {why}")),
+    ParsedPolicy { agent_user, grants, errors: parser.errors }
+}
+
+/// Parses the values of each key. It leaves out an invalid value, and notes the error.
+struct ValueParser<'a> {
+    file_name: &'a str,
+    lines: &'a [Entry<'a, PolicyKey>],
+    errors: Vec<String>,
+}
+
+impl<'a> ValueParser<'a> {
+    /// The users in all lines with `key`; none if there is an error.
+    fn users(&mut self, key: &'static str) -> Vec<String> {
+        let mut names = Vec::new();
+        for line in self.lines_with(key) {
+            names.extend(list_items(line.value).map(str::to_owned));
         }
+        if let Err(why) = check_users(key, &names) {
+            self.add_error(key, &why);
+            return Vec::new();
+        }
+        names
     }
-    if secrets.len() > SECRET_LINES_MAX {
-        errors.push(format!("{name}: secret: has more than {SECRET_LINES_MAX} lines"));
-        secrets.truncate(SECRET_LINES_MAX);
+
+    fn spool_dir(&mut self) -> Option<String> {
+        let path = self.lines_with("spool-dir").first()?.value;
+        if !path.starts_with('/') {
+            self.add_error("spool-dir", "must begin with /");
+            return None;
+        }
+        Some(path.to_owned())
     }
-    let mut units = Vec::new();
-    for Entry { value, line, column, .. } in entries.iter().filter(|it| it.key.name == "units") {
-        for pattern in value.split(',').map(str::trim).filter(|it| !it.is_empty()) {
-            match check_pattern(pattern) {
-                Ok(()) => units.push(pattern.to_owned()),
-                Err(why) => errors.push(format!("{name}:{line}:{column}: units: {why}")),
+
+    fn secrets(&mut self) -> Vec<SecretGrant> {
+        let mut secrets = Vec::new();
+        for line in self.lines_with("secret") {
+            match SecretGrant::parse(line.value) {
+                Ok(secret) => secrets.push(secret),
+                Err(why) => self.add_line_error(line, why),
             }
         }
-    }
-    if units.len() > UNITS_MAX {
-        errors.push(format!("{name}: units: has more than {UNITS_MAX} units"));
-        units.truncate(UNITS_MAX);
-    }
-    let grants = Grants { default_user, users, any_writer, spool_dir, secrets, units };
-    ParsedPolicy { agent_user, grants, errors }
-}
-
-/// The users in all lines with `key`. A key that takes one user is required.
-fn users_of(key: &str, entries: &[Entry<'_, PolicyKey>]) -> Result<Vec<String>, String> {
-    let lines = entries.iter().filter(|entry| entry.key.name == key);
-    let names = lines.flat_map(|entry| entry.value.split(',')).map(str::trim);
-    let names: Vec<String> = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
-    match (names.len(), find(key)?.values_max) {
-        (0, 1) => Err(format!("is missing; write {key} = USER")),
-        (2.., 1) => Err("must be one user".into()),
-        (1, 1) if names[0].starts_with(GROUP_PREFIX) => Err("must be a user, not a group".into()),
-        (count, max) if count > max => Err(format!("has {count} users, at most {max}")),
-        _ if names.iter().any(|name| name.len() > NAME_MAX_BYTES) => {
-            Err(format!("a name is longer than {NAME_MAX_BYTES} bytes"))
+        if secrets.len() > SECRET_LINES_MAX {
+            self.add_error("secret", &format!("has more than {SECRET_LINES_MAX} lines"));
+            secrets.truncate(SECRET_LINES_MAX);
         }
-        _ => Ok(names),
+        secrets
+    }
+
+    fn units(&mut self) -> Vec<String> {
+        let mut units = Vec::new();
+        for line in self.lines_with("units") {
+            for pattern in list_items(line.value) {
+                match check_pattern(pattern) {
+                    Ok(()) => units.push(pattern.to_owned()),
+                    Err(why) => self.add_line_error(line, why),
+                }
+            }
+        }
+        if units.len() > UNITS_MAX {
+            self.add_error("units", &format!("has more than {UNITS_MAX} units"));
+            units.truncate(UNITS_MAX);
+        }
+        units
+    }
+
+    fn lines_with(&self, key: &str) -> Vec<&'a Entry<'a, PolicyKey>> {
+        self.lines.iter().filter(|line| line.key.name == key).collect()
+    }
+
+    fn add_error(&mut self, key: &str, why: &str) {
+        self.errors.push(format!("{}: {key}: {why}", self.file_name));
+    }
+
+    fn add_line_error(&mut self, line: &Entry<'_, PolicyKey>, why: &str) {
+        let Entry { key, line, column, .. } = line;
+        self.errors.push(format!("{}:{line}:{column}: {}: {why}", self.file_name, key.name));
     }
 }
 
-fn find(name: &str) -> Result<&'static PolicyKey, String> {
-    POLICY_KEYS.iter().find(|key| key.name == name).ok_or_else(|| {
-        let spelled = name.to_lowercase().replace('_', "-");
-        let names = POLICY_KEYS.iter().map(|key| key.name);
-        let similar =
-            names.clone().find(|name| *name == spelled).or_else(|| nearest(&spelled, names));
-        let name = key_value::unknown_key(name, similar.is_some());
-        format!("{name} is not a key of a policy file{}", did_you_mean(similar))
-    })
+/// The items of a list with commas.
+fn list_items(value: &str) -> impl Iterator<Item = &str> {
+    value.split(',').map(str::trim).filter(|item| !item.is_empty())
+}
+
+/// Checks all users that `key` names. A key that takes one user is required.
+fn check_users(key: &str, names: &[String]) -> Result<(), String> {
+    let max = find_key(key)?.values_max;
+    if max == 1 {
+        match names {
+            [] => return Err(format!("is missing; write {key} = USER")),
+            [name] if name.starts_with(GROUP_PREFIX) => {
+                return Err("must be a user, not a group".into());
+            }
+            [_] => {}
+            _ => return Err("must be one user".into()),
+        }
+    }
+    if names.len() > max {
+        return Err(format!("has {} users, at most {max}", names.len()));
+    }
+    if names.iter().any(|name| name.len() > NAME_MAX_BYTES) {
+        return Err(format!("a name is longer than {NAME_MAX_BYTES} bytes"));
+    }
+    Ok(())
+}
+
+fn find_key(name: &str) -> Result<&'static PolicyKey, String> {
+    if let Some(key) = POLICY_KEYS.iter().find(|key| key.name == name) {
+        return Ok(key);
+    }
+    let normalized = name.to_lowercase().replace('_', "-");
+    let similar = match POLICY_KEYS.iter().find(|key| key.name == normalized) {
+        Some(key) => Some(key.name),
+        None => nearest(&normalized, POLICY_KEYS.iter().map(|key| key.name)),
+    };
+    let shown = key_value::unknown_key(name, similar.is_some());
+    Err(format!("{shown} is not a key of a policy file{}", did_you_mean(similar)))
 }
 
 pub(crate) fn invalid(message: &str) -> io::Error {

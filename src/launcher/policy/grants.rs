@@ -36,7 +36,7 @@ pub struct Grants {
     pub units: Vec<String>,
 }
 
-fields!(Grants { default_user, users, any_writer, spool_dir, secrets, units: IfAny });
+fields!(Grants { default_user, users, any_writer, spool_dir, secrets, units: TrailingList });
 
 impl Grants {
     /// All users and groups that jobs may run as.
@@ -46,8 +46,8 @@ impl Grants {
 
     /// The groups in all lines.
     pub(crate) fn groups(&self) -> impl Iterator<Item = &String> {
-        let of_secrets = self.secrets.iter().flat_map(|secret| &secret.users);
-        self.all().chain(of_secrets).filter(|name| name.starts_with(GROUP_PREFIX))
+        let secret_users = self.secrets.iter().flat_map(|secret| &secret.users);
+        self.all().chain(secret_users).filter(|name| name.starts_with(GROUP_PREFIX))
     }
 
     /// What both `self` and `limit` grant.
@@ -55,23 +55,33 @@ impl Grants {
         self.users = self.names().intersection(&limit.names()).map(|&name| name.clone()).collect();
         self.any_writer.retain(|name| limit.any_writer.contains(name));
         self.units.retain(|pattern| limit.units.contains(pattern));
-        self.default_user.take_if(|name| Some(&*name) != limit.default_user.as_ref());
-        self.spool_dir.take_if(|path| Some(&*path) != limit.spool_dir.as_ref());
+        if self.default_user != limit.default_user {
+            self.default_user = None;
+        }
+        if self.spool_dir != limit.spool_dir {
+            self.spool_dir = None;
+        }
         for secret in &mut self.secrets {
-            let is_same =
-                |old: &&SecretGrant| old.name == secret.name && old.source == secret.source;
-            let old = limit.secrets.iter().filter(is_same);
-            secret.users.retain(|user| old.clone().any(|old| old.users.contains(user)));
+            secret.users.retain(|user| limit.grants_secret(&secret.name, &secret.source, user));
         }
         self
     }
 
+    /// Whether a line gives the secret `name` from `source` to the user or group `user`.
+    fn grants_secret(&self, name: &str, source: &str, user: &String) -> bool {
+        self.secrets.iter().any(|secret| {
+            secret.name == name && secret.source == source && secret.users.contains(user)
+        })
+    }
+
     /// The grants that were saved last; none if the file is missing or damaged.
     pub(crate) fn load(dir: &Dir) -> Self {
+        let Ok(file) = dir.file(FILE, Access::Read) else { return Self::default() };
         let mut bytes = Vec::new();
-        let file = dir.file(FILE, Access::Read);
-        let read = file.and_then(|file| file.take(FILE_MAX_BYTES).read_to_end(&mut bytes));
-        read.ok().and_then(|_| Self::from_bytes(&bytes).ok()).unwrap_or_default()
+        if file.take(FILE_MAX_BYTES).read_to_end(&mut bytes).is_err() {
+            return Self::default();
+        }
+        Self::from_bytes(&bytes).unwrap_or_default()
     }
 
     /// Saves the grants of a valid file. Logs a failure.
@@ -88,9 +98,9 @@ impl Grants {
 }
 
 /// A list at the end of a structure. An empty one has no bytes.
-pub(crate) enum IfAny {}
+pub(crate) enum TrailingList {}
 
-impl IfAny {
+impl TrailingList {
     pub(crate) fn encode<T: Codec>(list: &[T], out: &mut Encoder) {
         if !list.is_empty() {
             out.list(list.iter(), |out, item| item.encode(out));

@@ -20,7 +20,9 @@ use std::time::Duration;
 use bellwether_base::codec::Codec;
 use bellwether_base::exec::is_delivery;
 use bellwether_base::exec::order::SpawnOrder;
-use bellwether_base::exec::policy::{PolicyStatus, UnitGrants, UserState, may_be_in_group};
+use bellwether_base::exec::policy::{
+    GrantedSecrets, PolicyStatus, UnitGrants, UserState, may_be_in_group,
+};
 use bellwether_base::time::Mono;
 use bellwether_sys::file::{Dir, FileVersion};
 use bellwether_sys::process::Pid;
@@ -28,12 +30,12 @@ use bellwether_sys::user::{self, Identity};
 use bellwether_sys::watch::DirWatch;
 use bellwether_sys::{clock, procfs};
 
-use crate::rights::FileRights;
+use crate::rights::{AgentIds, FileRights};
 use crate::spool::directories::open_of_root;
 use crate::unit::timers::Timers;
 use file::{ParsedPolicy, PolicyFile, invalid};
 use grants::Grants;
-use users::{JobUser, Lookup, Users};
+use users::{Group, JobUser, Lookup, Users};
 
 /// After a change of these files, all users are looked up before their next run.
 const USER_FILES: [&str; 3] = ["/etc/passwd", "/etc/group", "/etc/shadow"];
@@ -43,14 +45,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_INTERVAL: Duration = Duration::from_secs(90);
 /// How long the checks go on after a change. `systemctl enable --now` starts a timer only after a
 /// reload of systemd, which takes seconds on a busy host.
-const SETTLING: Duration = Duration::from_secs(15);
+const SETTLE_TIME: Duration = Duration::from_secs(15);
 const ENABLED_TIMERS: &str = "/etc/systemd/system/timers.target.wants";
 /// Maximum number of errors in the file that are reported.
 const ERRORS_MAX: usize = 10;
 /// Most users that are known only because orders have named them.
-const ORDERED_MAX: usize = 2_048;
+const REQUESTED_USERS_MAX: usize = 2_048;
 /// How long such a user is known after its last order.
-const ORDERED_KEPT: Duration = Duration::from_secs(90);
+const REQUESTED_USER_LIFETIME: Duration = Duration::from_secs(90);
 /// Most members of the groups in `any-writer` that are reported.
 const MEMBERS_MAX: usize = 2_048;
 /// The grants of secrets are not reported if they take more bytes.
@@ -68,6 +70,13 @@ pub(super) enum Policy {
     File(Box<WatchedPolicy>),
 }
 
+/// Whether the accounts that an order depends on are known.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lookups {
+    Pending,
+    Done,
+}
+
 /// A policy file, and the accounts of its users.
 #[derive(Debug)]
 pub(super) struct WatchedPolicy {
@@ -76,7 +85,7 @@ pub(super) struct WatchedPolicy {
     rights: FileRights,
     agent_uid: u32,
     version: Option<FileVersion>,
-    user_versions: [Option<FileVersion>; USER_FILES.len()],
+    user_file_versions: [Option<FileVersion>; USER_FILES.len()],
     check_at: Mono,
     /// `None` if the system has no watch left. The files are then checked each second.
     watch: Option<DirWatch>,
@@ -89,7 +98,7 @@ pub(super) struct WatchedPolicy {
     users: Users,
     timers: Timers,
     /// The users that may be members of a group, and when an order has last named each.
-    ordered: BTreeMap<String, Mono>,
+    requested_users: BTreeMap<String, Mono>,
 }
 
 impl Policy {
@@ -100,15 +109,21 @@ impl Policy {
     /// If the user of the agent is not known, or if this process is not root.
     pub(super) fn open(
         file: Option<PolicyFile>,
-        agent: Option<(u32, u32)>,
+        agent: Option<AgentIds>,
         data_dir: &Path,
     ) -> io::Result<(Self, Dir)> {
-        let Some(file) = file else { return Ok((Self::Own(own_user()?), Dir::create(data_dir)?)) };
+        let Some(file) = file else {
+            let policy = Self::Own(own_user()?);
+            return Ok((policy, Dir::create(data_dir)?));
+        };
         if user::uid() != 0 {
             return Err(invalid("only root can start jobs as other users"));
         }
-        let (uid, gid) = agent.map_or_else(|| file.agent(&file.read()), Ok)?;
-        let rights = FileRights::of_agent(uid, gid)?;
+        let agent = match agent {
+            Some(agent) => agent,
+            None => file.agent(&file.read())?,
+        };
+        let rights = FileRights::switch_to_agent(agent)?;
         let data_dir = Dir::create(data_dir)?;
         // Root makes the spool there, and the path may have become a link before an upgrade.
         if data_dir.denies_writing() {
@@ -122,19 +137,19 @@ impl Policy {
             last_valid: Grants::load(&data_dir),
             data_dir: data_dir.try_clone()?,
             rights,
-            agent_uid: uid,
+            agent_uid: agent.uid,
             version: None,
-            user_versions: Default::default(),
+            user_file_versions: Default::default(),
             check_at: Mono(0),
             current: ParsedPolicy::default(),
             spool_error: None,
             users: Users::new(rights),
             timers: Timers::default(),
-            ordered: BTreeMap::new(),
+            requested_users: BTreeMap::new(),
         };
         policy.refresh();
         if let Some(dir) = &policy.current.grants.spool_dir
-            && let Err(error) = rights.as_root(|| open_of_root(Path::new(dir), gid))
+            && let Err(error) = rights.as_root(|| open_of_root(Path::new(dir), agent.gid))
         {
             policy.spool_error = Some(format!("{}: spool-dir: {dir}: {error}", policy.file.name()));
         }
@@ -149,15 +164,19 @@ impl Policy {
     }
 
     /// The descriptor whose events [`Policy::files_changed`] handles.
-    pub(super) fn watch(&self) -> Option<RawFd> {
+    pub(super) fn watch_fd(&self) -> Option<RawFd> {
         self.watched()?.watch.as_ref().map(DirWatch::as_raw_fd)
     }
 
     /// Checks at once if a file was written, so that a script finds the agent informed.
     pub(super) fn files_changed(&mut self, now: Mono) {
         let Self::File(policy) = self else { return };
-        policy.settled_at = now + SETTLING;
-        if policy.watch.as_ref().is_some_and(DirWatch::take_events) {
+        policy.settled_at = now + SETTLE_TIME;
+        let was_written = match &policy.watch {
+            Some(watch) => watch.take_events(),
+            None => false,
+        };
+        if was_written {
             policy.refresh();
         } else if policy.check_at + CHECK_INTERVAL < now {
             // An editor may have removed the file to write it anew.
@@ -168,38 +187,39 @@ impl Policy {
     /// Does what is due. Returns whether [`Policy::status`] may have changed since the last call.
     pub(super) fn step(&mut self, now: Mono) -> bool {
         let Self::File(policy) = self else { return false };
-        let is_due = policy.check_at <= now;
-        if is_due {
-            policy.refresh();
-            let count = policy.ordered.len();
-            policy.ordered.retain(|_, at| now.since(*at) < ORDERED_KEPT);
-            if policy.ordered.len() < count {
-                policy.track_names();
-            }
-            policy.users.step(now);
-            if now < policy.settled_at {
-                policy.timers.hurry(CHECK_INTERVAL);
-            }
-            policy.rights.as_root(|| policy.timers.step(&policy.current.grants.units, now));
-            policy.check_at = now + CHECK_INTERVAL;
+        if now < policy.check_at {
+            return false;
         }
-        is_due
+        policy.refresh();
+        policy.expire_requested_users(now);
+        policy.users.step(now);
+        if now < policy.settled_at {
+            policy.timers.hurry(CHECK_INTERVAL);
+        }
+        policy.rights.as_root(|| policy.timers.step(&policy.current.grants.units, now));
+        policy.check_at = now + CHECK_INTERVAL;
+        true
     }
 
     /// When [`Policy::step`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
-        let WatchedPolicy { check_at, watch, settled_at, users, .. } = self.watched()?;
-        if watch.is_none() || check_at <= settled_at {
-            return Some(*check_at);
+        let policy = self.watched()?;
+        let check_at = policy.check_at;
+        let must_poll = policy.watch.is_none() || check_at <= policy.settled_at;
+        if must_poll {
+            return Some(check_at);
         }
-        Some(users.next_due().clamp(*check_at, *check_at + IDLE_INTERVAL))
+        Some(policy.users.next_due().clamp(check_at, check_at + IDLE_INTERVAL))
     }
 
     /// Notes the end of a child that belongs to no run.
     pub(super) fn child_ended(&mut self, pid: Pid, now: Mono) {
-        if let Self::File(policy) = self
-            && (policy.users.child_ended(pid, now) || policy.timers.child_ended(pid))
-        {
+        let Self::File(policy) = self else { return };
+        let mut has_result = policy.users.child_ended(pid, now);
+        if !has_result {
+            has_result = policy.timers.child_ended(pid);
+        }
+        if has_result {
             policy.check_at = now;
         }
     }
@@ -211,17 +231,12 @@ impl Policy {
         }
     }
 
-    /// Whether `order` must wait for a lookup before [`Policy::user`] can decide.
-    pub(super) fn must_wait(&mut self, order: &SpawnOrder, now: Mono) -> bool {
-        let Self::File(policy) = self else { return false };
-        let needs_groups = policy.note_order(&order.extras.user, now);
-        let WatchedPolicy { current, users, .. } = &mut **policy;
-        let mut names = Vec::from_iter(current.name_for(order));
-        names.extend(&current.agent_user);
-        if needs_groups || !order.extras.secrets.is_empty() {
-            names.extend(current.grants.groups());
+    /// Starts the lookups that [`Policy::user`] needs to decide on `order`.
+    pub(super) fn start_lookups(&mut self, order: &SpawnOrder, now: Mono) -> Lookups {
+        match self {
+            Self::Own(_) => Lookups::Done,
+            Self::File(policy) => policy.start_lookups(order, now),
         }
-        names.into_iter().filter(|name| users.must_wait(name, now)).count() > 0
     }
 
     /// Whether all users have been looked up.
@@ -235,17 +250,35 @@ impl Policy {
     /// A message that says why it gets none.
     pub(super) fn user(&self, order: &SpawnOrder) -> Result<JobUser, String> {
         let name = &order.extras.user;
-        let user = match self {
-            Self::Own(user) => (name.is_empty() || *name == user.name).then(|| user.clone()),
+        let granted = match self {
+            Self::Own(user) if name.is_empty() || *name == user.name => Some(user.clone()),
+            Self::Own(_) => None,
             Self::File(policy) => policy.user(order),
         };
-        let user = user.ok_or_else(|| {
-            let refusal = self.status().refusal(name).or_else(|| self.watched()?.refusal(name));
-            refusal.unwrap_or_else(|| "the user of the job has not been looked up yet".into())
-        })?;
-        let uid = user.identity.as_ref().map_or_else(user::uid, |identity| identity.uid);
-        let expiry_day = self.watched().and_then(|policy| policy.users.get(name)?.expiry_day);
-        account::check(&order.extras, uid, expiry_day, clock::now().wall).map(|()| user)
+        let Some(user) = granted else { return Err(self.refusal(name)) };
+        let uid = match &user.identity {
+            Some(identity) => identity.uid,
+            None => user::uid(),
+        };
+        account::check(&order.extras, uid, self.expiry_day(name), clock::now().wall)?;
+        Ok(user)
+    }
+
+    /// Why a job with the `run_as_user` `name` gets no user.
+    fn refusal(&self, name: &str) -> String {
+        if let Some(why) = self.status().refusal(name) {
+            return why;
+        }
+        if let Self::File(policy) = self
+            && let Some(why) = policy.group_refusal(name)
+        {
+            return why;
+        }
+        "the user of the job has not been looked up yet".into()
+    }
+
+    fn expiry_day(&self, name: &str) -> Option<u64> {
+        self.watched()?.users.get(name)?.expiry_day
     }
 
     /// The file with the secret `name` for a job of `user`, or why the job does not get it. `None`
@@ -255,22 +288,7 @@ impl Policy {
         name: &str,
         user: &JobUser,
     ) -> Option<Result<PathBuf, String>> {
-        let policy = self.watched()?;
-        let WatchedPolicy { current, file, .. } = policy;
-        let mut secrets = current.grants.secrets.iter();
-        let user = &user.name;
-        let secret = secrets.find(|it| it.name == name && policy.is_among(user, it.users.iter()));
-        Some(match (secret, current.errors.first()) {
-            (Some(secret), _) => secret.path(),
-            (None, Some(error)) => {
-                Err(format!("not granted while the policy has an error: {error}"))
-            }
-            (None, None) => Err(format!(
-                "the policy of this node does not grant it to the user {user:?}; add \
-                 \"secret = {name} FILE {user}\" to {}",
-                file.name()
-            )),
-        })
+        Some(self.watched()?.secret_path(name, &user.name))
     }
 
     /// What the agent learns about the policy.
@@ -286,12 +304,18 @@ impl Policy {
 
     /// With whose rights this process accesses files.
     pub(super) fn rights(&self) -> FileRights {
-        self.watched().map_or(FileRights::OWN, |policy| policy.rights)
+        match self {
+            Self::Own(_) => FileRights::OWN,
+            Self::File(policy) => policy.rights,
+        }
     }
 
     /// The directory for the output of runs, if the policy names a usable one.
     pub(super) fn spool_dir(&self) -> Option<PathBuf> {
-        let policy = self.watched().filter(|policy| policy.spool_error.is_none())?;
+        let policy = self.watched()?;
+        if policy.spool_error.is_some() {
+            return None;
+        }
         policy.current.grants.spool_dir.as_ref().map(PathBuf::from)
     }
 
@@ -305,30 +329,31 @@ impl Policy {
 
     /// Whether the process `pid` of the user `uid` may be one of a job.
     pub(super) fn may_be_job(&self, pid: Pid, uid: u32) -> bool {
-        // Without a policy, the kernel refuses what this process may not do.
-        self.watched().is_none_or(|policy| {
-            let mut names = policy.current.grants.names().into_iter();
-            names.any(|name| match policy.group(name) {
-                Some(_) if uid == 0 || uid == policy.agent_uid => false,
-                Some((gid, _)) => procfs::has_group(pid, *gid),
-                None => policy.allowed(name).and_then(Lookup::uid) == Some(uid),
-            })
-        })
+        match self {
+            // The kernel refuses what this process may not do.
+            Self::Own(_) => true,
+            Self::File(policy) => policy.may_be_job(pid, uid),
+        }
     }
 
     /// Whether jobs are started as the user `uid` of the process `pid`.
     pub(super) fn is_job_user(&self, pid: Pid, uid: u32) -> bool {
-        self.watched().map_or(uid == user::uid(), |_| self.may_be_job(pid, uid))
+        match self {
+            Self::Own(_) => uid == user::uid(),
+            Self::File(policy) => policy.may_be_job(pid, uid),
+        }
     }
 
-    /// The users that everyone may choose who may change jobs.
+    /// The users and groups for whose jobs the role `write` is enough, and the listed members of
+    /// these groups.
     pub(super) fn any_writer(&self) -> Vec<String> {
-        let Some(policy) = self.watched() else { return Vec::new() };
+        let Self::File(policy) = self else { return Vec::new() };
         let names = &policy.current.grants.any_writer;
-        let members = names.iter().filter_map(|name| policy.group(name)).flat_map(|it| &it.1);
+        let groups = names.iter().filter_map(|name| policy.group(name));
+        let members = groups.flat_map(|group| &group.members);
         // The launcher refuses the agent's user, and root under any other name.
-        let members = members.filter(|name| *name != "root").take(MEMBERS_MAX);
-        names.iter().chain(members).cloned().collect()
+        let reported = members.filter(|name| *name != "root").take(MEMBERS_MAX);
+        names.iter().chain(reported).cloned().collect()
     }
 
     fn watched(&self) -> Option<&WatchedPolicy> {
@@ -341,13 +366,14 @@ impl Policy {
 
 impl WatchedPolicy {
     fn refresh(&mut self) {
-        let version_of = |path: &Path| FileVersion::of(path).ok();
         // A file that changes while it is read has another version the next time.
-        let (version, user_versions) = self
-            .rights
-            .as_root(|| (version_of(&self.file.path), USER_FILES.map(Path::new).map(version_of)));
-        if user_versions != self.user_versions {
-            self.user_versions = user_versions;
+        let (version, user_file_versions) = self.rights.as_root(|| {
+            let version = FileVersion::of(&self.file.path).ok();
+            let user_file_versions = USER_FILES.map(|path| FileVersion::of(Path::new(path)).ok());
+            (version, user_file_versions)
+        });
+        if user_file_versions != self.user_file_versions {
+            self.user_file_versions = user_file_versions;
             self.users.invalidate();
             self.check_at = Mono(0);
         }
@@ -376,39 +402,75 @@ impl WatchedPolicy {
     fn track_names(&mut self) {
         let ParsedPolicy { agent_user, grants, .. } = &self.current;
         let mut names = grants.names();
-        names.extend(agent_user.iter().chain(grants.groups()).chain(self.ordered.keys()));
+        names.extend(agent_user);
+        names.extend(grants.groups());
+        names.extend(self.requested_users.keys());
         self.users.set_names(&names);
     }
 
-    /// Notes that an order names the user `name`. Returns whether only a group can admit it.
-    fn note_order(&mut self, name: &String, now: Mono) -> bool {
-        let grants = &self.current.grants;
-        if grants.all().any(|granted| granted == name) || !may_be_in_group(name, grants.all()) {
-            return false;
+    /// Starts the lookups that `order` depends on.
+    fn start_lookups(&mut self, order: &SpawnOrder, now: Mono) -> Lookups {
+        let needs_group = self.needs_group(&order.extras.user);
+        if needs_group {
+            self.add_requested_user(&order.extras.user, now);
         }
-        if let Some(at) = self.ordered.get_mut(name) {
-            *at = now;
-        } else if self.ordered.len() < ORDERED_MAX {
-            self.ordered.insert(name.clone(), now);
-            self.track_names();
+        let mut names = Vec::from_iter(self.current.user_name(order));
+        names.extend(&self.current.agent_user);
+        if needs_group || !order.extras.secrets.is_empty() {
+            names.extend(self.current.grants.groups());
         }
-        true
+        for name in &names {
+            self.users.start_lookup_if_needed(name, now);
+        }
+        if names.iter().any(|name| self.users.is_pending(name, now)) {
+            Lookups::Pending
+        } else {
+            Lookups::Done
+        }
     }
 
-    /// The ID and the listed members of `name`, if it is a group that was found.
-    fn group(&self, name: &str) -> Option<&(u32, Vec<String>)> {
+    /// Whether the policy does not name the user `name`, but a group may admit it.
+    fn needs_group(&self, name: &str) -> bool {
+        let grants = &self.current.grants;
+        let is_named = grants.all().any(|granted| granted == name);
+        !is_named && may_be_in_group(name, grants.all())
+    }
+
+    fn add_requested_user(&mut self, name: &str, now: Mono) {
+        if let Some(requested_at) = self.requested_users.get_mut(name) {
+            *requested_at = now;
+        } else if self.requested_users.len() < REQUESTED_USERS_MAX {
+            self.requested_users.insert(name.to_owned(), now);
+            self.track_names();
+        }
+    }
+
+    fn expire_requested_users(&mut self, now: Mono) {
+        let count_before = self.requested_users.len();
+        self.requested_users.retain(|_, at| now.since(*at) < REQUESTED_USER_LIFETIME);
+        if self.requested_users.len() < count_before {
+            self.track_names();
+        }
+    }
+
+    /// The group `name`, if it is one and was found.
+    fn group(&self, name: &str) -> Option<&Group> {
         self.users.get(name)?.group.as_ref()
     }
 
-    /// Whether `names` has the user `name`, or one of its groups. No group stands for root.
-    fn is_among<'a>(&self, name: &str, mut names: impl Iterator<Item = &'a String>) -> bool {
-        let identity = self.users.get(name).and_then(|it| it.user.as_ref()?.identity.as_ref());
-        let is_member = |gid| identity.is_some_and(|it| it.uid != 0 && it.groups.contains(gid));
-        names.any(|it| it == name || self.group(it).is_some_and(|(gid, _)| is_member(gid)))
+    /// Whether `grantee`, a name in the policy, is `user` or one of its groups. No group stands for
+    /// root.
+    fn covers(&self, grantee: &str, user: &str) -> bool {
+        if grantee == user {
+            return true;
+        }
+        let Some(group) = self.group(grantee) else { return false };
+        let Some(identity) = self.users.get(user).and_then(Lookup::identity) else { return false };
+        identity.uid != 0 && identity.groups.contains(&group.gid)
     }
 
     /// Why no group of the policy admits the user `name`.
-    fn refusal(&self, name: &str) -> Option<String> {
+    fn group_refusal(&self, name: &str) -> Option<String> {
         let path = self.file.name();
         match self.state(name) {
             UserState::Found => Some(format!(
@@ -421,32 +483,72 @@ impl WatchedPolicy {
     }
 
     fn user(&self, order: &SpawnOrder) -> Option<JobUser> {
-        let found = self.current.name_for(order).and_then(|name| self.allowed(name));
-        found.and_then(|found| found.user.clone()).or_else(|| {
-            let id = UNASSIGNED_ID;
-            let identity = Some(Identity { uid: id, gid: id, groups: Vec::new() });
-            let user = JobUser { name: id.to_string(), home: "/".into(), identity };
-            (is_delivery(order.run) && id != self.agent_uid).then_some(user)
-        })
+        if let Some(name) = self.current.user_name(order)
+            && let Some(lookup) = self.allowed_account(name)
+            && let Some(user) = &lookup.user
+        {
+            return Some(user.clone());
+        }
+        if is_delivery(order.run) && self.agent_uid != UNASSIGNED_ID {
+            return Some(unassigned_user());
+        }
+        None
+    }
+
+    fn secret_path(&self, name: &str, user: &str) -> Result<PathBuf, String> {
+        for secret in &self.current.grants.secrets {
+            if secret.name == name && secret.users.iter().any(|grantee| self.covers(grantee, user))
+            {
+                return secret.path();
+            }
+        }
+        if let Some(error) = self.current.errors.first() {
+            return Err(format!("not granted while the policy has an error: {error}"));
+        }
+        Err(format!(
+            "the policy of this node does not grant it to the user {user:?}; add \
+             \"secret = {name} FILE {user}\" to {}",
+            self.file.name()
+        ))
+    }
+
+    /// Whether jobs may run as the user `uid` of the process `pid`.
+    fn may_be_job(&self, pid: Pid, uid: u32) -> bool {
+        for name in self.current.grants.names() {
+            let is_match = match self.group(name) {
+                Some(group) => {
+                    uid != 0 && uid != self.agent_uid && procfs::has_group(pid, group.gid)
+                }
+                None => self.allowed_account(name).and_then(Lookup::uid) == Some(uid),
+            };
+            if is_match {
+                return true;
+            }
+        }
+        false
     }
 
     /// The account of `name`, if jobs may run as this user.
-    fn allowed(&self, name: &str) -> Option<&Lookup> {
+    fn allowed_account(&self, name: &str) -> Option<&Lookup> {
         let is_usable = matches!(self.state(name), UserState::Found | UserState::Unconfirmed);
-        let is_granted = self.is_among(name, self.current.grants.all()) && !self.has_other_agent();
-        if is_usable && is_granted { self.users.get(name) } else { None }
+        let is_granted = self.current.grants.all().any(|grantee| self.covers(grantee, name));
+        if is_usable && is_granted && !self.has_other_agent() { self.users.get(name) } else { None }
     }
 
     fn state(&self, name: &str) -> UserState {
-        let Some(found) = self.users.get(name) else { return UserState::Pending };
-        let by_id = found.uid().map(|uid| UserState::of_account(name, uid, Some(self.agent_uid)));
-        by_id.filter(|state| *state != UserState::Found).unwrap_or(found.state)
+        let Some(lookup) = self.users.get(name) else { return UserState::Pending };
+        let Some(uid) = lookup.uid() else { return lookup.state };
+        match UserState::of_account(name, uid, Some(self.agent_uid)) {
+            UserState::Found => lookup.state,
+            forbidden => forbidden,
+        }
     }
 
     /// Whether the file is for another agent than the one that this launcher serves.
     fn has_other_agent(&self) -> bool {
-        let found = self.current.agent_user.as_ref().and_then(|name| self.users.get(name));
-        found.and_then(Lookup::uid).is_some_and(|uid| uid != self.agent_uid)
+        let Some(name) = &self.current.agent_user else { return false };
+        let Some(uid) = self.users.get(name).and_then(Lookup::uid) else { return false };
+        uid != self.agent_uid
     }
 
     fn status(&self) -> PolicyStatus {
@@ -457,46 +559,68 @@ impl WatchedPolicy {
             errors.insert(0, format!("{path}: agent-user has changed: restart the launcher"));
             return PolicyStatus { path: Some(path), errors, ..PolicyStatus::default() };
         }
-        let unknown = agent_user.as_ref().filter(|name| self.state(name) == UserState::Unknown);
-        errors.extend(unknown.map(|name| self.file.unknown_agent(name)));
-        errors.extend(self.spool_error.clone());
+        if let Some(name) = agent_user
+            && self.state(name) == UserState::Unknown
+        {
+            errors.push(self.file.unknown_agent(name));
+        }
+        if let Some(error) = &self.spool_error {
+            errors.push(error.clone());
+        }
         let users = grants.names().into_iter().map(|name| (name.clone(), self.state(name)));
-        let secrets = grants.secrets.iter().map(|it| (it.name.clone(), it.users.clone()));
-        let secrets = Some(secrets.collect::<Vec<_>>());
-        let secrets = secrets.filter(|it| it.to_bytes().len() <= REPORTED_SECRETS_MAX_BYTES);
-        let default_user = grants.default_user.clone();
-        let units =
-            UnitGrants { patterns: grants.units.clone(), timers: self.timers.active.clone() };
         PolicyStatus {
             path: Some(path),
             errors,
-            default_user,
+            default_user: grants.default_user.clone(),
             users: users.collect(),
-            secrets,
-            units,
+            secrets: self.reported_secrets(),
+            units: UnitGrants {
+                patterns: grants.units.clone(),
+                timers: self.timers.active.clone(),
+            },
         }
+    }
+
+    /// `None` if they are too large for a message.
+    fn reported_secrets(&self) -> Option<GrantedSecrets> {
+        let mut secrets = GrantedSecrets::new();
+        for secret in &self.current.grants.secrets {
+            secrets.push((secret.name.clone(), secret.users.clone()));
+        }
+        if secrets.to_bytes().len() > REPORTED_SECRETS_MAX_BYTES {
+            return None;
+        }
+        Some(secrets)
     }
 }
 
 impl ParsedPolicy {
-    fn name_for<'a>(&'a self, order: &'a SpawnOrder) -> Option<&'a String> {
+    /// The name of the user that `order` asks for.
+    fn user_name<'a>(&'a self, order: &'a SpawnOrder) -> Option<&'a String> {
         let name = &order.extras.user;
         if name.is_empty() { self.grants.default_user.as_ref() } else { Some(name) }
     }
 }
 
 fn watch_files(policy: &Path) -> io::Result<DirWatch> {
-    let mut own_dir = policy.canonicalize()?;
-    own_dir.pop();
-    DirWatch::new(&[&own_dir, Path::new("/etc"), Path::new(ENABLED_TIMERS)])
+    let mut policy_dir = policy.canonicalize()?;
+    policy_dir.pop();
+    DirWatch::new(&[&policy_dir, Path::new("/etc"), Path::new(ENABLED_TIMERS)])
 }
 
 /// The user of this process.
 fn own_user() -> io::Result<JobUser> {
     let uid = user::uid();
-    let (name, home) = match user::look_up(uid)? {
-        Some(known) => (known.name.to_string_lossy().into(), known.home.to_string_lossy().into()),
-        None => (uid.to_string(), "/".to_string()),
+    let Some(account) = user::look_up(uid)? else {
+        return Ok(JobUser { name: uid.to_string(), home: "/".into(), identity: None });
     };
+    let name = account.name.to_string_lossy().into();
+    let home = account.home.to_string_lossy().into();
     Ok(JobUser { name, home, identity: None })
+}
+
+/// The user of notifications while there is no default user.
+fn unassigned_user() -> JobUser {
+    let identity = Identity { uid: UNASSIGNED_ID, gid: UNASSIGNED_ID, groups: Vec::new() };
+    JobUser { name: UNASSIGNED_ID.to_string(), home: "/".into(), identity: Some(identity) }
 }

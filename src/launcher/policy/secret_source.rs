@@ -35,20 +35,24 @@ fields!(SecretGrant { name, source, users });
 impl SecretGrant {
     /// Reads the value of a line.
     pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
-        let mut words = text.split([' ', '\t', ',']).filter(|it| !it.is_empty()).map(str::to_owned);
+        let words = text.split([' ', '\t', ',']).filter(|word| !word.is_empty());
+        let mut words = words.map(str::to_owned);
         let name = words.next().unwrap_or_default();
         let source = words.next().unwrap_or_default();
         let users: Vec<String> = words.collect();
         if users.is_empty() {
-            Err("must be a name, a file and the users that get it")
-        } else if !is_name(&name) {
-            Err("a name has at most 64 letters, digits, _, . and -, and does not begin with . or -")
-        } else if !source.starts_with('/') && !source.strip_prefix(CREDENTIAL).is_some_and(is_name)
-        {
-            Err("the file must be an absolute path, or credential:NAME")
-        } else {
-            Ok(Self { name, source, users })
+            return Err("must be a name, a file and the users that get it");
         }
+        if !is_name(&name) {
+            return Err(
+                "a name has at most 64 letters, digits, _, . and -, and does not begin with . or -",
+            );
+        }
+        let is_credential = source.strip_prefix(CREDENTIAL).is_some_and(is_name);
+        if !source.starts_with('/') && !is_credential {
+            return Err("the file must be an absolute path, or credential:NAME");
+        }
+        Ok(Self { name, source, users })
     }
 
     /// The file with the value.
@@ -64,27 +68,42 @@ impl SecretGrant {
 
     /// What is wrong with its file, for root. Only the launcher can check a credential.
     pub fn error(&self) -> Option<String> {
-        self.source.starts_with('/').then(|| read_value(Path::new(&self.source), true).err())?
+        if !self.source.starts_with('/') {
+            return None;
+        }
+        read_value(Path::new(&self.source), PathOwner::Root).err()
     }
 }
 
-/// Reads a secret from a private file. If it `is_of_root`, no other user must have been able to
-/// choose that file.
+/// Who may control the path of a secret.
+#[derive(Clone, Copy)]
+pub(crate) enum PathOwner {
+    /// No user but root must have been able to choose the file.
+    Root,
+    Any,
+}
+
+/// Reads a secret from a private file.
 ///
 /// # Errors
 /// A message that begins with the path.
-pub(crate) fn read_value(path: &Path, is_of_root: bool) -> Result<Vec<u8>, String> {
-    read(path, is_of_root).map_err(|error| format!("{}: {error}", path.display()))
+pub(crate) fn read_value(path: &Path, owner: PathOwner) -> Result<Vec<u8>, String> {
+    read(path, owner).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn read(path: &Path, is_of_root: bool) -> io::Result<Vec<u8>> {
-    let handle = if is_of_root { PathHandle::of_root(path)? } else { PathHandle::open(path)? };
-    let found = handle.metadata()?;
+fn read(path: &Path, owner: PathOwner) -> io::Result<Vec<u8>> {
+    let handle = match owner {
+        PathOwner::Root => PathHandle::of_root(path)?,
+        PathOwner::Any => PathHandle::open(path)?,
+    };
+    let metadata = handle.metadata()?;
     // With an ACL, as systemd sets it, the bits of the group are the mask of the ACL.
-    let forbidden = if [0, user::gid()].contains(&found.gid()) { 0o027 } else { 0o067 };
-    if !found.is_file() {
+    let group_may_read = [0, user::gid()].contains(&metadata.gid());
+    let forbidden_bits = if group_may_read { 0o027 } else { 0o067 };
+    if !metadata.is_file() {
         return Err(io::Error::other("is not a regular file"));
-    } else if found.mode() & forbidden != 0 {
+    }
+    if metadata.mode() & forbidden_bits != 0 {
         return Err(io::Error::other(
             "other users have access to it; correct that with chmod 600, or in a volume with \
              defaultMode: 0400 (Kubernetes) or mode: 0400 (Docker)",
@@ -92,5 +111,8 @@ fn read(path: &Path, is_of_root: bool) -> io::Result<Vec<u8>> {
     }
     let value = read_limited(File::open(handle.magic_path())?, VALUE_MAX_BYTES)?;
     let content = value.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&value);
-    if content.trim_ascii().is_empty() { Err(io::Error::other("is empty")) } else { Ok(value) }
+    if content.trim_ascii().is_empty() {
+        return Err(io::Error::other("is empty"));
+    }
+    Ok(value)
 }

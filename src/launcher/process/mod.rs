@@ -1,13 +1,14 @@
 //! The processes of runs: how they are started, found, signalled and measured.
 //!
-//! `child` starts the first process of a run. `tree` decides which other processes belong to the
-//! run, with the help of `cgroups`, and `tracker` signals and measures them. `leftovers` does so
-//! after the run has ended.
+//! `spawner` starts the first process of a run, and `children` keeps its pipes. `tree` decides
+//! which other processes belong to the run, with the help of `cgroups`, and `tracker` signals and
+//! measures them. `leftovers` does so after the run has ended.
 
 pub(crate) mod cgroups;
-pub(crate) mod child;
+pub(crate) mod children;
 pub(crate) mod explain;
 pub(crate) mod leftovers;
 mod mounts;
+pub(crate) mod spawner;
 pub(crate) mod tracker;
 pub(crate) mod tree;

@@ -17,7 +17,7 @@ use bellwether_sys::procfs::{self, ProcessMark};
 use bellwether_sys::signal::FatalSignal;
 
 use super::cgroups::{Cgroups, name_of};
-use super::child::Child;
+use super::children::Child;
 use super::tree::{ListedProcess, ProcessList, ProcessTree, Tie};
 
 /// The variable that names the run in the environment of its processes.

@@ -1,11 +1,11 @@
-//! Replaces the copies of secrets in the output of a run.
+//! Replaces the occurrences of secrets in the output of a run.
 //!
 //! Output arrives in pieces, so the end of a piece is held back while it may be the beginning of a
 //! secret. The search is that of Knuth, Morris and Pratt: no output makes it slower than linear.
 
 use bellwether_base::codec::fields;
 
-/// What stands for a copy.
+/// What replaces a secret.
 const MASK: &[u8] = b"********";
 
 /// A line of a value is also masked by itself if it has at least this many bytes.
@@ -19,8 +19,14 @@ pub(crate) struct OutputMask {
     needles: Vec<Needle>,
     /// The output that was not passed on yet.
     held: Vec<u8>,
-    /// Where the copies in it begin and end. They are in order, and do not overlap.
-    copies: Vec<(u32, u32)>,
+    /// Where secrets are in it. The matches are in order, and do not overlap.
+    matches: Vec<Match>,
+}
+
+/// A range of the held output.
+struct Match {
+    start: u32,
+    end: u32,
 }
 
 struct Needle {
@@ -31,7 +37,8 @@ struct Needle {
     matched: u32,
 }
 
-fields!(OutputMask { needles, held, copies });
+fields!(OutputMask { needles, held, matches });
+fields!(Match { start, end });
 fields!(Needle { bytes, borders, matched });
 
 impl OutputMask {
@@ -54,7 +61,7 @@ impl OutputMask {
         }
         let mut needle = Needle { bytes: bytes.to_vec(), borders: vec![0], matched: 0 };
         for &byte in rest {
-            needle.step(byte);
+            needle.advance(byte);
             needle.borders.push(needle.matched);
         }
         self.needles.push(Needle { matched: 0, ..needle });
@@ -67,15 +74,14 @@ impl OutputMask {
 
     /// Adds output, and returns what can be passed on.
     pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<u8> {
-        for (end, &byte) in (self.held.len() as u32 + 1..).zip(bytes) {
+        let mut end = self.held.len() as u32;
+        for &byte in bytes {
+            end += 1;
             for needle in &mut self.needles {
-                if needle.step(byte) {
-                    // Its beginning may have been passed on as a part of another copy.
-                    let mut start = end.saturating_sub(needle.bytes.len() as u32);
-                    while let Some(last) = self.copies.pop_if(|last| last.1 > start) {
-                        start = start.min(last.0);
-                    }
-                    self.copies.push((start, end));
+                if needle.advance(byte) {
+                    // Its beginning may have been passed on as a part of another match.
+                    let start = end.saturating_sub(needle.bytes.len() as u32);
+                    merge(&mut self.matches, Match { start, end });
                 }
             }
         }
@@ -89,38 +95,50 @@ impl OutputMask {
         self.release(self.held.len() as u32)
     }
 
-    /// Removes the output before `limit`, and the rest of a copy that begins there.
+    /// Removes the output before `limit`, and the rest of a match that begins there. Returns it
+    /// with each match masked.
     fn release(&mut self, limit: u32) -> Vec<u8> {
         let mut out = Vec::new();
-        let mut at = 0;
-        for (start, end) in self.copies.extract_if(.., |copy| copy.0 < limit) {
-            out.extend_from_slice(&self.held[at as usize..start as usize]);
+        let mut position = 0;
+        for Match { start, end } in self.matches.extract_if(.., |found| found.start < limit) {
+            out.extend_from_slice(&self.held[position as usize..start as usize]);
             out.extend_from_slice(MASK);
-            at = end;
+            position = end;
         }
-        let done = at.max(limit);
-        out.extend_from_slice(&self.held[at as usize..done as usize]);
-        self.held = self.held.split_off(done as usize);
-        for copy in self.copies.iter_mut() {
-            *copy = (copy.0 - done, copy.1 - done);
+        let released = position.max(limit);
+        out.extend_from_slice(&self.held[position as usize..released as usize]);
+        self.held = self.held.split_off(released as usize);
+        for remaining in &mut self.matches {
+            remaining.start -= released;
+            remaining.end -= released;
         }
         out
     }
 }
 
 impl Needle {
-    /// Takes the next byte of the output. Returns whether a copy ends with it.
-    fn step(&mut self, byte: u8) -> bool {
+    /// Takes the next byte of the output. Returns whether a match ends with it.
+    fn advance(&mut self, byte: u8) -> bool {
         while self.matched > 0 && self.bytes[self.matched as usize] != byte {
             self.matched = self.borders[self.matched as usize - 1];
         }
-        self.matched += u32::from(self.bytes[self.matched as usize] == byte);
-        let is_copy = self.matched as usize == self.bytes.len();
-        if is_copy {
+        if self.bytes[self.matched as usize] == byte {
+            self.matched += 1;
+        }
+        let is_complete = self.matched as usize == self.bytes.len();
+        if is_complete {
             self.matched = self.borders[self.bytes.len() - 1];
         }
-        is_copy
+        is_complete
     }
+}
+
+/// Appends `new`, joined with the last `matches` that it overlaps.
+fn merge(matches: &mut Vec<Match>, mut new: Match) {
+    while let Some(last) = matches.pop_if(|last| last.end > new.start) {
+        new.start = new.start.min(last.start);
+    }
+    matches.push(new);
 }
 
 #[cfg(test)]
@@ -140,7 +158,7 @@ mod tests {
 
     /// The last piece that is passed on is that of [`OutputMask::finish`].
     #[test]
-    fn copies_are_masked_and_only_what_may_begin_one_is_held_back() {
+    fn secrets_are_masked_and_only_what_may_begin_one_is_held_back() {
         for (values, pieces, wanted) in [
             (&["key\n"][..], &["a key\n", "key.", "keykey"][..], "a *\n|*.|**|"),
             (&["key"], &["a k", "e", "y b"], "a ||* b|"),
@@ -171,7 +189,7 @@ mod tests {
 
     /// The launcher is upgraded after each piece.
     #[test]
-    fn exactly_the_bytes_of_copies_are_removed_however_the_output_is_split() {
+    fn exactly_the_bytes_of_secrets_are_removed_however_the_output_is_split() {
         for seed in 0..2_000 {
             let rng = &mut Rng::new(seed);
             let mut text = |max: u64| -> String {
@@ -189,13 +207,13 @@ mod tests {
             passed.extend(mask.finish());
             passed.retain(|byte| *byte != b'*');
             let whole = pieces.concat();
-            let is_in_copy = |at: usize| {
+            let is_in_secret = |at: usize| {
                 let covers = |value: &String, start: usize| {
                     whole[start..].starts_with(value) && at < start + value.len()
                 };
                 values.iter().any(|value| (0..=at).any(|start| covers(value, start)))
             };
-            let wanted = whole.bytes().enumerate().filter(|(at, _)| !is_in_copy(*at));
+            let wanted = whole.bytes().enumerate().filter(|(at, _)| !is_in_secret(*at));
             assert_eq!(passed, wanted.map(|(_, byte)| byte).collect::<Vec<_>>(), "seed {seed}");
         }
     }

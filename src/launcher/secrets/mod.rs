@@ -13,7 +13,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bellwether_base::codec::{Codec, fields};
+use bellwether_base::codec::{Codec, Encoder, fields};
 use bellwether_base::exec::order::{Process, SpawnOrder};
 use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, SecretRequest};
 use bellwether_base::ident::RunId;
@@ -23,7 +23,7 @@ use bellwether_sys::file::{self, Access, Dir, TMPFS_MAGIC};
 use bellwether_sys::{process, random, user};
 
 use crate::policy::Policy;
-use crate::policy::secret_source::read_value;
+use crate::policy::secret_source::{PathOwner, read_value};
 use crate::policy::users::JobUser;
 use crate::rights::FileRights;
 use mask::OutputMask;
@@ -32,9 +32,9 @@ use mask::OutputMask;
 const OWN_SECRETS: &str = "secrets";
 /// Where the directories of runs may be. systemd-logind removes the files of a user who logs out
 /// from the second one.
-const PLACES: [&str; 2] = ["/run", "/dev/shm"];
+const PARENT_DIRS: [&str; 2] = ["/run", "/dev/shm"];
 /// The file that names the process of the run. No secret has this name.
-const PROCESS: &str = ".process";
+const PROCESS_FILE: &str = ".process";
 /// Most bytes of secrets that all open runs have together.
 const HELD_MAX_BYTES: usize = 16 << 20;
 /// How often the runs of earlier launchers are checked for their end.
@@ -43,12 +43,12 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// The secrets of the open runs.
 pub(super) struct RunSecrets {
     rights: FileRights,
-    own_secrets: PathBuf,
+    own_secrets_dir: PathBuf,
     /// How the names of this launcher's directories begin.
     prefix: String,
     runs: BTreeMap<RunId, HeldSecrets>,
     /// The directories of runs of earlier launchers.
-    leftovers: Vec<PathBuf>,
+    stale_dirs: Vec<PathBuf>,
     sweep_at: Mono,
 }
 
@@ -69,29 +69,30 @@ impl RunSecrets {
         rights: FileRights,
         inherited: Option<u32>,
     ) -> io::Result<Self> {
-        let mut runs = BTreeMap::<RunId, HeldSecrets>::new();
-        if let Some(descriptor) = inherited {
-            let mut bytes = Vec::new();
-            File::from(process::inherited(descriptor)?).read_to_end(&mut bytes)?;
-            runs.extend(Vec::<(RunId, _)>::from_bytes(&bytes).map_err(io::Error::other)?);
-        }
+        let runs = match inherited {
+            Some(descriptor) => read_saved(descriptor)?,
+            None => BTreeMap::new(),
+        };
         let (device, inode) = data.id()?;
         let prefix = format!("bellwether-secrets.{device:x}-{inode:x}.");
-        let places = PLACES.into_iter().filter(|place| rights.open_dir(place.as_ref()).is_ok());
-        let entries = places.flat_map(fs::read_dir).flatten().flatten();
-        let entries = entries.filter(|it| it.file_name().to_string_lossy().starts_with(&prefix));
-        let own = entries.filter(|it| it.metadata().is_ok_and(|it| it.uid() == user::uid()));
-        let mut leftovers: Vec<PathBuf> = own.map(|entry| entry.path()).collect();
-        leftovers.retain(|path| runs.values().all(|it| it.directory.as_deref() != path.to_str()));
-        let own_secrets = data_dir.join(OWN_SECRETS);
-        Ok(Self { rights, own_secrets, prefix, runs, leftovers, sweep_at: Mono(0) })
+        let mut stale_dirs = existing_directories(&prefix, rights);
+        for held in runs.values() {
+            stale_dirs.retain(|path| path.to_str() != held.directory.as_deref());
+        }
+        let own_secrets_dir = data_dir.join(OWN_SECRETS);
+        Ok(Self { rights, own_secrets_dir, prefix, runs, stale_dirs, sweep_at: Mono(0) })
     }
 
     /// A file in memory for the next program in this process; `None` if no run has secrets.
     pub(super) fn save(&self) -> io::Result<Option<File>> {
-        let mut out = bellwether_base::codec::Encoder::new();
-        out.list(self.runs.iter(), |out, (run, held)| _ = out.put(run).put(held));
-        (!self.runs.is_empty()).then(|| file::in_memory(&out.into_bytes())).transpose()
+        if self.runs.is_empty() {
+            return Ok(None);
+        }
+        let mut out = Encoder::new();
+        out.list(self.runs.iter(), |out, (run, held)| {
+            out.put(run).put(held);
+        });
+        Ok(Some(file::in_memory(&out.into_bytes())?))
     }
 
     /// Reads the secrets of `order`, writes their files and adds their variables to `env`. Call
@@ -99,7 +100,7 @@ impl RunSecrets {
     ///
     /// # Errors
     /// A message that says which secret the job cannot have, and why.
-    pub(super) fn hand_over(
+    pub(super) fn provide(
         &mut self,
         order: &SpawnOrder,
         user: &JobUser,
@@ -107,29 +108,24 @@ impl RunSecrets {
         env: &mut Vec<CString>,
     ) -> Result<(), String> {
         for request in &order.extras.secrets {
-            let name = &request.name;
-            let path = policy.secret_path(name, user).unwrap_or(Ok(self.own_secrets.join(name)));
-            let added = path.and_then(|path| {
-                let rights = self.rights;
-                let value = rights.as_root(|| read_value(&path, rights.are_of_root()))?;
-                rights.as_root(|| self.add(order.run, request, &value, user))
-            });
-            let variable = added.map_err(|why| format!("secrets.{name}: {why}"))?;
-            let key = variable.to_bytes().split_inclusive(|byte| *byte == b'=').next();
-            env.retain(|other| !other.to_bytes().starts_with(key.unwrap_or_default()));
-            env.push(variable);
+            match self.read_and_add(order.run, request, user, policy) {
+                Ok(assignment) => set_variable(env, assignment),
+                Err(why) => return Err(format!("secrets.{}: {why}", request.name)),
+            }
         }
         Ok(())
     }
 
     /// Notes the process of `run` for the next launcher, in case this one crashes.
     pub(super) fn started(&self, run: RunId, identify: impl FnOnce() -> Option<Process>) {
-        let Some(directory) = self.runs.get(&run).and_then(|it| it.directory.as_ref()) else {
-            return;
+        let Some(held) = self.runs.get(&run) else { return };
+        let Some(directory) = &held.directory else { return };
+        let bytes = match identify() {
+            Some(process) => process.to_bytes(),
+            None => Vec::new(),
         };
-        let bytes = identify().map(|process| process.to_bytes()).unwrap_or_default();
         // Without this file, the next launcher removes the directory at once.
-        let _ = self.rights.as_root(|| create(directory, PROCESS)?.write_all(&bytes));
+        let _ = self.rights.as_root(|| create(directory, PROCESS_FILE)?.write_all(&bytes));
     }
 
     /// The filter for the output of `run`, if it has secrets.
@@ -144,33 +140,51 @@ impl RunSecrets {
 
     /// Forgets the secrets of `run`, and removes their files.
     pub(super) fn release(&mut self, run: RunId) {
-        if let Some(directory) = self.runs.remove(&run).and_then(|held| held.directory) {
+        if let Some(held) = self.runs.remove(&run)
+            && let Some(directory) = held.directory
+        {
             self.rights.as_root(|| remove(Path::new(&directory)));
         }
     }
 
     /// When [`RunSecrets::sweep`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
-        (!self.leftovers.is_empty()).then_some(self.sweep_at)
+        if self.stale_dirs.is_empty() { None } else { Some(self.sweep_at) }
     }
 
     /// Removes the files of the runs of earlier launchers whose first process has ended.
     pub(super) fn sweep(&mut self, now: Mono) {
-        if self.poll_timeout().is_none_or(|at| now < at) {
+        if self.stale_dirs.is_empty() || now < self.sweep_at {
             return;
         }
         self.sweep_at = now + SWEEP_INTERVAL;
-        let has_ended = |directory: &mut PathBuf| {
-            let bytes = fs::read(directory.join(PROCESS)).unwrap_or_default();
-            let Ok(it) = Process::from_bytes(&bytes) else { return true };
-            !process::is_alive(it.pid, it.start_ticks, it.boot).unwrap_or(true)
-        };
-        let ended = self.leftovers.extract_if(.., has_ended);
         self.rights.as_root(|| {
-            for directory in ended {
-                remove(&directory);
+            for directory in std::mem::take(&mut self.stale_dirs) {
+                if is_in_use(&directory) {
+                    self.stale_dirs.push(directory);
+                } else {
+                    remove(&directory);
+                }
             }
         });
+    }
+
+    /// Reads one secret if the policy grants it to `user`, and passes it to [`RunSecrets::add`].
+    fn read_and_add(
+        &mut self,
+        run: RunId,
+        request: &SecretRequest,
+        user: &JobUser,
+        policy: &Policy,
+    ) -> Result<CString, String> {
+        let path = match policy.secret_path(&request.name, user) {
+            Some(granted) => granted?,
+            None => self.own_secrets_dir.join(&request.name),
+        };
+        let rights = self.rights;
+        let owner = if rights.is_privileged() { PathOwner::Root } else { PathOwner::Any };
+        let value = rights.as_root(|| read_value(&path, owner))?;
+        rights.as_root(|| self.add(run, request, &value, user))
     }
 
     /// Gives `run` one secret. Returns the variable that leads to it, as `NAME=value`.
@@ -188,20 +202,75 @@ impl RunSecrets {
         let held = self.runs.entry(run).or_default();
         let content = value.strip_prefix(BYTE_ORDER_MARK).unwrap_or(value);
         held.mask.add(content);
-        let text = if let Some(variable) = &request.variable {
-            let end = content.iter().rposition(|it| !b"\r\n".contains(it)).map_or(0, |at| at + 1);
-            [variable.as_bytes(), b"=", &content[..end]].concat()
+        let assignment = if let Some(variable) = &request.variable {
+            [variable.as_bytes(), b"=", trim_line_ends(content)].concat()
         } else {
             let failed = |error: io::Error| format!("cannot write its file: {error}");
             let directory = match &mut held.directory {
                 Some(directory) => directory,
-                none => none.insert(make_directory(&self.prefix, self.rights).map_err(failed)?),
+                None => {
+                    let directory = make_directory(&self.prefix, self.rights).map_err(failed)?;
+                    held.directory.insert(directory)
+                }
             };
             write_file(directory, &request.name, value, user).map_err(failed)?;
             format!("{DIRECTORY_VARIABLE}={directory}").into()
         };
-        CString::new(text).map_err(|_| "a variable cannot hold its NUL; ask for a file".into())
+        CString::new(assignment)
+            .map_err(|_| "a variable cannot hold its NUL; ask for a file".into())
     }
+}
+
+/// Reads the file of [`RunSecrets::save`].
+fn read_saved(descriptor: u32) -> io::Result<BTreeMap<RunId, HeldSecrets>> {
+    let mut bytes = Vec::new();
+    File::from(process::inherited(descriptor)?).read_to_end(&mut bytes)?;
+    let saved = Vec::<(RunId, HeldSecrets)>::from_bytes(&bytes).map_err(io::Error::other)?;
+    let mut runs = BTreeMap::new();
+    runs.extend(saved);
+    Ok(runs)
+}
+
+/// The directories of runs whose names begin with `prefix`, if they belong to this user.
+fn existing_directories(prefix: &str, rights: FileRights) -> Vec<PathBuf> {
+    let mut directories = Vec::new();
+    for parent in PARENT_DIRS {
+        if rights.open_dir(Path::new(parent)).is_err() {
+            continue;
+        }
+        let Ok(entries) = fs::read_dir(parent) else { continue };
+        for entry in entries.flatten() {
+            if entry.file_name().to_string_lossy().starts_with(prefix)
+                && let Ok(metadata) = entry.metadata()
+                && metadata.uid() == user::uid()
+            {
+                directories.push(entry.path());
+            }
+        }
+    }
+    directories
+}
+
+/// Whether the first process of the run with this directory may still be alive.
+fn is_in_use(directory: &Path) -> bool {
+    let bytes = fs::read(directory.join(PROCESS_FILE)).unwrap_or_default();
+    let Ok(leader) = Process::from_bytes(&bytes) else { return false };
+    process::is_alive(leader.pid, leader.start_ticks, leader.boot).unwrap_or(true)
+}
+
+/// Adds `NAME=value` to `env`, in place of another value of that variable.
+fn set_variable(env: &mut Vec<CString>, assignment: CString) {
+    let mut parts = assignment.to_bytes().split_inclusive(|byte| *byte == b'=');
+    let name_with_equals = parts.next().unwrap_or_default();
+    env.retain(|other| !other.to_bytes().starts_with(name_with_equals));
+    env.push(assignment);
+}
+
+fn trim_line_ends(mut bytes: &[u8]) -> &[u8] {
+    while let [rest @ .., b'\r' | b'\n'] = bytes {
+        bytes = rest;
+    }
+    bytes
 }
 
 /// Writes the file of a secret. A job of another user cannot change the directory.
@@ -221,12 +290,12 @@ fn write_file(directory: &str, name: &str, value: &[u8], user: &JobUser) -> io::
 fn make_directory(prefix: &str, rights: FileRights) -> io::Result<String> {
     // Other users may create names in /dev/shm, but cannot guess this one.
     let name = format!("{prefix}{:016x}", random::u64()?);
-    for place in PLACES {
-        if let Ok(dir) = rights.open_dir(Path::new(place))
+    for parent in PARENT_DIRS {
+        if let Ok(dir) = rights.open_dir(Path::new(parent))
             && dir.file_system() == Some(TMPFS_MAGIC)
             && dir.make_dir(&name).is_ok()
         {
-            return Ok(format!("{place}/{name}"));
+            return Ok(format!("{parent}/{name}"));
         }
     }
     Err(io::Error::other("/run or /dev/shm must be a writable tmpfs, and sticky if it is shared"))

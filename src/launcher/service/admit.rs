@@ -10,6 +10,7 @@ use bellwether_sys::clock;
 
 use super::{ORDERS_PER_TURN, Service};
 use crate::RELOAD_SOCKET;
+use crate::policy::Lookups;
 use crate::protocol::LauncherReply;
 use crate::reload::ReloadReport;
 use crate::table::RUNS_MAX;
@@ -49,7 +50,7 @@ impl Service {
     /// Carries out the orders that need not wait any longer.
     pub(super) fn admit_waiting(&mut self) {
         if !self.waiting.is_empty() {
-            self.surroundings.policy.refresh();
+            self.policy.refresh();
         }
         for run in self.ready_orders() {
             // The starts before this one may have taken long, or the process was suspended.
@@ -78,7 +79,7 @@ impl Service {
         let now = clock::mono();
         let mut ready = Vec::new();
         for (run, (order, deadline)) in &self.waiting {
-            if !self.table.is_stopping && !self.surroundings.policy.must_wait(order, now) {
+            if !self.table.is_stopping && self.policy.start_lookups(order, now) == Lookups::Done {
                 ready.push((*deadline, *run));
             }
         }
@@ -97,7 +98,7 @@ impl Service {
 
     /// Checks the policy, and reports changes to the log, the agent and `bellwether reload`.
     pub(super) fn step_policy(&mut self) {
-        let policy = &mut self.surroundings.policy;
+        let policy = &mut self.policy;
         let now = clock::mono();
         if policy.step(now) {
             let report = report_of(&policy.status());
@@ -105,7 +106,7 @@ impl Service {
             self.logged = report;
             self.send_policy();
         }
-        let policy = &self.surroundings.policy;
+        let policy = &self.policy;
         if self.report_by.take_if(|by| *by <= now || policy.is_complete()).is_some() {
             self.logged.send(&self.dir, RELOAD_SOCKET);
         }
@@ -116,7 +117,7 @@ impl Service {
         let Some(link) = self.link.as_mut().filter(|it| it.greeted && it.has_room()) else {
             return;
         };
-        let policy = &self.surroundings.policy;
+        let policy = &self.policy;
         let any_writer = policy.any_writer();
         if link.any_writer != any_writer {
             link.any_writer = any_writer;

@@ -65,8 +65,8 @@ impl Service {
             return self.table.kill_at_once(clock::mono());
         }
         log::warn!(runs, alive; "the launcher received a stop request, and terminates its runs");
-        let rights = self.surroundings.policy.rights();
-        let is_shutdown = alive > 0 && rights.are_of_root() && rights.as_root(is_shutting_down);
+        let rights = self.policy.rights();
+        let is_shutdown = alive > 0 && rights.is_privileged() && rights.as_root(is_shutting_down);
         let why = if is_shutdown { AbnormalEnd::Shutdown } else { AbnormalEnd::LauncherStopped };
         let now = clock::now();
         self.table.stop(why, now);

@@ -36,8 +36,9 @@ use bellwether_sys::{clock, limits, random, unix_socket};
 use crate::policy::Policy;
 use crate::policy::file::PolicyFile;
 use crate::process::cgroups::Cgroups;
-use crate::process::child::{Children, Surroundings};
+use crate::process::children::Children;
 use crate::process::leftovers::Leftovers;
+use crate::process::spawner::Spawner;
 use crate::process::tracker::Tracker;
 use crate::protocol::{self, LauncherReply, LauncherRequest};
 use crate::reload::ReloadReport;
@@ -101,7 +102,8 @@ pub(super) struct Service {
     tracker: Tracker,
     leftovers: Leftovers,
     link: Option<AgentLink>,
-    surroundings: Surroundings,
+    policy: Policy,
+    spawner: Spawner,
     boot: BootId,
     buffer: Vec<u8>,
     idle_exit: Option<Duration>,
@@ -134,7 +136,7 @@ fn register(
     poll.registry().register(listener, LISTENER, Interest::READABLE)?;
     let signal_fd = signals.as_fd().as_raw_fd();
     poll.registry().register(&mut SourceFd(&signal_fd), SIGNALS, Interest::READABLE)?;
-    if let Some(watch) = policy.watch() {
+    if let Some(watch) = policy.watch_fd() {
         poll.registry().register(&mut SourceFd(&watch), POLICY, Interest::READABLE)?;
     }
     Ok(poll)
@@ -186,7 +188,8 @@ impl Service {
             tracker: Tracker::default(),
             leftovers: Leftovers::default(),
             link: None,
-            surroundings: Surroundings::new(policy)?,
+            policy,
+            spawner: Spawner::new()?,
             boot: clock::boot_id()?,
             buffer: vec![0; BUFFER_BYTES],
             idle_exit: settings.idle_exit,
@@ -273,7 +276,7 @@ impl Service {
             match event.token() {
                 LISTENER | LINK => {}
                 SIGNALS => had_signal = true,
-                POLICY => self.surroundings.policy.files_changed(clock::mono()),
+                POLICY => self.policy.files_changed(clock::mono()),
                 Token(number) => self.child_is_ready(number - CHILDREN),
             }
         }
@@ -333,7 +336,7 @@ impl Service {
             [self.table.poll_timeout(), self.tracker.poll_timeout(), self.secrets.poll_timeout()];
         let cgroups = self.cgroups.poll_timeout();
         let stop = self.stop_by;
-        let policy = self.surroundings.policy.poll_timeout();
+        let policy = self.policy.poll_timeout();
         let deadlines =
             [hello, idle, stop, cgroups, policy, self.report_by, self.spool.poll_timeout()];
         let deadline = deadlines.into_iter().chain(runs).flatten().min();
@@ -360,7 +363,7 @@ impl Service {
     /// Reaps all children that have ended. These include orphans, whose parents were our children.
     fn reap(&mut self) -> io::Result<()> {
         while let Some(pid) = process::next_ended()? {
-            let serial = self.children.of_pid(pid);
+            let serial = self.children.serial_of_pid(pid);
             if let Some(serial) = serial {
                 self.read_report(serial);
                 self.read_output(serial);
@@ -369,7 +372,7 @@ impl Service {
             self.tracker.child_reaped();
             let run = serial.and_then(|serial| self.children.get_mut(serial)).map(|it| it.run);
             let Some(run) = run else {
-                self.surroundings.policy.child_ended(pid, clock::mono());
+                self.policy.child_ended(pid, clock::mono());
                 self.other_child_ended(pid, found.ended);
                 continue;
             };
@@ -457,7 +460,7 @@ impl Service {
         if (protocol::VERSION_MIN..=protocol::VERSION).contains(&version) {
             link.version = version;
             link.greeted = true;
-            self.surroundings.policy.refresh();
+            self.policy.refresh();
             link.push(LauncherReply::Tracking(self.cgroups.method()));
             link.push(LauncherReply::Beat(clock::mono()));
             self.send_policy();
@@ -505,7 +508,7 @@ impl Service {
     }
 
     fn admit(&self, stream: &mut UnixStream) -> io::Result<()> {
-        if !self.surroundings.policy.trusts(unix_socket::peer_uid(stream)?) {
+        if !self.policy.trusts(unix_socket::peer_uid(stream)?) {
             return Err(crate::other_user());
         }
         let interest = Interest::READABLE | Interest::WRITABLE;
@@ -712,7 +715,7 @@ mod tests {
             while rig.service.children.pid_of(run(1)).is_none() {
                 rig.turn();
             }
-            let (pid, _) = rig.service.children.pid_of(run(1)).unwrap();
+            let pid = rig.service.children.pid_of(run(1)).unwrap();
             let gone = PidFd::open(pid).unwrap().unwrap();
             assert!(bellwether_sys::file::wait_readable(gone.as_fd(), TIMEOUT).unwrap());
             assert!(rig.ended.is_empty(), "it has not been looked at");

@@ -49,7 +49,7 @@ impl Service {
             return;
         }
         // Whether a process belongs to a user of jobs is known only after the lookups.
-        let is_complete = self.surroundings.policy.is_complete();
+        let is_complete = self.policy.is_complete();
         let signal_at = clock::mono() + if is_complete { Duration::ZERO } else { LOOKUP_TIMEOUT };
         let has_cgroup =
             run.and_then(|run| self.cgroups.of(run)).is_some_and(|it| it.is_populated());
@@ -103,7 +103,7 @@ impl Service {
             return Ok(None);
         }
         let leads = |stat: process::Stat| (stat.session, stat.group) == (pid.get(), pid.get());
-        let may_end = self.surroundings.policy.may_be_job(pid, process::owner(pid)?);
+        let may_end = self.policy.may_be_job(pid, process::owner(pid)?);
         Ok(process::stat(pid)?.filter(|stat| leads(*stat) && may_end).map(|_| pid))
     }
 }

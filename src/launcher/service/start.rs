@@ -10,8 +10,9 @@ use bellwether_sys::clock;
 use bellwether_sys::spawn::{Containment, SpawnProgress};
 
 use super::{CHILDREN, Service};
-use crate::process::child::{Child, SpawnError, stage_of};
+use crate::process::children::Child;
 use crate::process::explain::explain;
+use crate::process::spawner::{SpawnError, stage_of};
 use crate::process::tracker::{TrackedRun, label_of};
 
 impl Service {
@@ -26,9 +27,9 @@ impl Service {
                 self.secrets.release(order.run);
                 self.table.expired(order.run);
             }
-            Err((stage, errno, why)) => {
+            Err(SpawnError { stage, errno, message }) => {
                 self.secrets.release(order.run);
-                let _ = self.table.output(order.run, why.as_bytes());
+                let _ = self.table.output(order.run, message.as_bytes());
                 self.table.fork_failed(order.run, stage, errno, clock::now());
             }
         }
@@ -40,8 +41,10 @@ impl Service {
         }
         let run = order.run;
         let limits = order.extras.run_limits;
-        let cgroup =
-            self.cgroups.create(run, limits).map_err(|why| (StartStage::Limits, 0, why))?;
+        let cgroup = self
+            .cgroups
+            .create(run, limits)
+            .map_err(|why| SpawnError::with_message(StartStage::Limits, why))?;
         if cgroup.is_some()
             && let Some(nice) = order.extras.limits.nice
         {
@@ -49,7 +52,8 @@ impl Service {
         }
         let containment =
             Containment { cgroup: cgroup.as_ref().map(AsFd::as_fd), label: Some(label_of(run)) };
-        let started = self.surroundings.start(order, self.start_by, containment, &mut self.secrets);
+        let started =
+            self.spawner.start(order, self.start_by, containment, &self.policy, &mut self.secrets);
         match &started {
             Ok(Some(child)) => {
                 let mut tracked = TrackedRun::new(run, child.pid, cgroup.is_some(), limits.memory);
@@ -93,10 +97,9 @@ impl Service {
             SpawnProgress::Pending => return,
             SpawnProgress::Started => self.table.executed(child.run),
             SpawnProgress::Failed(error) => {
-                let (stage, errno) = stage_of(error);
-                self.table.exec_failed(child.run, stage, errno, clock::now());
+                self.table.exec_failed(child.run, stage_of(error.step), error.errno, clock::now());
                 let why = report.failed_image().and_then(|image| {
-                    let rights = self.surroundings.policy.rights();
+                    let rights = self.policy.rights();
                     rights.as_job(image.user.as_ref(), || explain(image, error)).ok()
                 });
                 let mut why = why.unwrap_or_default();

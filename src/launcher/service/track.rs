@@ -95,8 +95,7 @@ impl Service {
         }
         let ending = self.table.ending();
         for run in self.table.open_runs() {
-            let (None, Some((leader, _))) = (self.tracker.get(run), self.children.pid_of(run))
-            else {
+            let (None, Some(leader)) = (self.tracker.get(run), self.children.pid_of(run)) else {
                 continue;
             };
             let mut tracked = TrackedRun::new(run, leader, false, None);
@@ -108,13 +107,13 @@ impl Service {
     }
 
     fn list_processes(&self) -> io::Result<Option<ProcessList>> {
-        let policy = &self.surroundings.policy;
+        let policy = &self.policy;
         let may_be_orphan = |pid: Pid| {
             !self.orphans.is_empty()
                 && process::owner(pid).is_ok_and(|uid| policy.is_job_user(pid, uid))
         };
         let rights = policy.rights();
-        rights.as_root(|| list_processes(&self.cgroups, &may_be_orphan, rights.are_of_root()))
+        rights.as_root(|| list_processes(&self.cgroups, &may_be_orphan, rights.is_privileged()))
     }
 
     /// Signals the runs that must end, and ends those without a process if the sweep `may_end`
@@ -124,7 +123,7 @@ impl Service {
         let cgroups = &self.cgroups;
         let ending = self.tracker.iter_mut().filter(|(_, tracked)| tracked.is_ending());
         let swept = ending.map(|(run, tracked)| {
-            let has_child = children.pid_of(run).is_some_and(|(_, is_child)| is_child);
+            let has_child = children.has_unreaped_leader(run);
             (run, tracked.sweep(Some(run), list, has_child, cgroups))
         });
         let swept: Vec<_> = swept.collect();
@@ -140,7 +139,7 @@ impl Service {
                 self.table.resists(run, errno);
             }
             if may_end && !swept.is_alive {
-                if let Some(serial) = self.children.serial_of(run) {
+                if let Some(serial) = self.children.serial_of_run(run) {
                     self.read_output(serial);
                 }
                 self.table.all_gone(run, self.usage_of(run), clock::now());
@@ -162,7 +161,7 @@ impl Service {
         let is_polled = self.tracker.iter_mut().any(|(_, tracked)| tracked.is_polled());
         let list = is_polled.then(|| self.list_processes().ok().flatten()).flatten();
         for (run, tracked) in self.tracker.iter_mut() {
-            let has_child = self.children.pid_of(run).is_some_and(|(_, is_child)| is_child);
+            let has_child = self.children.has_unreaped_leader(run);
             let cgroup = if tracked.has_cgroup { self.cgroups.of(run) } else { None };
             let bytes = match (&list, cgroup) {
                 // `memory.peak` would include every file that the run has read or written.

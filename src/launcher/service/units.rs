@@ -10,7 +10,8 @@ use bellwether_base::ident::RunId;
 use bellwether_sys::clock;
 
 use super::Service;
-use crate::process::child::{Child, SpawnError};
+use crate::process::children::Child;
+use crate::process::spawner::SpawnError;
 use crate::process::tracker::TrackedRun;
 use crate::table::slot::LeaderExit;
 use crate::unit::record::{Origin, UnitEnd};
@@ -22,8 +23,8 @@ impl Service {
         let run = order.run;
         let is_new = !self.units.has(run);
         if is_new {
-            let refused = |why| (StartStage::Refused, 0, why);
-            if let Some(why) = self.surroundings.policy.status().unit_refusal(&order.extras.unit) {
+            let refused = |why| SpawnError::with_message(StartStage::Refused, why);
+            if let Some(why) = self.policy.status().unit_refusal(&order.extras.unit) {
                 return Err(refused(why));
             }
             let added = self.units.add(&Origin { started: clock::now(), order: order.clone() });
@@ -31,7 +32,8 @@ impl Service {
         }
         let dir = self.units.dir_of(run);
         let mode = if is_new { Mode::Start(self.start_by) } else { Mode::Resume };
-        let child = self.surroundings.start_supervisor(run, mode.arguments(&dir))?;
+        let child =
+            self.spawner.start_supervisor(run, mode.arguments(&dir), self.policy.rights())?;
         self.tracker.insert(run, TrackedRun::new(run, child.pid, false, None), clock::mono());
         Ok(Some(child))
     }

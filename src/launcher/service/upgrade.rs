@@ -41,7 +41,7 @@ impl Service {
     /// Continues what the program before this one has left in this process.
     pub(super) fn resume(&mut self, upgrade_state: UpgradeState) -> io::Result<()> {
         self.has_earlier_ends = upgrade_state.has_earlier_ends;
-        let is_complete = self.surroundings.policy.is_complete();
+        let is_complete = self.policy.is_complete();
         let delay = if is_complete { Duration::ZERO } else { 2 * LOOKUP_TIMEOUT };
         self.report_by = Some(clock::mono() + delay);
         self.table = Table::resumed(upgrade_state.instance, upgrade_state.slots);
@@ -63,8 +63,8 @@ impl Service {
     /// policy, or if the launcher is a program of its own, the agent can't choose the program, but
     /// shows that it is time to look for a new one.
     pub(super) fn follow(&mut self, program: PathBuf) {
-        let rights = self.surroundings.policy.rights();
-        let stays = rights.are_of_root() || self.program.ends_with(LAUNCHER_PROGRAM);
+        let rights = self.policy.rights();
+        let stays = rights.is_privileged() || self.program.ends_with(LAUNCHER_PROGRAM);
         let program = if stays { self.program.clone() } else { program };
         let version = |path: &Path| rights.as_root(|| FileVersion::of(path)).ok();
         let new = version(&program);
@@ -111,7 +111,7 @@ impl Service {
         }
         let (runs, alive) = self.table.counts();
         log::info!(program:?, runs, alive; "the launcher is upgraded");
-        self.surroundings.policy.cancel_lookups();
+        self.policy.cancel_lookups();
         let (Ok(why) | Err(why)) = self.execute(program);
         self.report_failure(program, &why.to_string());
     }
@@ -132,7 +132,7 @@ impl Service {
         let words = words(Resume::From(number(&state)))?;
         let path = CString::new(program.as_os_str().as_bytes())?;
         let set_all = |is_left| left.iter().try_for_each(|&fd| set_inherited(fd, is_left));
-        let rights = self.surroundings.policy.rights();
+        let rights = self.policy.rights();
         let result = set_all(true).map(|()| rights.as_root(|| execute(&path, &words)));
         set_all(false)?;
         result
@@ -156,8 +156,8 @@ impl Service {
             signals: signal::Changed::now(),
         };
         let log = io::stderr().as_fd().try_clone_to_owned()?;
-        let rights = self.surroundings.policy.rights();
-        if rights.are_of_root() {
+        let rights = self.policy.rights();
+        if rights.is_privileged() {
             // The agent decides when this happens, so it must have no say in what the path leads
             // to.
             rights.as_root(|| PathHandle::of_root_file(program))?;
@@ -168,7 +168,7 @@ impl Service {
     }
 
     fn upgrade_state(&self, secrets: Option<u32>) -> UpgradeState {
-        let descriptors = self.surroundings.descriptors;
+        let descriptors = self.spawner.descriptors;
         UpgradeState {
             head: Head {
                 format: UpgradeState::FORMAT,
@@ -177,11 +177,11 @@ impl Service {
             },
             instance: self.table.instance(),
             slots: self.table.slots(),
-            children: self.children.held(),
+            children: self.children.save(),
             lock: number(&self.lock),
             listener: number(&self.listener),
             descriptors: (descriptors.soft, descriptors.hard),
-            agent: self.surroundings.policy.rights().agent(),
+            agent: self.policy.rights().agent(),
             spool: self.spool.limits(),
             has_earlier_ends: self.has_earlier_ends,
             tracked: self.tracker.runs(),

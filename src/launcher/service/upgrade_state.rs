@@ -12,10 +12,11 @@ use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fiel
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_sys::{file, process};
 
-use crate::policy::grants::IfAny;
-use crate::process::child::HeldChild;
+use crate::policy::grants::TrailingList;
+use crate::process::children::SavedChild;
 use crate::process::leftovers::KeptRun;
 use crate::process::tracker::TrackedRun;
+use crate::rights::AgentIds;
 use crate::spool::SpoolLimits;
 use crate::table::slot::RunSlot;
 
@@ -27,7 +28,7 @@ pub struct UpgradeState {
     pub(crate) instance: Instance,
     /// The table.
     pub(crate) slots: Vec<(RunId, RunSlot)>,
-    pub(crate) children: Vec<HeldChild>,
+    pub(crate) children: Vec<SavedChild>,
     /// The descriptor with the lock of the data directory.
     pub(crate) lock: u32,
     /// The socket for agents.
@@ -35,7 +36,7 @@ pub struct UpgradeState {
     /// The soft and the hard limit on descriptors with which jobs start.
     pub(crate) descriptors: (u64, u64),
     /// The user and the group of the agent, if there is a policy.
-    pub(crate) agent: Option<(u32, u32)>,
+    pub(crate) agent: Option<AgentIds>,
     pub(crate) spool: Option<SpoolLimits>,
     /// Whether the table has runs from the file of an earlier launcher.
     pub(crate) has_earlier_ends: bool,
@@ -57,8 +58,8 @@ fields!(UpgradeState {
     agent,
     spool,
     has_earlier_ends,
-    tracked: IfAny,
-    secrets: IfSome,
+    tracked: TrailingList,
+    secrets: TrailingOption,
 });
 
 /// The beginning of the state.
@@ -90,9 +91,9 @@ impl Codec for Head {
 }
 
 /// A number at the end of the state. `None` has no bytes.
-enum IfSome {}
+enum TrailingOption {}
 
-impl IfSome {
+impl TrailingOption {
     fn encode(number: &Option<u32>, out: &mut Encoder) {
         if let Some(number) = number {
             number.encode(out);

@@ -114,7 +114,7 @@ impl Spool {
 
     fn link(&self) -> io::Result<()> {
         let chosen = self.chosen.as_ref();
-        if self.rights.are_of_root() { directories::link(&self.data, chosen) } else { Ok(()) }
+        if self.rights.is_privileged() { directories::link(&self.data, chosen) } else { Ok(()) }
     }
 
     /// Uses the directory that the agent has chosen since the last connection.
@@ -257,7 +257,7 @@ impl Spool {
             }
             file => file?,
         };
-        if self.rights.are_of_root() {
+        if self.rights.is_privileged() {
             // The group is that of the agent.
             file.set_permissions(Permissions::from_mode(0o640))?;
         }
@@ -300,10 +300,12 @@ impl Spool {
     /// launcher.
     fn open_directories(&self) -> io::Result<SpoolDirectories> {
         let directories = match self.rights.agent() {
-            Some((_, gid)) => SpoolDirectories::of_root(&self.data, self.chosen.as_deref(), gid)?,
+            Some(agent) => {
+                SpoolDirectories::of_root(&self.data, self.chosen.as_deref(), agent.gid)?
+            }
             None => SpoolDirectories::find(&self.data)?,
         };
-        directories.usual().map_or(Ok(()), |dir| self.rights.keep_from_agent(dir))?;
+        directories.usual().map_or(Ok(()), |dir| self.rights.make_read_only_for_agent(dir))?;
         Ok(directories)
     }
 

@@ -248,7 +248,7 @@ pub(super) fn reader_of(path: &Path) -> Reader {
     }
     let policy = PolicyFile { path: path.with_file_name("launcher.conf") };
     match policy.agent(&policy.read()) {
-        Ok((uid, gid)) => Reader::Agent(uid, gid),
+        Ok(agent) => Reader::Agent(agent.uid, agent.gid),
         Err(_) => Reader::UnknownAgent,
     }
 }
@@ -333,7 +333,7 @@ fn check_settings(
 /// An error if the service of the agent does not run as the `agent-user` of the policy at `path`.
 fn other_agent_user(path: &Path, world: &World) -> Option<String> {
     let file = PolicyFile { path: path.into() };
-    let (wanted, _) = file.agent(&file.read()).ok()?;
+    let wanted = file.agent(&file.read()).ok()?.uid;
     let uid = Unit::read(AGENT_UNIT, world).ok()?.uid(world)?;
     if uid == wanted {
         return None;
@@ -359,7 +359,7 @@ fn check_policy(path: &Path, world: &World) -> Vec<String> {
     let mut agent_uid = None;
     if parsed.agent_user.is_some() {
         match file.agent(&parsed) {
-            Ok((uid, _)) => agent_uid = Some(uid),
+            Ok(agent) => agent_uid = Some(agent.uid),
             Err(error) => errors.push(error.to_string()),
         }
     }
