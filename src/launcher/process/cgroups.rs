@@ -23,7 +23,7 @@ use bellwether_sys::cgroup::{Cgroup, DEPTH_MAX};
 use bellwether_sys::process::{self, Pid};
 use bellwether_sys::{procfs, spawn};
 
-use super::tree::Tie;
+use super::tree::ProcessKey;
 use crate::rights::FileRights;
 
 /// The cgroup of the launcher itself.
@@ -49,8 +49,8 @@ const REMOVE_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Cgroups {
     rights: FileRights,
-    /// The cgroup with its path, or why there is none.
-    root: Result<(Cgroup, String), String>,
+    /// The delegated cgroup, or why there is none.
+    root: Result<Root, String>,
     /// The names of the cgroups that belong to no open run.
     unused: BTreeSet<String>,
     remove_at: Option<Mono>,
@@ -58,12 +58,19 @@ pub(crate) struct Cgroups {
     is_failing: bool,
 }
 
+#[derive(Debug)]
+struct Root {
+    cgroup: Cgroup,
+    /// Its path, as /proc/PID/cgroup shows it.
+    path: String,
+}
+
 impl Cgroups {
     /// Takes over the cgroup of this process if that is delegated to it.
     pub(crate) fn open(rights: FileRights) -> Self {
         let root = rights.as_root(take_over);
         match &root {
-            Ok((_, path)) => log::info!(cgroup = path.as_str(); "each run gets a cgroup"),
+            Ok(root) => log::info!(cgroup = root.path.as_str(); "each run gets a cgroup"),
             Err(why) => log::info!(why = why.as_str(); "runs are tracked by their sessions"),
         }
         Self { rights, root, unused: BTreeSet::new(), remove_at: None, is_failing: false }
@@ -83,14 +90,18 @@ impl Cgroups {
 
     /// The cgroup that `run` has or would have.
     pub(crate) fn of(&self, run: RunId) -> Option<Cgroup> {
-        self.root.as_ref().ok().map(|(root, _)| root.child(&name_of(run)))
+        Some(self.root_cgroup()?.child(&name_of(run)))
     }
 
-    /// The tie of a process in the cgroup `path`, if that is the cgroup of a run or below one.
-    pub(crate) fn tie_of(&self, path: &str) -> Option<Tie> {
-        let below = path.strip_prefix(&self.root.as_ref().ok()?.1)?.strip_prefix('/')?;
-        let name = below.split('/').next().filter(|name| name.starts_with(RUN_PREFIX))?;
-        Some(Tie::Cgroup(name.to_owned()))
+    /// The key of a process in the cgroup `path`, if that is the cgroup of a run or below one.
+    pub(crate) fn key_of(&self, path: &str) -> Option<ProcessKey> {
+        let root = self.root.as_ref().ok()?;
+        let relative_path = path.strip_prefix(&root.path)?.strip_prefix('/')?;
+        let name = relative_path.split('/').next()?;
+        if !name.starts_with(RUN_PREFIX) {
+            return None;
+        }
+        Some(ProcessKey::Cgroup(name.to_owned()))
     }
 
     /// Creates and opens the cgroup of `run`. Returns `None` if the run can do without one: the
@@ -99,12 +110,9 @@ impl Cgroups {
     /// # Errors
     /// A message that says which limit cannot be enforced, and why.
     pub(crate) fn create(&mut self, run: RunId, limits: RunLimits) -> Result<Option<File>, String> {
-        let created = self.root.as_ref().map_err(String::clone).and_then(|(root, _)| {
-            let cgroup = root.child(&name_of(run));
-            let created = self.rights.as_root(|| create(&cgroup, limits));
-            created.map_err(|error| format!("no cgroup could be set up: {error}"))
-        });
-        let was_failing = std::mem::replace(&mut self.is_failing, created.is_err());
+        let created = self.try_create(run, limits);
+        let was_failing = self.is_failing;
+        self.is_failing = created.is_err();
         let why = match created {
             Ok(dir) => {
                 self.unused.remove(&name_of(run));
@@ -112,14 +120,22 @@ impl Cgroups {
             }
             Err(why) => why,
         };
-        let is_blind = limits.memory.is_some() && !procfs::is_own();
-        if let Some(key) = limits.needs_cgroup().or(is_blind.then_some("total_memory")) {
+        if let Some(key) = unenforceable_limit(limits) {
             return Err(format!("limits.{key} cannot be enforced on this node: {why}"));
         }
         if self.root.is_ok() && !was_failing {
             log::warn!(run:%, why = why.as_str(); "a run is tracked by its session");
         }
         Ok(None)
+    }
+
+    fn try_create(&self, run: RunId, limits: RunLimits) -> Result<File, String> {
+        let cgroup = match &self.root {
+            Ok(root) => root.cgroup.child(&name_of(run)),
+            Err(why) => return Err(why.clone()),
+        };
+        let created = self.rights.as_root(|| create(&cgroup, limits));
+        created.map_err(|error| format!("no cgroup could be set up: {error}"))
     }
 
     /// Gives the cgroup of `run` the weight of a process with this niceness. The kernel compares
@@ -132,24 +148,36 @@ impl Cgroups {
 
     /// Keeps `origin` with the cgroup of `run`, for [`Cgroups::origins`]. The run does not need it.
     pub(crate) fn set_origin(&self, run: RunId, origin: &[u8]) {
-        self.rights.as_root(|| self.of(run).map(|cgroup| cgroup.set_attribute(ORIGIN, origin)));
+        self.rights.as_root(|| {
+            if let Some(cgroup) = self.of(run) {
+                let _ = cgroup.set_attribute(ORIGIN, origin);
+            }
+        });
     }
 
     /// What is kept with the cgroups that belong to no open run.
-    pub(crate) fn origins(&self) -> impl Iterator<Item = Vec<u8>> {
-        self.unused.iter().filter_map(|it| self.root.as_ref().ok()?.0.child(it).attribute(ORIGIN))
+    pub(crate) fn origins(&self) -> Vec<Vec<u8>> {
+        let Some(root) = self.root_cgroup() else { return Vec::new() };
+        self.unused.iter().filter_map(|name| root.child(name).attribute(ORIGIN)).collect()
     }
 
     /// Sends SIGKILL to all processes in the cgroup of `run`, even to those that are forking.
     /// Returns whether it could: this needs Linux 5.14.
     pub(crate) fn kill(&self, run: RunId) -> bool {
-        let kill = |cgroup: Cgroup| self.rights.as_root(|| cgroup.write("cgroup.kill", "1"));
-        self.of(run).is_some_and(|cgroup| kill(cgroup).is_ok())
+        let Some(cgroup) = self.of(run) else { return false };
+        self.rights.as_root(|| cgroup.write("cgroup.kill", "1")).is_ok()
+    }
+
+    /// Whether `run` has a cgroup with a process in it.
+    pub(crate) fn is_populated(&self, run: RunId) -> bool {
+        self.of(run).is_some_and(|cgroup| cgroup.is_populated())
     }
 
     /// Removes the cgroup of `run`: now, or when the processes that the run has left have ended.
     pub(crate) fn release(&mut self, run: RunId, now: Mono) {
-        if self.of(run).is_some_and(|cgroup| self.rights.as_root(|| cgroup.remove()).is_err()) {
+        let Some(cgroup) = self.of(run) else { return };
+        let removed = self.rights.as_root(|| cgroup.remove());
+        if removed.is_err() {
             self.unused.insert(name_of(run));
             self.remove_at.get_or_insert(now + REMOVE_INTERVAL);
         }
@@ -157,14 +185,17 @@ impl Cgroups {
 
     /// Takes over the cgroups that belong to none of the `open` runs, and restores their limits.
     pub(crate) fn adopt_others(&mut self, open: &BTreeSet<RunId>, now: Mono) {
-        let Ok((root, _)) = &self.root else { return };
-        let open: BTreeSet<String> = open.iter().copied().map(name_of).collect();
-        let names = root.children().unwrap_or_default().into_iter();
-        self.unused.extend(names.filter(|it| it.starts_with(RUN_PREFIX) && !open.contains(it)));
+        let Ok(root) = &self.root else { return };
+        let open_names: BTreeSet<String> = open.iter().copied().map(name_of).collect();
+        for name in root.cgroup.children().unwrap_or_default() {
+            if name.starts_with(RUN_PREFIX) && !open_names.contains(&name) {
+                self.unused.insert(name);
+            }
+        }
         for name in &self.unused {
-            let cgroup = root.child(name);
-            let limits = cgroup.attribute(LIMITS).and_then(|it| RunLimits::from_bytes(&it).ok());
-            let Some(limits) = limits else { continue };
+            let cgroup = root.cgroup.child(name);
+            let Some(bytes) = cgroup.attribute(LIMITS) else { continue };
+            let Ok(limits) = RunLimits::from_bytes(&bytes) else { continue };
             if let Err(why) = self.rights.as_root(|| set_limits(&cgroup, limits)) {
                 log::error!(cgroup = name.as_str(), why:%; "cannot restore the limits of a run");
             }
@@ -187,17 +218,27 @@ impl Cgroups {
     /// Disables the controllers. Otherwise systemd cannot start the next launcher in the delegated
     /// cgroup while a process is left below it. After a crash, [`clean_up`] does this.
     pub(crate) fn close(&self) {
-        let Ok((root, _)) = &self.root else { return };
+        let Some(root) = self.root_cgroup() else { return };
         if let Err(why) = self.rights.as_root(|| disable_controllers(root, DEPTH_MAX)) {
             log::warn!(why:%; "cannot disable the controllers of the cgroup");
         }
     }
 
     fn remove_unused(&mut self, now: Mono) {
-        let Ok((root, _)) = &self.root else { return };
-        let unused = &mut self.unused;
-        self.rights.as_root(|| unused.retain(|name| root.child(name).remove().is_err()));
-        self.remove_at = (!self.unused.is_empty()).then(|| now + REMOVE_INTERVAL);
+        let Ok(root) = &self.root else { return };
+        self.rights.as_root(|| {
+            for name in std::mem::take(&mut self.unused) {
+                let removed = root.cgroup.child(&name).remove();
+                if removed.is_err() {
+                    self.unused.insert(name);
+                }
+            }
+        });
+        self.remove_at = if self.unused.is_empty() { None } else { Some(now + REMOVE_INTERVAL) };
+    }
+
+    fn root_cgroup(&self) -> Option<&Cgroup> {
+        Some(&self.root.as_ref().ok()?.cgroup)
     }
 }
 
@@ -207,10 +248,17 @@ impl Cgroups {
 /// # Errors
 /// If the kernel refuses.
 pub(crate) fn clean_up() -> io::Result<()> {
-    let own = procfs::cgroup(Pid::own()).unwrap_or_default();
-    let root = own.strip_suffix(CONTROL).and_then(Cgroup::at).filter(is_delegated);
-    let has_leaf = |root: &Cgroup| root.children().is_ok_and(|it| it.iter().any(|it| it == LEAF));
-    root.filter(has_leaf).map_or(Ok(()), |root| disable_controllers(&root, DEPTH_MAX))
+    let own_path = procfs::cgroup(Pid::own()).unwrap_or_default();
+    let Some(root_path) = own_path.strip_suffix(CONTROL) else { return Ok(()) };
+    let Some(root) = Cgroup::at(root_path) else { return Ok(()) };
+    if !is_delegated(&root) {
+        return Ok(());
+    }
+    let children = root.children().unwrap_or_default();
+    if !children.iter().any(|name| name == LEAF) {
+        return Ok(());
+    }
+    disable_controllers(&root, DEPTH_MAX)
 }
 
 /// The name of the cgroup of `run`.
@@ -218,34 +266,60 @@ pub(crate) fn name_of(run: RunId) -> String {
     format!("{RUN_PREFIX}{run}")
 }
 
-/// Moves this process into its leaf, and enables the controllers. Returns the delegated cgroup and
-/// its path, or why there is none.
-fn take_over() -> Result<(Cgroup, String), String> {
-    let absent = || "no cgroup v2 is delegated to the launcher".to_owned();
-    let own = procfs::cgroup(Pid::own()).ok_or_else(absent)?;
-    let path = own.strip_suffix(LEAF).and_then(|path| path.strip_suffix('/')).unwrap_or(&own);
-    let (root, current) = Cgroup::at(path).zip(Cgroup::at(&own)).ok_or_else(absent)?;
+/// The key of a limit that cannot be enforced without a cgroup, if one is set.
+fn unenforceable_limit(limits: RunLimits) -> Option<&'static str> {
+    if let Some(key) = limits.needs_cgroup() {
+        return Some(key);
+    }
+    // The launcher would have to measure the memory in /proc.
+    if limits.memory.is_some() && !procfs::is_own() {
+        return Some("total_memory");
+    }
+    None
+}
+
+/// Moves this process into its leaf, and enables the controllers. Returns the delegated cgroup, or
+/// why there is none.
+fn take_over() -> Result<Root, String> {
+    const NOT_DELEGATED: &str = "no cgroup v2 is delegated to the launcher";
+    let own_path = procfs::cgroup(Pid::own()).ok_or(NOT_DELEGATED)?;
+    // This process may be in its leaf already, as after an upgrade.
+    let path = match own_path.rsplit_once('/') {
+        Some((parent, LEAF)) => parent,
+        _ => &own_path,
+    };
+    let (Some(root), Some(current)) = (Cgroup::at(path), Cgroup::at(&own_path)) else {
+        return Err(NOT_DELEGATED.into());
+    };
     if !is_delegated(&root) || !is_owner(&current) {
-        return Err(absent());
+        return Err(NOT_DELEGATED.into());
     }
     if !spawn::can_start_in_cgroup() {
         return Err("the launcher may not call clone3(2), or Linux is older than 5.7".into());
     }
-    let leaf = root.child(LEAF);
-    let failed = |error: io::Error| format!("cannot use the cgroup {path}: {error}");
-    if let Some(error) = leaf.create().err().filter(|it| it.kind() != io::ErrorKind::AlreadyExists)
-    {
-        return Err(failed(error));
-    }
-    leaf.write("cgroup.procs", "0").map_err(failed)?;
-    // The runs of an older launcher are here, too. They may fork or end in the meantime.
-    for pid in (0..3).flat_map(|_| processes_in(&root)) {
-        let _ = leaf.write("cgroup.procs", &pid.get().to_string());
-    }
+    move_into_leaf(&root).map_err(|error| format!("cannot use the cgroup {path}: {error}"))?;
     if let Err(why) = switch_controllers(&root, '+') {
         log::warn!(why:%; "cannot enable the controllers of the cgroup");
     }
-    Ok((root, path.to_owned()))
+    Ok(Root { cgroup: root, path: path.to_owned() })
+}
+
+/// Moves this process, and then all others in `root`, into the leaf.
+fn move_into_leaf(root: &Cgroup) -> io::Result<()> {
+    let leaf = root.child(LEAF);
+    if let Err(error) = leaf.create()
+        && error.kind() != io::ErrorKind::AlreadyExists
+    {
+        return Err(error);
+    }
+    leaf.write("cgroup.procs", "0")?;
+    // The runs of an older launcher are here, too. They may fork or end in the meantime.
+    for _pass in 0..3 {
+        for pid in processes_in(root) {
+            let _ = leaf.write("cgroup.procs", &pid.get().to_string());
+        }
+    }
+    Ok(())
 }
 
 fn is_delegated(cgroup: &Cgroup) -> bool {
@@ -255,9 +329,16 @@ fn is_delegated(cgroup: &Cgroup) -> bool {
 /// Whether `cgroup` is that of this process, and not of another service that has started it.
 fn is_owner(cgroup: &Cgroup) -> bool {
     let own = Pid::own();
-    let is_main = std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|pid| pid.parse() == Ok(own.get()));
-    let is_child = |pid| process::stat(pid).ok().flatten().is_some_and(|it| it.parent == own.get());
-    is_main || processes_in(cgroup).into_iter().all(|pid| pid == own || is_child(pid))
+    if let Ok(main_pid) = std::env::var("SYSTEMD_EXEC_PID")
+        && main_pid.parse() == Ok(own.get())
+    {
+        return true;
+    }
+    processes_in(cgroup).into_iter().all(|pid| pid == own || is_child_of(pid, own))
+}
+
+fn is_child_of(pid: Pid, parent: Pid) -> bool {
+    matches!(process::stat(pid), Ok(Some(stat)) if stat.parent == parent.get())
 }
 
 fn processes_in(cgroup: &Cgroup) -> Vec<Pid> {
@@ -275,13 +356,22 @@ fn disable_controllers(cgroup: &Cgroup, depth: usize) -> io::Result<()> {
     switch_controllers(cgroup, '-')
 }
 
-/// Enables (`+`) or disables (`-`) those of the controllers that `root` has.
-fn switch_controllers(root: &Cgroup, sign: char) -> io::Result<()> {
-    let available = root.read("cgroup.controllers")?;
-    let names = available.split_ascii_whitespace().filter(|name| CONTROLLERS.contains(name));
-    // One controller that the kernel refuses must not keep the others from working.
-    let results = names.map(|name| root.write("cgroup.subtree_control", &format!("{sign}{name}")));
-    results.fold(Ok(()), Result::and)
+/// Enables (`+`) or disables (`-`) those of the controllers that `cgroup` has. Returns the first
+/// error.
+fn switch_controllers(cgroup: &Cgroup, sign: char) -> io::Result<()> {
+    let available = cgroup.read("cgroup.controllers")?;
+    let mut result = Ok(());
+    for name in available.split_ascii_whitespace() {
+        if !CONTROLLERS.contains(&name) {
+            continue;
+        }
+        // One controller that the kernel refuses must not keep the others from working.
+        let written = cgroup.write("cgroup.subtree_control", &format!("{sign}{name}"));
+        if result.is_ok() {
+            result = written;
+        }
+    }
+    result
 }
 
 fn create(cgroup: &Cgroup, limits: RunLimits) -> io::Result<File> {
@@ -294,28 +384,29 @@ fn create(cgroup: &Cgroup, limits: RunLimits) -> io::Result<File> {
 }
 
 fn set_limits(cgroup: &Cgroup, limits: RunLimits) -> io::Result<()> {
-    let set = |file: &str, value: String| {
-        cgroup.write(file, &value).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => io::Error::other(format!("the kernel offers no {file}")),
-            _ => io::Error::other(format!("{file}: {error}")),
-        })
-    };
     if let Some(bytes) = limits.memory {
-        set("memory.max", bytes.to_string())?;
+        write_limit(cgroup, "memory.max", &bytes.to_string())?;
         // Killing only the largest process would leave a job that half works.
-        set("memory.oom.group", "1".into())?;
+        write_limit(cgroup, "memory.oom.group", "1")?;
         // The file is missing if the kernel has no swap.
-        let _ = set("memory.swap.max", "0".into());
+        let _ = write_limit(cgroup, "memory.swap.max", "0");
     }
     if let Some(percent) = limits.cpu_percent {
-        set("cpu.max", format!("{} {CPU_PERIOD_US}", percent.saturating_mul(CPU_PERIOD_US / 100)))?;
+        let quota_us = percent.saturating_mul(CPU_PERIOD_US / 100);
+        write_limit(cgroup, "cpu.max", &format!("{quota_us} {CPU_PERIOD_US}"))?;
     }
     if let Some(tasks) = limits.tasks {
-        set("pids.max", tasks.to_string())?;
+        write_limit(cgroup, "pids.max", &tasks.to_string())?;
     }
-    if limits == RunLimits::default() {
-        Ok(())
-    } else {
-        cgroup.set_attribute(LIMITS, &limits.to_bytes())
+    if limits != RunLimits::default() {
+        cgroup.set_attribute(LIMITS, &limits.to_bytes())?;
     }
+    Ok(())
+}
+
+fn write_limit(cgroup: &Cgroup, file: &str, value: &str) -> io::Result<()> {
+    cgroup.write(file, value).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => io::Error::other(format!("the kernel offers no {file}")),
+        _ => io::Error::other(format!("{file}: {error}")),
+    })
 }

@@ -23,12 +23,12 @@ const FIRST_LINE_MAX_BYTES: u64 = 256;
 
 /// What is at a path.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Found {
-    Nothing,
+enum PathKind {
+    Missing,
     /// A symbolic link to a path that does not exist.
     BrokenLink(PathBuf),
     /// This user may not enter a directory of the path.
-    Hidden,
+    Inaccessible,
     Directory,
     /// A device, a socket or a named pipe.
     Special,
@@ -41,9 +41,9 @@ enum Found {
 /// A clause of less than 512 bytes that says why `image` has not started.
 pub(crate) fn explain(image: &Image, error: StartError) -> String {
     match error.step {
-        SpawnStep::Directory => directory(image, error.errno),
-        SpawnStep::Exec => program(image, error.errno),
-        SpawnStep::Limits => limit(image, error.errno),
+        SpawnStep::Directory => explain_directory(image, error.errno),
+        SpawnStep::Exec => explain_exec(image, error.errno),
+        SpawnStep::Limits => explain_limits(image, error.errno),
         SpawnStep::Pipe
         | SpawnStep::Fork
         | SpawnStep::Session
@@ -52,16 +52,18 @@ pub(crate) fn explain(image: &Image, error: StartError) -> String {
     }
 }
 
-fn limit(image: &Image, errno: i32) -> String {
-    let above =
-        image.limits.iter().map(|&(resource, value)| (resource, value, resource.hard_limit()));
-    match above.into_iter().find(|(_, value, hard)| value > hard) {
-        Some((resource, value, hard)) => {
+fn explain_limits(image: &Image, errno: i32) -> String {
+    for &(resource, value) in &image.limits {
+        let hard = resource.hard_limit();
+        if value > hard {
             let name = name_of(resource);
-            format!("limits.{name}: {value} is above {hard}, the limit of the launcher itself")
+            return format!(
+                "limits.{name}: {value} is above {hard}, the limit of the launcher itself"
+            );
         }
-        None => format!("limits.nice: {} cannot have this niceness: {}", who(image), text(errno)),
     }
+    let user = describe_user(image);
+    format!("limits.nice: {user} cannot have this niceness: {}", errno_text(errno))
 }
 
 /// The key of a limit in the definition of a job.
@@ -75,48 +77,53 @@ fn name_of(resource: Resource) -> &'static str {
     }
 }
 
-fn directory(image: &Image, errno: i32) -> String {
+fn explain_directory(image: &Image, errno: i32) -> String {
     let path = path_of(&image.directory);
     let name = quoted(&path);
-    match look(&path) {
-        Found::Nothing => format!("the working directory {name} does not exist"),
-        Found::BrokenLink(to) => {
+    match inspect(&path) {
+        PathKind::Missing => format!("the working directory {name} does not exist"),
+        PathKind::BrokenLink(to) => {
             format!(
                 "the working directory {name} is a link to {}, which does not exist",
                 quoted(to)
             )
         }
-        Found::Special | Found::File { .. } => {
+        PathKind::Special | PathKind::File { .. } => {
             format!("the working directory {name} is not a directory")
         }
-        Found::Hidden | Found::Directory => {
-            format!("{} cannot enter the working directory {name}: {}", who(image), text(errno))
+        PathKind::Inaccessible | PathKind::Directory => {
+            format!(
+                "{} cannot enter the working directory {name}: {}",
+                describe_user(image),
+                errno_text(errno)
+            )
         }
     }
 }
 
-fn program(image: &Image, errno: i32) -> String {
+fn explain_exec(image: &Image, errno: i32) -> String {
     if errno == EAGAIN {
         return format!(
             "{} already has all the processes that limits.processes allows",
-            who(image)
+            describe_user(image)
         );
     }
     let name = image.words.first().map(|word| word.to_string_lossy()).unwrap_or_default();
-    let start = path_of(&image.directory);
-    let places = image.paths.iter().map(|path| start.join(path_of(path)));
-    let found = places.map(|place| (look(&place), place)).find(|(found, _)| {
-        // A directory of PATH may hold a directory with the name of the program.
-        *found != Found::Nothing && (*found != Found::Directory || image.paths.len() == 1)
-    });
-    match found {
-        None => missing(&name, image, &start),
-        Some((found, place)) => present(image, &place, found, errno),
+    let working_dir = path_of(&image.directory);
+    for candidate in &image.paths {
+        let path = working_dir.join(path_of(candidate));
+        match inspect(&path) {
+            PathKind::Missing => {}
+            // A directory of PATH may hold a directory with the name of the program.
+            PathKind::Directory if image.paths.len() > 1 => {}
+            kind => return explain_existing(image, &path, kind, errno),
+        }
     }
+    explain_missing(&name, image, &working_dir)
 }
 
 /// Explains that there is no program `name`.
-fn missing(name: &str, image: &Image, start: &Path) -> String {
+fn explain_missing(name: &str, image: &Image, working_dir: &Path) -> String {
     let shown = quoted(name);
     if SHELL_COMMANDS.contains(&name) {
         return format!("{shown} is a command of the shell, not a program: set \"shell\": true");
@@ -139,27 +146,32 @@ fn missing(name: &str, image: &Image, start: &Path) -> String {
         return format!("there is no file {shown}: install the program, or correct the path");
     }
     if name.contains('/') {
-        let start = quoted(start);
-        return format!("there is no file {shown} in the working directory {start}");
+        let working_dir = quoted(working_dir);
+        return format!("there is no file {shown} in the working directory {working_dir}");
     }
     let path = image.env.iter().find_map(|text| text.to_bytes().strip_prefix(b"PATH="));
     let path = quoted(OsStr::from_bytes(path.unwrap_or_default()));
     format!("there is no program {shown} in PATH, {path}: install it, or write its full path")
 }
 
-/// Explains why the file at `place` was not executed.
-fn present(image: &Image, place: &Path, found: Found, errno: i32) -> String {
-    let name = quoted(place);
-    let (is_executable, first_line) = match found {
-        Found::BrokenLink(to) => {
+/// Explains why the file at `path` was not executed.
+fn explain_existing(image: &Image, path: &Path, kind: PathKind, errno: i32) -> String {
+    let name = quoted(path);
+    let (is_executable, first_line) = match kind {
+        PathKind::BrokenLink(to) => {
             return format!("{name} is a link to {}, which does not exist", quoted(to));
         }
-        Found::Directory => return format!("{name} is a directory, not a program"),
-        Found::Special => return format!("{name} is not a regular file, so it cannot be executed"),
-        Found::Nothing | Found::Hidden => {
-            return format!("{} may not enter a directory of the path {name}", who(image));
+        PathKind::Directory => return format!("{name} is a directory, not a program"),
+        PathKind::Special => {
+            return format!("{name} is not a regular file, so it cannot be executed");
         }
-        Found::File { is_executable, first_line } => (is_executable, first_line),
+        PathKind::Missing | PathKind::Inaccessible => {
+            return format!(
+                "{} may not enter a directory of the path {name}",
+                describe_user(image)
+            );
+        }
+        PathKind::File { is_executable, first_line } => (is_executable, first_line),
     };
     if !is_executable {
         return format!("{name} is not executable: allow it with chmod +x");
@@ -169,63 +181,78 @@ fn present(image: &Image, place: &Path, found: Found, errno: i32) -> String {
             io::ErrorKind::NotFound => {
                 format!("{name} needs a dynamic loader that does not exist: install its libraries")
             }
-            io::ErrorKind::PermissionDenied => denied(image, &name),
-            _ => format!("{name} does not run on this processor, or is damaged: {}", text(errno)),
+            io::ErrorKind::PermissionDenied => explain_denied(image, &name),
+            _ => format!(
+                "{name} does not run on this processor, or is damaged: {}",
+                errno_text(errno)
+            ),
         };
     }
-    let interpreter = interpreter(&first_line);
+    explain_script(image, &name, &first_line, errno)
+}
+
+/// Explains why the executable script `name` was not executed.
+fn explain_script(image: &Image, name: &str, first_line: &[u8], errno: i32) -> String {
+    let interpreter = interpreter(first_line);
     let shown = quoted(&interpreter);
-    match look(&interpreter) {
+    match inspect(&interpreter) {
         _ if interpreter.as_os_str().as_bytes().ends_with(b"\r") => format!(
             "the first line of {name} ends in a carriage return, which makes its interpreter \
              {shown}: save the file with Unix line ends"
         ),
-        Found::Nothing | Found::BrokenLink(_) => {
+        PathKind::Missing | PathKind::BrokenLink(_) => {
             format!("{name} needs the interpreter {shown}, which does not exist: install it")
         }
-        Found::Directory | Found::Special | Found::File { is_executable: false, .. } => {
+        PathKind::Directory | PathKind::Special | PathKind::File { is_executable: false, .. } => {
             format!("the interpreter {shown} of {name} is not an executable program")
         }
-        Found::Hidden | Found::File { .. } => match io::Error::from_raw_os_error(errno).kind() {
-            io::ErrorKind::PermissionDenied => denied(image, &name),
-            _ => format!("{name} could not be executed: {}", text(errno)),
-        },
+        PathKind::Inaccessible | PathKind::File { .. } => {
+            match io::Error::from_raw_os_error(errno).kind() {
+                io::ErrorKind::PermissionDenied => explain_denied(image, name),
+                _ => format!("{name} could not be executed: {}", errno_text(errno)),
+            }
+        }
     }
 }
 
-fn denied(image: &Image, name: &str) -> String {
+fn explain_denied(image: &Image, name: &str) -> String {
     format!(
         "{} may not execute {name}: check its owner, its mode, and the option noexec",
-        who(image)
+        describe_user(image)
     )
 }
 
 /// The interpreter in the first line of a script; the shell if it names none.
 fn interpreter(first_line: &[u8]) -> PathBuf {
-    let is_blank = |byte: &u8| matches!(byte, b' ' | b'\t');
     let Some(rest) = first_line.strip_prefix(b"#!") else { return path_of(SHELL) };
     let line = rest.split(|&byte| byte == b'\n').next().unwrap_or_default();
-    let word = line.split(is_blank).find(|word| !word.is_empty());
-    word.map_or_else(|| path_of(SHELL), |word| OsStr::from_bytes(word).into())
+    let mut words = line.split(|byte| matches!(byte, b' ' | b'\t'));
+    match words.find(|word| !word.is_empty()) {
+        Some(word) => OsStr::from_bytes(word).into(),
+        None => path_of(SHELL),
+    }
 }
 
-fn look(path: &Path) -> Found {
+fn inspect(path: &Path) -> PathKind {
     let metadata = match path.metadata() {
         Ok(metadata) => metadata,
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Found::Hidden,
-        Err(_) => return path.read_link().map_or(Found::Nothing, Found::BrokenLink),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            return PathKind::Inaccessible;
+        }
+        Err(_) => return path.read_link().map_or(PathKind::Missing, PathKind::BrokenLink),
     };
     if metadata.is_dir() {
-        return Found::Directory;
+        return PathKind::Directory;
     }
     if !metadata.is_file() {
-        return Found::Special;
+        return PathKind::Special;
     }
     let mut first_line = Vec::new();
     // The file may be executable but not readable. Its interpreter is then unknown.
-    let _ = File::open(path)
-        .and_then(|file| file.take(FIRST_LINE_MAX_BYTES).read_to_end(&mut first_line));
-    Found::File { is_executable: metadata.permissions().mode() & 0o111 != 0, first_line }
+    if let Ok(file) = File::open(path) {
+        let _ = file.take(FIRST_LINE_MAX_BYTES).read_to_end(&mut first_line);
+    }
+    PathKind::File { is_executable: metadata.permissions().mode() & 0o111 != 0, first_line }
 }
 
 fn path_of(text: &CStr) -> PathBuf {
@@ -241,11 +268,14 @@ fn quoted(name: impl AsRef<OsStr>) -> String {
     format!("\"{shown}{end}\"")
 }
 
-fn who(image: &Image) -> String {
-    let uid = image.user.as_ref().map_or_else(user::uid, |user| user.uid);
+fn describe_user(image: &Image) -> String {
+    let uid = match &image.user {
+        Some(identity) => identity.uid,
+        None => user::uid(),
+    };
     format!("the user with the number {uid}")
 }
 
-fn text(errno: i32) -> String {
+fn errno_text(errno: i32) -> String {
     io::Error::from_raw_os_error(errno).to_string()
 }

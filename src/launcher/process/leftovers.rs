@@ -1,8 +1,8 @@
 //! Lists and ends the processes that ended runs have left.
 //!
 //! To know whether a run has left any takes a sweep. So the launcher keeps each ended run, and
-//! looks at them only when it is asked, or after [`LEFTOVERS_MAX`] further ones. A long time may
-//! pass until then, so only ties count that no other process can get.
+//! checks them only when it is asked, or after [`LEFTOVERS_MAX`] further ones. A long time may pass
+//! until then, so it uses only the keys that no unrelated process can get.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,15 +26,15 @@ const QUESTIONS_MAX: usize = 64;
 /// The runs that may have processes, now or when they have ended.
 #[derive(Debug, Default)]
 pub(crate) struct Leftovers {
-    pub(crate) runs: BTreeMap<RunId, KeptRun>,
+    pub(crate) runs: BTreeMap<RunId, LeftoverRun>,
     questions: Vec<LeftoverQuestion>,
-    /// How many runs have ended since the last look at all of them.
+    /// How many runs have ended since all of them were checked.
     unchecked: usize,
 }
 
 /// One of these runs.
 #[derive(Clone, Debug)]
-pub(crate) struct KeptRun {
+pub(crate) struct LeftoverRun {
     job: String,
     kill_grace: Duration,
     /// `None` while the run is open.
@@ -44,7 +44,7 @@ pub(crate) struct KeptRun {
 }
 
 // The next program after an upgrade reads these, and the next launcher from the cgroup of the run.
-fields!(KeptRun { job, kill_grace, tracked, kill_at });
+fields!(LeftoverRun { job, kill_grace, tracked, kill_at });
 
 impl Leftovers {
     /// Notes that the run of `order` has a process.
@@ -53,7 +53,7 @@ impl Leftovers {
             && let Some(job) = order.variable("BELLWETHER_JOB_NAME")
         {
             let kill_grace = Duration::from_millis(order.kill_grace_ms);
-            let kept = KeptRun { job: job.into(), kill_grace, tracked: None, kill_at: None };
+            let kept = LeftoverRun { job: job.into(), kill_grace, tracked: None, kill_at: None };
             cgroups.set_origin(order.run, &(order.run, kept.clone()).to_bytes());
             self.runs.insert(order.run, kept);
         }
@@ -61,23 +61,28 @@ impl Leftovers {
 
     /// Notes that a run has ended. Returns whether a sweep is needed.
     pub(crate) fn ended(&mut self, run: RunId, mut tracked: TrackedRun) -> bool {
-        tracked.detach(false);
-        self.runs.entry(run).and_modify(|kept| kept.tracked = Some(tracked));
+        tracked.detach();
+        tracked.cancel_signals();
+        if let Some(kept) = self.runs.get_mut(&run) {
+            kept.tracked = Some(tracked);
+        }
         self.unchecked += 1;
         self.unchecked >= LEFTOVERS_MAX
     }
 
     /// Adds the runs that earlier launchers have left in cgroups.
     pub(crate) fn adopt(&mut self, cgroups: &Cgroups) {
-        for (run, kept) in cgroups.origins().flat_map(|it| <(RunId, KeptRun)>::from_bytes(&it)) {
-            let tracked = Some(TrackedRun::orphan(Some(run), 0, true));
-            self.runs.entry(run).or_insert(KeptRun { tracked, ..kept });
+        for origin in cgroups.origins() {
+            let Ok((run, mut kept)) = <(RunId, LeftoverRun)>::from_bytes(&origin) else { continue };
+            kept.tracked = Some(TrackedRun::orphan(Some(run), 0, true));
+            self.runs.entry(run).or_insert(kept);
         }
     }
 
     /// Has the next sweep respond to `question`.
     pub(crate) fn ask(&mut self, question: LeftoverQuestion, now: Mono) {
-        if let Some(kept) = question.kill.and_then(|run| self.runs.get_mut(&run))
+        if let Some(run) = question.kill
+            && let Some(kept) = self.runs.get_mut(&run)
             && question.job.as_ref() == Some(&kept.job)
             && let Some(tracked) = &mut kept.tracked
         {
@@ -93,45 +98,94 @@ impl Leftovers {
     /// processes must still end.
     pub(crate) fn sweep(
         &mut self,
-        (list, cgroups, now): (Option<&ProcessList>, &Cgroups, Mono),
+        list: Option<&ProcessList>,
+        cgroups: &Cgroups,
+        now: Mono,
         mut reply: impl FnMut(LauncherReply),
     ) -> bool {
-        let looks_at_all = !self.questions.is_empty() || self.unchecked >= LEFTOVERS_MAX;
+        let checks_all = !self.questions.is_empty() || self.unchecked >= LEFTOVERS_MAX;
         let mut found = Vec::new();
-        self.runs.retain(|&run, KeptRun { job, tracked, kill_at, .. }| {
-            let is_ending = kill_at.is_some();
-            let (Some(tracked), true) = (tracked, looks_at_all || is_ending) else { return true };
-            tracked.detach(is_ending);
-            let swept = tracked.sweep(Some(run), list, false, cgroups);
-            if let Some(errno) = swept.refusal {
-                log::error!(run:%, errno; "cannot end a process that a run has left");
-                *kill_at = None;
-            } else if kill_at.is_some_and(|at| at <= now) {
-                tracked.signal(FatalSignal::Kill);
+        let mut gone = Vec::new();
+        for (&run, kept) in &mut self.runs {
+            let has_ended = kept.tracked.is_some();
+            if has_ended && (checks_all || kept.kill_at.is_some()) {
+                match kept.sweep(run, list, cgroups, now) {
+                    Some(leftover) => found.push(leftover),
+                    None => gone.push(run),
+                }
             }
-            let members = list.map(|list| tracked.find(list, false)).unwrap_or_default();
-            let alive = members.iter().filter(|member| !member.stat.is_zombie);
-            let mut pids: Vec<u32> = alive.map(|member| member.pid.get()).collect();
-            let count = pids.len() as u32;
-            pids.sort_unstable();
-            pids.truncate(PIDS_MAX);
-            if swept.is_alive {
-                found.push(Leftover { run, job: job.clone(), count, pids, is_ending });
-            }
-            swept.is_alive
-        });
-        for Leftover { run, pids, .. } in found.drain(..found.len().saturating_sub(LEFTOVERS_MAX)) {
+        }
+        for run in gone {
+            self.runs.remove(&run);
+        }
+        let surplus = found.len().saturating_sub(LEFTOVERS_MAX);
+        for Leftover { run, pids, .. } in found.drain(..surplus) {
             log::warn!(run:%, pids:?; "too many runs have left processes; this one is forgotten");
             self.runs.remove(&run);
         }
-        self.unchecked = if looks_at_all { 0 } else { self.unchecked };
-        for LeftoverQuestion { asker, job, kill } in self.questions.drain(..) {
-            let of_job = found.iter().filter(|it| job.as_ref().is_none_or(|job| *job == it.job));
-            let meant = of_job.filter(|it| kill.is_none_or(|run| run == it.run));
-            reply(LauncherReply::Leftovers(asker, list.map(|_| meant.cloned().collect())));
+        if checks_all {
+            self.unchecked = 0;
+        }
+        for question in self.questions.drain(..) {
+            // Without a list, the launcher cannot tell.
+            let response = if list.is_some() { Some(select(&found, &question)) } else { None };
+            reply(LauncherReply::Leftovers(question.asker, response));
         }
         found.iter().any(|leftover| leftover.is_ending)
     }
+}
+
+impl LeftoverRun {
+    /// Sends the signal that is due to the processes of an ended run. Returns those that are left.
+    fn sweep(
+        &mut self,
+        run: RunId,
+        list: Option<&ProcessList>,
+        cgroups: &Cgroups,
+        now: Mono,
+    ) -> Option<Leftover> {
+        let tracked = self.tracked.as_mut()?;
+        let is_ending = self.kill_at.is_some();
+        tracked.detach();
+        if !is_ending {
+            tracked.cancel_signals();
+        }
+        let result = tracked.sweep(Some(run), list, false, cgroups);
+        if let Some(errno) = result.refusal {
+            log::error!(run:%, errno; "cannot end a process that a run has left");
+            self.kill_at = None;
+        } else if self.kill_at.is_some_and(|at| at <= now) {
+            tracked.signal(FatalSignal::Kill);
+        }
+        if !result.is_alive {
+            return None;
+        }
+        let mut pids = Vec::new();
+        if let Some(list) = list {
+            for member in tracked.find(list, false) {
+                if !member.stat.is_zombie {
+                    pids.push(member.pid.get());
+                }
+            }
+        }
+        let count = pids.len() as u32;
+        pids.sort_unstable();
+        pids.truncate(PIDS_MAX);
+        Some(Leftover { run, job: self.job.clone(), count, pids, is_ending })
+    }
+}
+
+/// Those of `leftovers` that `question` is about.
+fn select(leftovers: &[Leftover], question: &LeftoverQuestion) -> Vec<Leftover> {
+    let mut selected = Vec::new();
+    for leftover in leftovers {
+        let matches_job = question.job.as_ref().is_none_or(|job| *job == leftover.job);
+        let matches_run = question.kill.is_none_or(|run| run == leftover.run);
+        if matches_job && matches_run {
+            selected.push(leftover.clone());
+        }
+    }
+    selected
 }
 
 #[cfg(test)]
@@ -141,7 +195,7 @@ mod tests {
 
     use super::*;
     use crate::process::tracker::label_of;
-    use crate::process::tree::{ListedProcess, Tie};
+    use crate::process::tree::{ListedProcess, ProcessKey};
     use crate::rights::FileRights;
     use crate::testing::{order, run};
 
@@ -153,7 +207,8 @@ mod tests {
         let env = vec![("BELLWETHER_JOB_NAME".into(), "a".into())];
         let order = SpawnOrder { env, ..order(number, Program::Shell("x".into())) };
         left.started(&order, &Cgroups::none(FileRights::OWN));
-        let mark = Tie::Mark(bellwether_sys::procfs::ProcessMark::new(label_of(run(number)), 9));
+        let mark =
+            ProcessKey::Mark(bellwether_sys::procfs::ProcessMark::new(label_of(run(number)), 9));
         for _ in 0..count {
             let id = FIRST_PID + all.len() as u32;
             let stat = Stat {
@@ -164,7 +219,7 @@ mod tests {
                 start_ticks: 1,
                 resident_bytes: 0,
             };
-            all.push(ListedProcess { pid: Pid::new(id).unwrap(), stat, ties: vec![mark.clone()] });
+            all.push(ListedProcess { pid: Pid::new(id).unwrap(), stat, keys: vec![mark.clone()] });
         }
         left.ended(run(number), TrackedRun::orphan(Some(run(number)), 9, false))
     }
@@ -172,8 +227,8 @@ mod tests {
     fn sweep(left: &mut Leftovers, all: &[ListedProcess]) -> Vec<Vec<Leftover>> {
         let mut responses = Vec::new();
         let list = ProcessList::new(4, all.to_vec());
-        let context = (Some(&list), &Cgroups::none(FileRights::OWN), Mono(0));
-        let is_ending = left.sweep(context, |reply| match reply {
+        let cgroups = Cgroups::none(FileRights::OWN);
+        let is_ending = left.sweep(Some(&list), &cgroups, Mono(0), |reply| match reply {
             LauncherReply::Leftovers(_, found) => responses.push(found.unwrap()),
             other => panic!("{other:?}"),
         });

@@ -5,45 +5,96 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The tables of what should be mounted, and the column with the mount point in each.
-const TABLES: [(&str, usize); 2] = [("/etc/fstab", 1), ("/etc/auto.master", 0)];
+/// The tables of what should be mounted.
+const CONFIGURED: [MountTable; 2] = [
+    MountTable { path: "/etc/fstab", column: 1 },
+    MountTable { path: "/etc/auto.master", column: 0 },
+];
+/// The table of what is mounted.
+const MOUNTED: MountTable = MountTable { path: "/proc/self/mounts", column: 1 };
 /// The mount units of the administrator. Each is named after its mount point.
 const UNITS: &str = "/etc/systemd/system";
+
+/// A file with a mount point in each line.
+struct MountTable {
+    path: &'static str,
+    /// The column with the mount point, from 0.
+    column: usize,
+}
+
+/// Returns the text of the file at a path, if it can be read.
+type ReadFile<'a> = dyn Fn(&str) -> Option<String> + 'a;
+
+/// A file system that should be mounted. Of the mounts above one path, the nearest is the greatest.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Mount {
+    point: PathBuf,
+    /// The table or the directory that configures it.
+    source: &'static str,
+}
 
 /// Checks that `home` is not below an empty mount point.
 ///
 /// # Errors
 /// A message that names both.
 pub(super) fn check(home: &str) -> Result<(), String> {
-    let read = |path: &str| Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned());
-    let Some((point, table)) = missing(Path::new(home), &read) else { return Ok(()) };
-    Err(format!("the home directory {home:?} is away: {point:?} of {table} is not mounted"))
+    let Some(Mount { point, source }) = missing_mount(Path::new(home), &read_file) else {
+        return Ok(());
+    };
+    Err(format!("the home directory {home:?} is away: {point:?} of {source} is not mounted"))
 }
 
-/// The mount point that `home` lacks, and the table that has it.
-fn missing(home: &Path, read: &dyn Fn(&str) -> Option<String>) -> Option<(PathBuf, &'static str)> {
-    let mut wanted = Vec::new();
-    for (table, column) in TABLES {
-        wanted.extend(points(&read(table).unwrap_or_default(), column).map(|it| (it, table)));
+fn read_file(path: &str) -> Option<String> {
+    let bytes = fs::read(path).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// The nearest mount that is configured above `home`, if it is not mounted.
+fn missing_mount(home: &Path, read: &ReadFile<'_>) -> Option<Mount> {
+    let mount = nearest_configured(home, read)?;
+    let mounted = MOUNTED.points(read)?;
+    if mounted.iter().any(|point| home.starts_with(point) && point.starts_with(&mount.point)) {
+        return None;
+    }
+    // The kernel lists a mount point with its symbolic links resolved.
+    if mount.point.canonicalize().is_ok_and(|resolved| mounted.contains(&resolved)) {
+        return None;
+    }
+    Some(mount)
+}
+
+/// The nearest mount that is configured above `home`, other than `/`.
+fn nearest_configured(home: &Path, read: &ReadFile<'_>) -> Option<Mount> {
+    let mut mounts = Vec::new();
+    for table in CONFIGURED {
+        for point in table.points(read).unwrap_or_default() {
+            mounts.push(Mount { point, source: table.path });
+        }
     }
     for point in home.ancestors() {
-        let name = point.to_string_lossy().replace('-', "\\x2d").replace('/', "-");
+        let escaped = point.to_string_lossy().replace('-', "\\x2d").replace('/', "-");
+        let unit = read(&format!("{UNITS}/{}.mount", escaped.trim_matches('-')));
         // A masked unit is empty.
-        let unit = read(&format!("{UNITS}/{}.mount", name.trim_matches('-')));
-        wanted.extend(unit.filter(|it| !it.is_empty()).map(|_| (point.into(), UNITS)));
+        if unit.is_some_and(|text| !text.is_empty()) {
+            mounts.push(Mount { point: point.into(), source: UNITS });
+        }
     }
-    wanted.retain(|(point, _)| home.starts_with(point) && point.parent().is_some());
-    let (point, table) = wanted.into_iter().max()?;
-    let mounted: Vec<PathBuf> = points(&read("/proc/self/mounts")?, 1).collect();
-    let is_mounted = mounted.iter().any(|it| home.starts_with(it) && it.starts_with(&point))
-        || point.canonicalize().is_ok_and(|real| mounted.contains(&real));
-    if is_mounted { None } else { Some((point, table)) }
+    mounts.retain(|mount| home.starts_with(&mount.point) && mount.point.parent().is_some());
+    mounts.into_iter().max()
 }
 
-fn points(table: &str, column: usize) -> impl Iterator<Item = PathBuf> {
-    let lines = table.lines().filter(|line| !line.trim_start().starts_with('#'));
-    lines
-        .filter_map(move |it| Some(it.split_whitespace().nth(column)?.replace("\\040", " ").into()))
+impl MountTable {
+    /// Its mount points; `None` if it cannot be read.
+    fn points(&self, read: &ReadFile<'_>) -> Option<Vec<PathBuf>> {
+        let mut points = Vec::new();
+        for line in read(self.path)?.lines() {
+            let is_comment = line.trim_start().starts_with('#');
+            if !is_comment && let Some(point) = line.split_whitespace().nth(self.column) {
+                points.push(point.replace("\\040", " ").into());
+            }
+        }
+        Some(points)
+    }
 }
 
 #[cfg(test)]
@@ -89,7 +140,7 @@ mod tests {
                 "/proc/self/mounts" => mounted.map(|more| format!("a / ext4\n{more}")),
                 _ => None,
             };
-            let found = missing(Path::new(home), &read).map(|(point, _)| point);
+            let found = missing_mount(Path::new(home), &read).map(|mount| mount.point);
             assert_eq!(found, wanted.map(PathBuf::from), "{home} with {mounted:?}");
         }
     }

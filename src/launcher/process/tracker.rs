@@ -18,7 +18,7 @@ use bellwether_sys::signal::FatalSignal;
 
 use super::cgroups::{Cgroups, name_of};
 use super::children::Child;
-use super::tree::{ListedProcess, ProcessList, ProcessTree, Tie};
+use super::tree::{ListedProcess, ProcessKey, ProcessList, ProcessTree};
 
 /// The variable that names the run in the environment of its processes.
 const EXECUTION_ID: &str = "BELLWETHER_EXECUTION_ID";
@@ -32,14 +32,14 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// elapsed time would hold back the next signal for seconds on a busy machine.
 const PAUSE_FACTOR: u32 = 9;
 
-/// The open runs, and when they are looked at next.
+/// The open runs, and when their next sweep and sample are due.
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
     runs: BTreeMap<RunId, TrackedRun>,
     /// The next sweep; `None` while no run is being ended.
     sweep_at: Option<Mono>,
-    /// The earliest time for the next sweep.
-    rested_at: Mono,
+    /// The end of the pause after the last sweep.
+    earliest_sweep: Mono,
     sample_at: Option<Mono>,
 }
 
@@ -71,7 +71,7 @@ enum Phase {
 
 /// The result of a sweep for one run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Swept {
+pub(crate) struct SweepResult {
     /// Whether a process is left.
     pub(crate) is_alive: bool,
     /// The errno(3), if the launcher may not end a process.
@@ -125,7 +125,8 @@ impl Tracker {
 
     /// The runs to which the next sweep will send SIGTERM.
     pub(crate) fn awaiting_sigterm(&self) -> impl Iterator<Item = RunId> {
-        self.runs.iter().filter(|(_, it)| it.phase == Phase::Terminating).map(|(run, _)| *run)
+        let awaiting = self.runs.iter().filter(|(_, tracked)| tracked.phase == Phase::Terminating);
+        awaiting.map(|(run, _)| *run)
     }
 
     /// Notes that a child was reaped. It may have been the last process of a run that is ending.
@@ -137,12 +138,12 @@ impl Tracker {
 
     /// Makes a sweep due as soon as the pause after the last one has passed.
     pub(crate) fn request_sweep(&mut self) {
-        self.sweep_at = Some(self.rested_at);
+        self.sweep_at = Some(self.earliest_sweep);
     }
 
     /// When the next sweep or sample is due.
     pub(crate) fn poll_timeout(&self) -> Option<Mono> {
-        self.sweep_at.into_iter().chain(self.sample_at).min()
+        [self.sweep_at, self.sample_at].into_iter().flatten().min()
     }
 
     /// Whether a sweep is due.
@@ -158,14 +159,15 @@ impl Tracker {
     /// Notes a sweep that took the processor time `cost`, and whether processes must still end.
     pub(crate) fn swept(&mut self, cost: Duration, now: Mono, has_survivors: bool) {
         let pause = cost * PAUSE_FACTOR;
-        self.rested_at = now + pause.max(SWEEP_PAUSE);
-        self.sweep_at = has_survivors.then(|| now + pause.max(SWEEP_INTERVAL));
+        self.earliest_sweep = now + pause.max(SWEEP_PAUSE);
+        self.sweep_at = if has_survivors { Some(now + pause.max(SWEEP_INTERVAL)) } else { None };
     }
 
     /// Notes a sample that took the processor time `cost`.
     pub(crate) fn sampled(&mut self, cost: Duration, now: Mono) {
         let pause = (cost * PAUSE_FACTOR).max(SAMPLE_INTERVAL);
-        self.sample_at = self.runs.values().any(TrackedRun::is_sampled).then(|| now + pause);
+        let needs_samples = self.runs.values().any(TrackedRun::is_sampled);
+        self.sample_at = if needs_samples { Some(now + pause) } else { None };
     }
 }
 
@@ -186,9 +188,9 @@ impl TrackedRun {
     pub(crate) fn orphan(run: Option<RunId>, leader: u32, has_cgroup: bool) -> Self {
         let mut roots = Vec::new();
         if let Some(run) = run {
-            roots.push(Tie::Mark(ProcessMark::new(label_of(run), leader)));
+            roots.push(ProcessKey::Mark(ProcessMark::new(label_of(run), leader)));
             if has_cgroup {
-                roots.push(Tie::Cgroup(name_of(run)));
+                roots.push(ProcessKey::Cgroup(name_of(run)));
             }
         }
         let tree = ProcessTree::new(roots);
@@ -198,16 +200,16 @@ impl TrackedRun {
 
     /// Notes what leads to a daemon whose mark `pam_limits` has reset, as it does in su(1): the
     /// output of `child`, and the id of the execution in the environment of `order`.
-    pub(crate) fn add_traces(&mut self, order: &SpawnOrder, child: &Child) {
+    pub(crate) fn add_fallback_keys(&mut self, order: &SpawnOrder, child: &Child) {
         // The process that copies the output must outlive those of the run.
         if child.copier.is_none()
             && let Some(pipe) = &child.output
-            && let Ok(found) = pipe.metadata()
+            && let Ok(metadata) = pipe.metadata()
         {
-            self.tree.add_root(Tie::Output(found.ino()));
+            self.tree.add_root(ProcessKey::Output(metadata.ino()));
         }
         if let Some(id) = order.variable(EXECUTION_ID) {
-            self.tree.add_root(Tie::Execution(id.to_owned()));
+            self.tree.add_root(ProcessKey::Execution(id.to_owned()));
         }
     }
 
@@ -215,31 +217,38 @@ impl TrackedRun {
     /// unless it is a child of this process.
     pub(crate) fn confirm_leader(&mut self, leader: Pid, start_ticks: Option<u64>) {
         self.leader = leader.get();
-        self.tree.add(Tie::Session(self.leader));
+        self.tree.add(ProcessKey::Session(self.leader));
         if let Some(ticks) = start_ticks {
-            self.tree.add(Tie::Process(leader.get(), ticks));
+            self.tree.add(ProcessKey::Process(leader.get(), ticks));
         }
     }
 
     /// Has the next sweep send the signal, unless an earlier one has sent it or a stronger one.
     pub(crate) fn signal(&mut self, signal: FatalSignal) {
-        self.phase = self.phase.max(match signal {
+        let requested = match signal {
             FatalSignal::Terminate => Phase::Terminating,
             FatalSignal::Kill => Phase::Killing,
-        });
+        };
+        self.phase = self.phase.max(requested);
     }
 
-    /// Notes that the program before this one has sent SIGTERM, or also SIGKILL.
-    pub(crate) fn was_signalled(&mut self, is_killed: bool) {
-        self.phase = if is_killed { Phase::Killing } else { Phase::Grace };
+    /// Notes the last signal that the program before this one has sent.
+    pub(crate) fn set_signalled(&mut self, signal: FatalSignal) {
+        self.phase = match signal {
+            FatalSignal::Terminate => Phase::Grace,
+            FatalSignal::Kill => Phase::Killing,
+        };
     }
 
     /// Notes that the run has ended, so that the numbers of its group and sessions may be reused.
-    /// No further signal is due unless the processes are `ending`.
-    pub(crate) fn detach(&mut self, ending: bool) {
+    pub(crate) fn detach(&mut self) {
         self.leader = 0;
         self.tree.forget_sessions();
-        self.phase = if ending { self.phase } else { Phase::Running };
+    }
+
+    /// Lets the processes live: no further signal is due.
+    pub(crate) fn cancel_signals(&mut self) {
+        self.phase = Phase::Running;
     }
 
     /// Whether the processes must end.
@@ -256,13 +265,13 @@ impl TrackedRun {
         self.has_cgroup || self.memory_limit.is_some()
     }
 
-    /// The processes of the run in `list`. `has_child` says that its leader has not been reaped.
+    /// The processes of the run in `list`.
     pub(crate) fn find<'l>(
         &mut self,
         list: &'l ProcessList,
-        has_child: bool,
+        has_unreaped_leader: bool,
     ) -> Vec<&'l ListedProcess> {
-        if has_child && let Some(leader) = list.get(self.leader) {
+        if has_unreaped_leader && let Some(leader) = list.get(self.leader) {
             self.tree.add(leader.identity());
         }
         self.tree.find(list)
@@ -274,61 +283,63 @@ impl TrackedRun {
         &mut self,
         run: Option<RunId>,
         list: Option<&ProcessList>,
-        has_child: bool,
+        has_unreaped_leader: bool,
         cgroups: &Cgroups,
-    ) -> Swept {
+    ) -> SweepResult {
         let own = Pid::own().get();
-        let mut members = list.map(|list| self.find(list, has_child)).unwrap_or_default();
+        let mut members = match list {
+            Some(list) => self.find(list, has_unreaped_leader),
+            None => Vec::new(),
+        };
         // A zombie counts until this process has reaped it: it may have forked after the list of
         // process ids was read.
         members.retain(|member| !member.stat.is_zombie || member.stat.parent == own);
-        let group = self.group(list, &members, has_child);
-        let run = if self.has_cgroup { run } else { None };
+        if !has_unreaped_leader && !self.is_group_in_use(list, &members) {
+            self.leader = 0;
+        }
+        let group = Pid::new(self.leader);
+        let run_with_cgroup = if self.has_cgroup { run } else { None };
         let sent = match self.phase {
             Phase::Running | Phase::Grace => Ok(()),
             Phase::Terminating => {
                 self.phase = Phase::Grace;
-                // SIGKILL through the cgroup needs no permission for each process.
                 let sent = terminate(group, &members);
-                if run.is_some() { Ok(()) } else { sent }
+                // SIGKILL through the cgroup needs no permission for each process.
+                if run_with_cgroup.is_some() { Ok(()) } else { sent }
             }
             Phase::Killing => {
-                let has_killed = run.is_some_and(|run| cgroups.kill(run));
+                let has_killed_cgroup = match run_with_cgroup {
+                    Some(run) => cgroups.kill(run),
+                    None => false,
+                };
                 let sent = kill(group, &members);
-                if has_killed { Ok(()) } else { sent }
+                if has_killed_cgroup { Ok(()) } else { sent }
             }
         };
-        let is_populated =
-            || run.and_then(|run| cgroups.of(run)).is_some_and(|it| it.is_populated());
-        Swept {
-            is_alive: group.is_some() || !members.is_empty() || is_populated(),
-            refusal: sent.err().map(|error| error.raw_os_error().unwrap_or(0)),
-        }
+        let is_alive = group.is_some()
+            || !members.is_empty()
+            || run_with_cgroup.is_some_and(|run| cgroups.is_populated(run));
+        let refusal = sent.err().map(|error| error.raw_os_error().unwrap_or(0));
+        SweepResult { is_alive, refusal }
     }
 
-    /// The process group of the leader, while it has processes of the run.
-    fn group(
-        &mut self,
-        list: Option<&ProcessList>,
-        members: &[&ListedProcess],
-        has_child: bool,
-    ) -> Option<Pid> {
-        let leader = Pid::new(self.leader)?;
-        let is_hidden = || match list {
-            Some(list) => list.get(self.leader).is_none() && process::is_group_foreign(leader),
-            None => process::group_exists(leader),
-        };
-        if has_child || members.iter().any(|it| it.stat.group == self.leader) || is_hidden() {
-            return Some(leader);
+    /// Whether the process group of the reaped leader still has processes of the run.
+    fn is_group_in_use(&self, list: Option<&ProcessList>, members: &[&ListedProcess]) -> bool {
+        let Some(group) = Pid::new(self.leader) else { return false };
+        if members.iter().any(|member| member.stat.group == self.leader) {
+            return true;
         }
-        self.leader = 0;
-        None
+        match list {
+            // /proc may hide the processes of other users.
+            Some(list) => list.get(self.leader).is_none() && process::is_group_foreign(group),
+            None => process::group_exists(group),
+        }
     }
 }
 
 /// The label in the mark of the processes of `run`.
 pub(crate) fn label_of(run: RunId) -> u32 {
-    (run.group.0 as u32) << 4 ^ run.attempt ^ run.node.get()
+    ((run.group.0 as u32) << 4) ^ run.attempt ^ run.node.get()
 }
 
 /// Lists all processes. Everyone can set any mark, so a mark counts only for the children of this
@@ -347,43 +358,64 @@ pub(crate) fn list_processes(
         return Ok(None);
     }
     let own_cgroup = procfs::cgroup(own);
-    let login = |path: String| {
-        let name = path.rsplit('/').next()?;
-        let is_login = name.starts_with("session-") && name.ends_with(".scope");
-        (is_login && own_cgroup.as_ref() != Some(&path)).then_some(Tie::Login(path))
-    };
     let mut processes = Vec::new();
-    for pid in procfs::pids()?.into_iter().filter(|pid| *pid != own && pid.get() > 1) {
+    for pid in procfs::pids()? {
+        if pid == own || pid.get() <= 1 {
+            continue;
+        }
         let stat = match process::stat(pid) {
             Ok(Some(stat)) => stat,
             Ok(None) => continue,
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => continue,
             Err(error) => return Err(error),
         };
-        let cgroup = procfs::cgroup(pid).and_then(|it| cgroups.tie_of(&it).or_else(|| login(it)));
-        let mark = if stat.parent == own.get() || trusts(pid) { procfs::mark(pid) } else { None };
-        let mut ties: Vec<Tie> = cgroup.into_iter().chain(mark.map(Tie::Mark)).collect();
-        if stat.parent == own.get() && mark.is_none() {
-            ties.extend(procfs::output_pipe(pid).map(Tie::Output));
-            // A job must not be able to block the launcher of other users.
-            if !has_policy && let Some(id) = procfs::variable(pid, EXECUTION_ID) {
-                ties.push(Tie::Execution(id));
+        let mut keys = Vec::new();
+        if let Some(path) = procfs::cgroup(pid) {
+            if let Some(key) = cgroups.key_of(&path) {
+                keys.push(key);
+            } else if is_login_session(&path) && own_cgroup.as_ref() != Some(&path) {
+                keys.push(ProcessKey::Login(path));
             }
         }
-        processes.push(ListedProcess { pid, stat, ties });
+        let is_child = stat.parent == own.get();
+        let mark = if is_child || trusts(pid) { procfs::mark(pid) } else { None };
+        if let Some(mark) = mark {
+            keys.push(ProcessKey::Mark(mark));
+        } else if is_child {
+            // See `TrackedRun::add_fallback_keys`.
+            if let Some(inode) = procfs::output_pipe(pid) {
+                keys.push(ProcessKey::Output(inode));
+            }
+            // A job must not be able to block the launcher of other users.
+            if !has_policy && let Some(id) = procfs::variable(pid, EXECUTION_ID) {
+                keys.push(ProcessKey::Execution(id));
+            }
+        }
+        processes.push(ListedProcess { pid, stat, keys });
     }
     Ok(Some(ProcessList::new(process::own_session(), processes)))
+}
+
+/// Whether the cgroup at `path` is one that systemd-logind has made for a login.
+fn is_login_session(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or_default();
+    name.starts_with("session-") && name.ends_with(".scope")
 }
 
 /// Sends one SIGTERM to each process. Only the refusal of the whole group is an error: sudo(8), for
 /// instance, passes the signal on to a process that this one may not signal.
 fn terminate(group: Option<Pid>, members: &[&ListedProcess]) -> io::Result<()> {
-    let sent = group.map(|group| process::signal_group(group, FatalSignal::Terminate));
-    for member in members.iter().filter(|member| Pid::new(member.stat.group) != group) {
-        let _ =
-            process::signal_process(member.pid, member.stat.start_ticks, FatalSignal::Terminate);
+    let result = match group {
+        Some(group) => process::signal_group(group, FatalSignal::Terminate).map(drop),
+        None => Ok(()),
+    };
+    for member in members {
+        if Pid::new(member.stat.group) != group {
+            let start_ticks = member.stat.start_ticks;
+            let _ = process::signal_process(member.pid, start_ticks, FatalSignal::Terminate);
+        }
     }
-    sent.transpose().map(drop)
+    result
 }
 
 /// Sends SIGKILL to each process, and returns the first error.
@@ -408,9 +440,8 @@ fn kill(group: Option<Pid>, members: &[&ListedProcess]) -> io::Result<()> {
     for member in members {
         if !member.stat.is_zombie {
             let start_ticks = member.stat.start_ticks;
-            results.push(
-                process::signal_process(member.pid, start_ticks, FatalSignal::Kill).map(drop),
-            );
+            let sent = process::signal_process(member.pid, start_ticks, FatalSignal::Kill);
+            results.push(sent.map(drop));
         }
     }
     results.into_iter().collect()

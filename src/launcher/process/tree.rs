@@ -1,8 +1,8 @@
 //! Decides which processes belong to a run, given a list of all processes.
 //!
 //! A process leaves its group with setpgid(2), its session with setsid(2), its parent with a double
-//! fork, and its cgroup through `pam_systemd`. It belongs to the run as long as one [`Tie`] is left
-//! that leads to the run or to another of its processes.
+//! fork, and its cgroup through `pam_systemd`. It belongs to the run as long as it has one
+//! [`ProcessKey`] that leads to the run or to another of its processes.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,16 +10,16 @@ use bellwether_base::codec::{fields, variants};
 use bellwether_sys::process::{Pid, Stat};
 use bellwether_sys::procfs::ProcessMark;
 
-/// Something that a process has, and that may show to which run it belongs.
+/// A property by which processes are looked up, and which may show to which run they belong.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Tie {
+pub(crate) enum ProcessKey {
     /// Its id and its start time, which no other process has.
     Process(u32, u64),
     /// Its parent.
     Parent(u32),
     /// Its session.
     Session(u32),
-    /// Its mark.
+    /// The mark that it has inherited from the first process of a run.
     Mark(ProcessMark),
     /// The name of the cgroup of a run in which it is.
     Cgroup(String),
@@ -36,8 +36,8 @@ pub(crate) enum Tie {
 pub(crate) struct ListedProcess {
     pub(crate) pid: Pid,
     pub(crate) stat: Stat,
-    /// The ties that `stat` does not show.
-    pub(crate) ties: Vec<Tie>,
+    /// The keys that `stat` does not show.
+    pub(crate) keys: Vec<ProcessKey>,
 }
 
 /// All processes but the launcher.
@@ -46,97 +46,109 @@ pub(crate) struct ProcessList {
     /// The session of the launcher. A new child is in it for a moment.
     own_session: u32,
     by_pid: HashMap<u32, ListedProcess>,
-    by_tie: HashMap<Tie, Vec<u32>>,
+    by_key: HashMap<ProcessKey, Vec<u32>>,
 }
 
 impl ProcessList {
     /// A list of `processes`, as a launcher in `own_session` sees them.
     pub(crate) fn new(own_session: u32, processes: Vec<ListedProcess>) -> Self {
-        let mut by_tie: HashMap<Tie, Vec<u32>> = HashMap::new();
+        let mut by_key: HashMap<ProcessKey, Vec<u32>> = HashMap::new();
         for process in &processes {
-            let Stat { parent, session, .. } = process.stat;
-            let usual = [process.identity(), Tie::Parent(parent), Tie::Session(session)];
-            for tie in usual.into_iter().chain(process.ties.iter().cloned()) {
-                by_tie.entry(tie).or_default().push(process.pid.get());
+            let stat_keys = [
+                process.identity(),
+                ProcessKey::Parent(process.stat.parent),
+                ProcessKey::Session(process.stat.session),
+            ];
+            for key in stat_keys.into_iter().chain(process.keys.iter().cloned()) {
+                by_key.entry(key).or_default().push(process.pid.get());
             }
         }
         let by_pid = processes.into_iter().map(|process| (process.pid.get(), process)).collect();
-        Self { own_session, by_pid, by_tie }
+        Self { own_session, by_pid, by_key }
     }
 
     /// The process with this id.
     pub(crate) fn get(&self, pid: u32) -> Option<&ListedProcess> {
         self.by_pid.get(&pid)
     }
+
+    /// Whether the session `id` is that of the launcher, or its leader is alive and not one of
+    /// `members`.
+    fn is_foreign_session(&self, id: u32, members: &HashSet<u32>) -> bool {
+        id == self.own_session || (self.get(id).is_some() && !members.contains(&id))
+    }
 }
 
 impl ListedProcess {
-    /// The tie that only this process has.
-    pub(crate) fn identity(&self) -> Tie {
-        Tie::Process(self.pid.get(), self.stat.start_ticks)
+    /// The key that only this process has.
+    pub(crate) fn identity(&self) -> ProcessKey {
+        ProcessKey::Process(self.pid.get(), self.stat.start_ticks)
     }
 }
 
 /// What is known about the processes of one run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ProcessTree {
-    /// The ties that always lead to the run.
-    roots: Vec<Tie>,
-    /// The ties that its processes had in the last list. A session that was empty there is
+    /// The keys that always lead to the run.
+    roots: Vec<ProcessKey>,
+    /// The keys that its processes had in the last list. A session that was empty there is
     /// forgotten, because the kernel may reuse its number.
-    found: Vec<Tie>,
+    found: Vec<ProcessKey>,
 }
 
 impl ProcessTree {
     /// The processes that have one of `roots`, and their relatives.
-    pub(crate) fn new(roots: Vec<Tie>) -> Self {
+    pub(crate) fn new(roots: Vec<ProcessKey>) -> Self {
         Self { roots, found: Vec::new() }
     }
 
-    /// Adds a tie that always leads to the run.
-    pub(crate) fn add_root(&mut self, tie: Tie) {
-        self.roots.push(tie);
+    /// Adds a key that always leads to the run.
+    pub(crate) fn add_root(&mut self, key: ProcessKey) {
+        self.roots.push(key);
     }
 
-    /// Adds a tie that is known to lead to the run now.
-    pub(crate) fn add(&mut self, tie: Tie) {
-        self.found.push(tie);
+    /// Adds a key that is known to lead to the run now.
+    pub(crate) fn add(&mut self, key: ProcessKey) {
+        self.found.push(key);
     }
 
     /// Forgets all that a later process may have too, because no list is made for some time.
     pub(crate) fn forget_sessions(&mut self) {
-        self.found.retain(|tie| matches!(tie, Tie::Process(..)));
+        self.found.retain(|key| matches!(key, ProcessKey::Process(..)));
     }
 
     /// Returns the processes of the run in `list`, and remembers them for the next list.
     pub(crate) fn find<'l>(&mut self, list: &'l ProcessList) -> Vec<&'l ListedProcess> {
-        let mut waiting: Vec<Tie> = self.found.drain(..).chain(self.roots.clone()).collect();
-        let mut followed = HashSet::new();
-        let mut pids = HashSet::new();
+        let mut pending: Vec<ProcessKey> = self.found.drain(..).collect();
+        pending.extend_from_slice(&self.roots);
+        let mut visited = HashSet::new();
+        let mut member_pids = HashSet::new();
         let mut members = Vec::new();
-        while let Some(tie) = waiting.pop() {
-            // The session of a foreign leader is foreign. If the leader turns out to be a member,
-            // it brings this tie again.
-            let is_foreign = matches!(tie, Tie::Session(id)
-                if id == list.own_session || list.get(id).is_some() && !pids.contains(&id));
-            if is_foreign {
-                continue;
-            }
-            let Some(tied) = list.by_tie.get(&tie) else { continue };
-            if !followed.insert(tie.clone()) {
-                continue;
-            }
-            for member in
-                tied.iter().filter(|pid| pids.insert(**pid)).filter_map(|&pid| list.get(pid))
+        while let Some(key) = pending.pop() {
+            // If the leader of such a session turns out to be a member, it brings this key again.
+            if let ProcessKey::Session(id) = key
+                && list.is_foreign_session(id, &member_pids)
             {
-                waiting.extend([Tie::Parent(member.pid.get()), Tie::Session(member.stat.session)]);
-                let logins = member.ties.iter().filter(|tie| matches!(tie, Tie::Login(_)));
-                waiting.extend(logins.cloned());
+                continue;
+            }
+            let Some(pids) = list.by_key.get(&key) else { continue };
+            if !visited.insert(key.clone()) {
+                continue;
+            }
+            for &pid in pids {
+                if !member_pids.insert(pid) {
+                    continue;
+                }
+                let Some(member) = list.get(pid) else { continue };
+                pending.push(ProcessKey::Parent(pid));
+                pending.push(ProcessKey::Session(member.stat.session));
+                let logins = member.keys.iter().filter(|key| matches!(key, ProcessKey::Login(_)));
+                pending.extend(logins.cloned());
                 self.found.push(member.identity());
                 members.push(member);
             }
-            if matches!(tie, Tie::Session(_) | Tie::Login(_)) {
-                self.found.push(tie);
+            if matches!(key, ProcessKey::Session(_) | ProcessKey::Login(_)) {
+                self.found.push(key);
             }
         }
         members
@@ -145,7 +157,7 @@ impl ProcessTree {
 
 // The next program after an upgrade reads these.
 fields!(ProcessTree { roots, found });
-variants!(Tie "tie" {
+variants!(ProcessKey "tie" {
     Process = 0 (pid, start_ticks),
     Parent = 1 (pid),
     Session = 2 (id),
@@ -166,11 +178,11 @@ mod tests {
             let words: Vec<&str> = row.split_whitespace().collect();
             let number = |at: usize| words[at].parse::<u32>().unwrap();
             let has = |word| words.contains(&word);
-            let ties = [
-                has("mark").then_some(Tie::Mark(ProcessMark(1))),
-                has("other-mark").then_some(Tie::Mark(ProcessMark(2))),
-                has("cgroup").then(|| Tie::Cgroup("run".into())),
-                has("login").then(|| Tie::Login("/session-1.scope".into())),
+            let keys = [
+                has("mark").then_some(ProcessKey::Mark(ProcessMark(1))),
+                has("other-mark").then_some(ProcessKey::Mark(ProcessMark(2))),
+                has("cgroup").then(|| ProcessKey::Cgroup("run".into())),
+                has("login").then(|| ProcessKey::Login("/session-1.scope".into())),
             ];
             let stat = Stat {
                 is_zombie: false,
@@ -180,15 +192,15 @@ mod tests {
                 start_ticks: if has("later") { 2 } else { 1 },
                 resident_bytes: 0,
             };
-            let ties = ties.into_iter().flatten().collect();
-            ListedProcess { pid: Pid::new(number(0)).unwrap(), stat, ties }
+            let keys = keys.into_iter().flatten().collect();
+            ListedProcess { pid: Pid::new(number(0)).unwrap(), stat, keys }
         };
         ProcessList::new(4, rows.split_terminator(',').map(process).collect())
     }
 
-    /// A process is "pid parent session ties". The leader of the run is process 10.
+    /// A process is "pid parent session keys". The leader of the run is process 10.
     #[test]
-    fn a_run_has_all_processes_that_a_tie_leads_to_and_no_other() {
+    fn a_run_has_all_processes_that_a_key_leads_to_and_no_other() {
         type Sweep = (&'static str, &'static [u32]);
         let rows: &[(&str, &[Sweep])] = &[
             ("its session", &[("10 5 10, 11 5 10, 20 5 20, 21 20 20", &[10, 11])]),
@@ -216,10 +228,12 @@ mod tests {
             ("su has ended", &[("10 5 10 login", &[10]), ("13 5 13 login", &[13])]),
         ];
         for (case, lists) in rows {
-            let mut tree =
-                ProcessTree::new(vec![Tie::Mark(ProcessMark(1)), Tie::Cgroup("run".into())]);
-            tree.add(Tie::Process(10, 1));
-            tree.add(Tie::Session(10));
+            let mut tree = ProcessTree::new(vec![
+                ProcessKey::Mark(ProcessMark(1)),
+                ProcessKey::Cgroup("run".into()),
+            ]);
+            tree.add(ProcessKey::Process(10, 1));
+            tree.add(ProcessKey::Session(10));
             for (processes, wanted) in *lists {
                 let list = list(processes);
                 let mut found: Vec<u32> = tree.find(&list).iter().map(|it| it.pid.get()).collect();
@@ -231,7 +245,7 @@ mod tests {
 
     #[test]
     fn a_number_that_is_reused_between_two_lists_does_not_lead_to_the_run() {
-        let mut tree = ProcessTree::new(vec![Tie::Mark(ProcessMark(1))]);
+        let mut tree = ProcessTree::new(vec![ProcessKey::Mark(ProcessMark(1))]);
         assert_eq!(tree.find(&list("11 5 10 mark login, 12 11 12, 13 11 13")).len(), 3);
         tree.forget_sessions();
         let later = list("12 5 12, 13 1 13 later, 20 1 10, 21 1 21 login");

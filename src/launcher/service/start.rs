@@ -57,7 +57,7 @@ impl Service {
         match &started {
             Ok(Some(child)) => {
                 let mut tracked = TrackedRun::new(run, child.pid, cgroup.is_some(), limits.memory);
-                tracked.add_traces(order, child);
+                tracked.add_fallback_keys(order, child);
                 self.tracker.insert(run, tracked, clock::mono());
                 self.leftovers.started(order, &self.cgroups);
             }

@@ -93,14 +93,14 @@ impl Service {
         for (run, tracked) in known {
             self.tracker.insert(run, tracked, now);
         }
-        let ending = self.table.ending();
+        let signalled = self.table.signalled_runs();
         for run in self.table.open_runs() {
             let (None, Some(leader)) = (self.tracker.get(run), self.children.pid_of(run)) else {
                 continue;
             };
             let mut tracked = TrackedRun::new(run, leader, false, None);
-            if let Some((_, is_killed)) = ending.iter().find(|(other, _)| *other == run) {
-                tracked.was_signalled(*is_killed);
+            if let Some((_, signal)) = signalled.iter().find(|(other, _)| *other == run) {
+                tracked.set_signalled(*signal);
             }
             self.tracker.insert(run, tracked, now);
         }
@@ -123,8 +123,8 @@ impl Service {
         let cgroups = &self.cgroups;
         let ending = self.tracker.iter_mut().filter(|(_, tracked)| tracked.is_ending());
         let swept = ending.map(|(run, tracked)| {
-            let has_child = children.has_unreaped_leader(run);
-            (run, tracked.sweep(Some(run), list, has_child, cgroups))
+            let has_unreaped_leader = children.has_unreaped_leader(run);
+            (run, tracked.sweep(Some(run), list, has_unreaped_leader, cgroups))
         });
         let swept: Vec<_> = swept.collect();
         for &(run, swept) in &swept {
@@ -149,7 +149,7 @@ impl Service {
     }
 
     fn sweep_leftovers(&mut self, list: Option<&ProcessList>) -> bool {
-        self.leftovers.sweep((list, &self.cgroups, clock::mono()), |reply| {
+        self.leftovers.sweep(list, &self.cgroups, clock::mono(), |reply| {
             if let Some(link) = self.link.as_mut().filter(|it| it.greeted && it.has_room()) {
                 link.push(reply);
             }
@@ -161,14 +161,14 @@ impl Service {
         let is_polled = self.tracker.iter_mut().any(|(_, tracked)| tracked.is_polled());
         let list = is_polled.then(|| self.list_processes().ok().flatten()).flatten();
         for (run, tracked) in self.tracker.iter_mut() {
-            let has_child = self.children.has_unreaped_leader(run);
+            let has_unreaped_leader = self.children.has_unreaped_leader(run);
             let cgroup = if tracked.has_cgroup { self.cgroups.of(run) } else { None };
             let bytes = match (&list, cgroup) {
                 // `memory.peak` would include every file that the run has read or written.
                 (_, Some(cgroup)) => {
                     cgroup.counters("memory.stat", ["anon", "file_mapped"]).iter().sum()
                 }
-                (Some(list), None) if tracked.is_polled() && has_child => tracked
+                (Some(list), None) if tracked.is_polled() && has_unreaped_leader => tracked
                     .find(list, true)
                     .iter()
                     .map(|it| process::resident(it.pid, &it.stat))

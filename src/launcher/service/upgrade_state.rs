@@ -14,7 +14,7 @@ use bellwether_sys::{file, process};
 
 use crate::policy::grants::TrailingList;
 use crate::process::children::SavedChild;
-use crate::process::leftovers::KeptRun;
+use crate::process::leftovers::LeftoverRun;
 use crate::process::tracker::TrackedRun;
 use crate::rights::AgentIds;
 use crate::spool::SpoolLimits;
@@ -68,7 +68,7 @@ pub(crate) struct Head {
     /// [`UpgradeState::FORMAT`]. Before format 3, nothing else is here.
     pub(crate) format: u32,
     pub(crate) kills_leftovers: Vec<RunId>,
-    pub(crate) leftovers: Vec<(RunId, KeptRun)>,
+    pub(crate) leftovers: Vec<(RunId, LeftoverRun)>,
 }
 
 impl Codec for Head {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bellwether_base::exec::order::{AbnormalEnd, EndCause, ListedRun};
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_base::time::{Mono, Now};
+use bellwether_sys::signal::FatalSignal;
 
 use super::slot::{Failure, RunSlot, SlotState};
 use super::{RUNS_MAX, Table};
@@ -43,14 +44,19 @@ impl Table {
         self.slots.iter().filter(|(_, slot)| !slot.is_over()).map(|(run, _)| *run).collect()
     }
 
-    /// The runs whose processes are being ended, and whether their grace period has passed.
-    pub(crate) fn ending(&self) -> Vec<(RunId, bool)> {
-        let ending = self.slots.iter().filter_map(|(run, slot)| match slot.state {
-            SlotState::Terminating(_) | SlotState::Lingering(..) => Some((*run, false)),
-            SlotState::Killed(_) => Some((*run, true)),
-            _ => None,
-        });
-        ending.collect()
+    /// The runs whose processes are being ended, each with the signal of its present stage.
+    pub(crate) fn signalled_runs(&self) -> Vec<(RunId, FatalSignal)> {
+        let mut runs = Vec::new();
+        for (&run, slot) in &self.slots {
+            match slot.state {
+                SlotState::Terminating(_) | SlotState::Lingering(..) => {
+                    runs.push((run, FatalSignal::Terminate));
+                }
+                SlotState::Killed(_) => runs.push((run, FatalSignal::Kill)),
+                _ => {}
+            }
+        }
+        runs
     }
 
     /// Adds a run that has ended under an earlier launcher, and no agent has acknowledged. Ignores
@@ -106,8 +112,10 @@ impl Table {
 
     /// Ends the grace period of all runs that [`Table::stop`] has terminated.
     pub(crate) fn kill_at_once(&mut self, now: Mono) {
-        for (run, _) in self.ending().into_iter().filter(|(_, is_killed)| !is_killed) {
-            self.arm(run, now);
+        for (run, signal) in self.signalled_runs() {
+            if signal == FatalSignal::Terminate {
+                self.arm(run, now);
+            }
         }
     }
 }

@@ -234,9 +234,9 @@ fn a_terminated_group_lingers_in_its_grace_and_no_longer() {
     for goes_by_itself in [true, false] {
         let mut bench = Bench::new();
         bench.running(1, 0, 500);
-        assert_eq!(bench.table.ending(), []);
+        assert_eq!(bench.table.signalled_runs(), []);
         bench.kill(1);
-        assert_eq!(bench.table.ending(), [(run(1), false)]);
+        assert_eq!(bench.table.signalled_runs(), [(run(1), FatalSignal::Terminate)]);
         bench.reap(1, true);
         assert_eq!(bench.effects(), ["Terminate 1"]);
         assert_eq!(bench.replies(), NONE, "not over while others live");
@@ -673,7 +673,8 @@ fn shuffle(seed: u64) {
                 bench.table.exec_failed(run(number), StartStage::Exec, 2, at(bench.now));
             }
             8 if alive.remove(&number) => {
-                let lives = bench.table.ending().iter().any(|(ending, _)| *ending == run(number));
+                let lives =
+                    bench.table.signalled_runs().iter().any(|(ending, _)| *ending == run(number));
                 if rng.chance(1, 2) {
                     bench.table.output_ended(run(number), at(bench.now).mono);
                 }
