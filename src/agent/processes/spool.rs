@@ -96,7 +96,7 @@ pub(crate) fn read_output_end(data: &Dir, run: RunId) -> io::Result<OutputEnd> {
 /// Those of [`read_output`].
 pub(crate) fn spool_bytes(data: &Dir) -> io::Result<u64> {
     let files = SpoolDirectories::find(data)?.list(&|_| true)?;
-    Ok(files.iter().map(|(_, file)| file.length).sum())
+    Ok(files.iter().map(|listed| listed.file.length).sum())
 }
 
 /// The run's files, in order.
@@ -104,7 +104,7 @@ fn files_of(directories: &SpoolDirectories, run: RunId) -> io::Result<Vec<Extent
     let all = directories.list(&|of| of == run)?;
     let mut files: Vec<_> = all
         .into_iter()
-        .map(|(_, file)| Extent { offset: file.offset, length: file.length })
+        .map(|listed| Extent { offset: listed.file.offset, length: listed.file.length })
         .collect();
     files.sort_unstable();
     Ok(files)

@@ -8,7 +8,7 @@ use bellwether_sys::clock;
 
 use super::Service;
 use crate::IDLE_EXIT;
-use crate::table::{STOP_GRACE_MAX, ends};
+use crate::table::{RunCounts, STOP_GRACE_MAX, ends};
 use crate::unit::is_shutting_down;
 
 /// How long a launcher that is to stop waits for killed processes, beyond the grace period.
@@ -19,13 +19,13 @@ const COLLECT_WAIT: Duration = Duration::from_secs(2);
 impl Service {
     /// Whether there is neither an agent nor a process that needs this launcher.
     pub(super) fn is_idle(&self) -> bool {
-        self.link.is_none() && self.table.counts().1 == 0 && self.children.is_empty()
+        self.link.is_none() && self.table.counts().alive == 0 && self.children.is_empty()
     }
 
     /// Ends the launcher if it has nothing left to do, or was asked to stop.
     pub(super) fn judge_end(&mut self, now: Mono) {
         if let Some(by) = self.stop_by {
-            let (_, alive) = self.table.counts();
+            let alive = self.table.counts().alive;
             let is_collected = self.link.is_none() || self.table.is_empty();
             let is_over = now >= by || alive == 0 && is_collected;
             if alive == 0 {
@@ -59,7 +59,7 @@ impl Service {
     /// what still runs.
     pub(super) fn stop(&mut self, ends: bool) {
         self.stays = !ends;
-        let (runs, alive) = self.table.counts();
+        let RunCounts { runs, alive } = self.table.counts();
         if self.stop_by.is_some() {
             log::warn!(alive; "the launcher received a second stop request, and kills its runs");
             return self.table.kill_at_once(clock::mono());

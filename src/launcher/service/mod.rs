@@ -45,7 +45,7 @@ use crate::reload::ReloadReport;
 use crate::secrets::RunSecrets;
 use crate::spool::Spool;
 use crate::table::slot::LeaderExit;
-use crate::table::{LauncherEffect, Table, ends};
+use crate::table::{LauncherEffect, RunCounts, Table, ends};
 use crate::unit::record::{Origin, UnitRuns};
 use crate::{IDLE_EXIT, LauncherSettings, PID, SOCKET, take_lock};
 use link::AgentLink;
@@ -296,7 +296,7 @@ impl Service {
         self.track();
         self.reply();
         self.accept();
-        if self.has_earlier_ends && !self.table.has_ended() {
+        if self.has_earlier_ends && !self.table.has_unacknowledged_ends() {
             self.has_earlier_ends = false;
             self.dir.unlink(ends::FILE)?;
         }
@@ -325,7 +325,7 @@ impl Service {
         let link_waits = self.link.as_ref().is_some_and(AgentLink::may_have_more);
         if !self.chatty.is_empty()
             || self.admits_more
-            || (link_waits && self.table.takes_commands())
+            || (link_waits && self.table.accepts_commands())
         {
             return Some(Duration::ZERO);
         }
@@ -349,7 +349,7 @@ impl Service {
                 Signal::Child => self.reap()?,
                 Signal::Terminate => self.stop(true),
                 Signal::User1 => {
-                    let (runs, alive) = self.table.counts();
+                    let RunCounts { runs, alive } = self.table.counts();
                     log::info!(runs, alive; "state");
                 }
                 Signal::Hangup => self.renew(self.program.clone()),
@@ -402,8 +402,8 @@ impl Service {
                     let bytes = &self.buffer[..count];
                     let masked = self.secrets.mask(child.run).map(|mask| mask.push(bytes));
                     let bytes = masked.as_deref().unwrap_or(bytes);
-                    if let Some(place) = self.table.output(child.run, bytes) {
-                        self.spool.write(child.run, place, bytes);
+                    if let Some(position) = self.table.output(child.run, bytes) {
+                        self.spool.write(child.run, position, bytes);
                     }
                     total += count;
                 }
@@ -426,15 +426,15 @@ impl Service {
     /// Passes on the output of `run` that was held back because a secret begins like it.
     fn finish_output(&mut self, run: RunId) {
         let Some(rest) = self.secrets.mask(run).map(|mask| mask.finish()) else { return };
-        if let Some(place) = self.table.output(run, &rest) {
-            self.spool.write(run, place, &rest);
+        if let Some(position) = self.table.output(run, &rest) {
+            self.spool.write(run, position, &rest);
         }
     }
 
     fn read_link(&mut self) {
         for _ in 0..MESSAGES_PER_READ {
             let Some(link) = &mut self.link else { return };
-            if !link.may_have_more() || !self.table.takes_commands() {
+            if !link.may_have_more() || !self.table.accepts_commands() {
                 return;
             }
             match link.next(&mut self.buffer) {
@@ -464,7 +464,7 @@ impl Service {
             link.push(LauncherReply::Tracking(self.cgroups.method()));
             link.push(LauncherReply::Beat(clock::mono()));
             self.send_policy();
-            self.table.agent_came();
+            self.table.agent_connected();
             return;
         }
         link.push(LauncherReply::Mismatch { agent: version, launcher: protocol::VERSION });
@@ -478,8 +478,8 @@ impl Service {
         self.link = None;
         self.waiting.clear();
         self.idle_since = clock::now().mono;
-        self.table.agent_went();
-        let (_, alive) = self.table.counts();
+        self.table.agent_disconnected();
+        let alive = self.table.counts().alive;
         log::info!(why = reason, alive; "the connection to the agent has ended; runs continue");
     }
 
@@ -540,7 +540,7 @@ impl Service {
                 LauncherEffect::Release(run) => {
                     self.release_processes(run);
                     self.secrets.release(run);
-                    self.spool.end(run, self.table.tells_whole_output(run));
+                    self.spool.end(run, self.table.reports_whole_output(run));
                     if !self.children.release(run) {
                         log::warn!(
                             run:%;
@@ -722,7 +722,7 @@ mod tests {
             let last = ORDERS_PER_TURN as u64 + 1;
             rig.order(2..=last + 1);
             rig.turn();
-            assert_eq!(rig.service.table.counts().0 as u64, last, "as many as fit into a turn");
+            assert_eq!(rig.service.table.counts().runs as u64, last, "as many as fit into a turn");
             assert!(rig.ended.contains_key(&1), "and ends after them");
             while rig.ended.len() as u64 <= last {
                 rig.turn();

@@ -65,9 +65,9 @@ impl Service {
             Some(_) => Some(AbnormalEnd::OutOfMemory),
         };
         if let Some(how) = lack {
-            self.table.ends_abnormally(run, how, clock::now());
+            self.table.mark_abnormal_end(run, how, clock::now());
         }
-        self.table.reaped(run, end.with(self.usage_of(run)), clock::now());
+        self.table.reaped(run, end.with_usage(self.usage_of(run)), clock::now());
         // The run waits for its output first, and the number of its session may be reused by then.
         if self.table.kills_leftovers.contains(&run)
             && let Some(tracked) = self.tracker.get_mut(run)
@@ -136,7 +136,7 @@ impl Service {
                     run:%, why:%;
                     "cannot end a run; it stays open until its processes have ended"
                 );
-                self.table.resists(run, errno);
+                self.table.report_resisting(run, errno);
             }
             if may_end && !swept.is_alive {
                 if let Some(serial) = self.children.serial_of_run(run) {
@@ -177,7 +177,7 @@ impl Service {
             };
             tracked.max_rss_bytes = tracked.max_rss_bytes.max(bytes);
             if tracked.is_polled() && tracked.memory_limit < Some(bytes) {
-                self.table.ends_abnormally(run, AbnormalEnd::MemoryLimit, clock::now());
+                self.table.mark_abnormal_end(run, AbnormalEnd::MemoryLimit, clock::now());
             }
         }
     }

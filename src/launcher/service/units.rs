@@ -60,14 +60,14 @@ impl Service {
         let outcome = self.units.outcome(run);
         let unit_end = outcome.as_ref().map_or(UnitEnd::Unknown, |outcome| outcome.end);
         match unit_end {
-            UnitEnd::Succeeded => self.table.has_succeeded(run),
+            UnitEnd::Succeeded => self.table.mark_succeeded(run),
             UnitEnd::Exited(_) => {}
             UnitEnd::Failed(_, why) | UnitEnd::Skipped(why) => {
-                self.table.ends_abnormally(run, why, now);
+                self.table.mark_abnormal_end(run, why, now);
             }
             UnitEnd::Shutdown => self.table.stop_run(run, AbnormalEnd::Shutdown, now),
             UnitEnd::Unknown => {
-                self.table.ends_abnormally(run, AbnormalEnd::Unit(UnitFailure::Unknown), now);
+                self.table.mark_abnormal_end(run, AbnormalEnd::Unit(UnitFailure::Unknown), now);
             }
         }
         let status = match unit_end {

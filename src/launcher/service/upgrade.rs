@@ -22,7 +22,7 @@ use super::Service;
 use super::upgrade_state::{Head, UpgradeState};
 use crate::policy::users::LOOKUP_TIMEOUT;
 use crate::programs::LAUNCHER_PROGRAM;
-use crate::table::Table;
+use crate::table::{RunCounts, Table};
 use crate::{RELOAD_SOCKET, ReloadReport, Resume};
 
 /// How long a program may take to answer before another one may be asked.
@@ -109,7 +109,7 @@ impl Service {
         if self.stop_by.is_some() {
             return;
         }
-        let (runs, alive) = self.table.counts();
+        let RunCounts { runs, alive } = self.table.counts();
         log::info!(program:?, runs, alive; "the launcher is upgraded");
         self.policy.cancel_lookups();
         let (Ok(why) | Err(why)) = self.execute(program);

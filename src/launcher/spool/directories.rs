@@ -15,7 +15,7 @@ use bellwether_sys::file::{Access, Dir};
 
 use super::layout::SpoolFile;
 
-/// The name of the usual directory in the data directory.
+/// The name of the default directory in the data directory.
 pub const DIRECTORY: &str = "spool";
 /// The name of the link to another directory.
 pub const LINK: &str = "spool-dir";
@@ -28,21 +28,32 @@ pub fn file_name(run: RunId, offset: u64) -> String {
 }
 
 /// The run and the offset in the name of a file; `None` if it is no file of the spool.
-pub(super) fn read_name(name: &str) -> Option<(RunId, u64)> {
+pub(super) fn parse_name(name: &str) -> Option<(RunId, u64)> {
     let (run, offset) = name.split_once('.')?;
     let mut parts = run.split('-');
     let group = Index(parts.next()?.parse().ok()?);
     let node = NodeId::new(u32::from_str_radix(parts.next()?, 16).ok()?)?;
     let attempt = parts.next()?.parse().ok()?;
-    let found = (RunId { group, node, attempt }, offset.parse().ok()?);
-    (file_name(found.0, found.1) == name).then_some(found)
+    let run = RunId { group, node, attempt };
+    let offset = offset.parse().ok()?;
+    // Other spellings of the same numbers are not names of the spool.
+    if file_name(run, offset) == name { Some((run, offset)) } else { None }
+}
+
+/// A file of the spool, as it is on the disk.
+#[derive(Clone, Copy, Debug)]
+pub struct ListedFile {
+    /// The file.
+    pub file: SpoolFile,
+    /// When it was changed last, in seconds since 1970.
+    pub modified_s: i64,
 }
 
 /// The directories that exist.
 #[derive(Debug, Default)]
 pub struct SpoolDirectories {
-    chosen: Option<Dir>,
-    usual: Option<Dir>,
+    configured: Option<Dir>,
+    default_dir: Option<Dir>,
 }
 
 impl SpoolDirectories {
@@ -53,24 +64,30 @@ impl SpoolDirectories {
 
     /// The same for a launcher with a policy, which alone may choose where root writes.
     /// `gid` is the group of the agent.
-    pub(super) fn of_root(data: &Dir, chosen: Option<&Path>, gid: u32) -> io::Result<Self> {
-        Self::new(data, chosen.map(|path| open_of_root(path, gid)).transpose()?)
+    pub(super) fn of_root(data: &Dir, configured: Option<&Path>, gid: u32) -> io::Result<Self> {
+        let configured = match configured {
+            Some(path) => Some(open_of_root(path, gid)?),
+            None => None,
+        };
+        Self::new(data, configured)
     }
 
-    fn new(data: &Dir, chosen: Option<Dir>) -> io::Result<Self> {
-        let usual = existing(data.open_dir(DIRECTORY))?;
-        let is_other = |chosen: &Dir| place_of(Some(chosen)) != place_of(usual.as_ref());
-        Ok(Self { chosen: chosen.filter(is_other), usual })
+    fn new(data: &Dir, mut configured: Option<Dir>) -> io::Result<Self> {
+        let default_dir = existing(data.open_dir(DIRECTORY))?;
+        if configured.is_some() && id_of(configured.as_ref()) == id_of(default_dir.as_ref()) {
+            configured = None;
+        }
+        Ok(Self { configured, default_dir })
     }
 
     /// The directory for new files.
-    pub(super) fn first(&self) -> Option<&Dir> {
+    pub(super) fn primary(&self) -> Option<&Dir> {
         self.all().next()
     }
 
-    /// The usual directory.
-    pub(super) fn usual(&self) -> Option<&Dir> {
-        self.usual.as_ref()
+    /// The default directory.
+    pub(super) fn default_dir(&self) -> Option<&Dir> {
+        self.default_dir.as_ref()
     }
 
     /// Opens an existing file; `None` if there is none.
@@ -85,45 +102,47 @@ impl SpoolDirectories {
 
     /// Removes a file, if it exists.
     pub(super) fn unlink(&self, name: &str) -> io::Result<()> {
-        self.all().try_for_each(|dir| dir.unlink(name).map(drop))
+        for dir in self.all() {
+            dir.unlink(name)?;
+        }
+        Ok(())
     }
 
-    /// The files of the runs that `is_wanted` accepts, and when each was changed last, in seconds
-    /// since 1970.
-    pub fn list(&self, is_wanted: &dyn Fn(RunId) -> bool) -> io::Result<Vec<(i64, SpoolFile)>> {
-        let mut found = Vec::new();
+    /// The files of the runs that `is_wanted` accepts.
+    pub fn list(&self, is_wanted: &dyn Fn(RunId) -> bool) -> io::Result<Vec<ListedFile>> {
+        let mut files = Vec::new();
         for dir in self.all() {
             for name in dir.list()? {
-                let found_name =
-                    name.to_str().and_then(read_name).filter(|(run, _)| is_wanted(*run));
-                let Some((run, offset)) = found_name else { continue };
-                let metadata = dir.metadata(&file_name(run, offset))?;
-                if let Some(file) = metadata.filter(|file| file.is_file) {
-                    let length = file.length;
-                    found.push((file.modified_s, SpoolFile { run, offset, length }));
+                let Some((run, offset)) = name.to_str().and_then(parse_name) else { continue };
+                if is_wanted(run)
+                    && let Some(metadata) = dir.metadata(&file_name(run, offset))?
+                    && metadata.is_file
+                {
+                    let file = SpoolFile { run, offset, length: metadata.length };
+                    files.push(ListedFile { file, modified_s: metadata.modified_s });
                 }
             }
         }
-        Ok(found)
+        Ok(files)
     }
 
     /// Whether new files belong in the same directory.
-    pub(super) fn begins_like(&self, other: &Self) -> bool {
-        place_of(self.first()) == place_of(other.first())
+    pub(super) fn has_same_primary(&self, other: &Self) -> bool {
+        id_of(self.primary()) == id_of(other.primary())
     }
 
     fn all(&self) -> impl Iterator<Item = &Dir> {
-        self.chosen.iter().chain(&self.usual)
+        self.configured.iter().chain(&self.default_dir)
     }
 }
 
 /// What distinguishes a directory from all others.
-fn place_of(dir: Option<&Dir>) -> Option<(u64, u64)> {
+fn id_of(dir: Option<&Dir>) -> Option<(u64, u64)> {
     dir?.id().ok()
 }
 
 /// Lets the spool of the data directory `data` be in `directory`, which is created if it is
-/// missing; in the usual one if `None`. An agent does this before it starts or meets its own
+/// missing; in the default one if `None`. An agent does this before it starts or meets its own
 /// launcher.
 ///
 /// # Errors
@@ -134,20 +153,20 @@ pub fn choose_spool(data: &Dir, directory: Option<&Path>) -> io::Result<()> {
     // The file has no name, and is gone when it is closed.
     tempfile::tempfile_in(directory)?;
     let directory = directory.canonicalize()?;
-    let usual = std::fs::canonicalize(data.magic_path())?.join(DIRECTORY);
-    link(data, Some(&directory).filter(|directory| **directory != usual))
+    let default_dir = std::fs::canonicalize(data.magic_path())?.join(DIRECTORY);
+    let target = if directory == default_dir { None } else { Some(&directory) };
+    link(data, target)
 }
 
 /// Replaces the link in the data directory, if it is not right.
-pub(super) fn link(data: &Dir, directory: Option<&PathBuf>) -> io::Result<()> {
-    let at = |name| data.magic_path().join(name);
-    let found = std::fs::read_link(at(LINK)).ok();
-    if found.as_ref() == directory {
+pub(super) fn link(data: &Dir, target: Option<&PathBuf>) -> io::Result<()> {
+    let current = std::fs::read_link(data.magic_path().join(LINK)).ok();
+    if current.as_ref() == target {
         return Ok(());
     }
-    let Some(directory) = directory else { return data.unlink(LINK).map(drop) };
+    let Some(target) = target else { return data.unlink(LINK).map(drop) };
     data.unlink(NEW_LINK)?;
-    symlink(directory, at(NEW_LINK))?;
+    symlink(target, data.magic_path().join(NEW_LINK))?;
     data.rename(NEW_LINK, LINK)
 }
 
@@ -165,8 +184,8 @@ pub(crate) fn open_of_root(directory: &Path, gid: u32) -> io::Result<Dir> {
         }
     }
     let dir = Dir::open_of_root(directory)?;
-    let found = std::fs::metadata(dir.magic_path())?;
-    if (found.gid(), found.mode() & 0o777) == (gid, 0o750) {
+    let metadata = std::fs::metadata(dir.magic_path())?;
+    if metadata.gid() == gid && metadata.mode() & 0o777 == 0o750 {
         return Ok(dir);
     }
     if dir.list()?.is_empty() {
@@ -199,17 +218,17 @@ mod tests {
             attempt: u32::MAX,
         };
         for (run, offset) in [(run(1), 0), (run(77), 1 << 20), (largest, u64::MAX)] {
-            assert_eq!(read_name(&file_name(run, offset)), Some((run, offset)));
+            assert_eq!(parse_name(&file_name(run, offset)), Some((run, offset)));
         }
         let name = file_name(run(1), 0);
         for other in ["", ".", "1.0", "notes", &name[1..], &format!("0{name}"), &format!("{name}~")]
         {
-            assert_eq!(read_name(other), None, "{other:?}");
+            assert_eq!(parse_name(other), None, "{other:?}");
         }
     }
 
     #[test]
-    fn files_are_found_in_both_directories_and_new_ones_belong_in_the_chosen_one() {
+    fn files_are_found_in_both_directories_and_new_ones_belong_in_the_configured_one() {
         let temp = tempfile::tempdir().unwrap();
         let place = temp.path().join("data");
         let other = temp.path().join("a/b");
@@ -222,10 +241,10 @@ mod tests {
         choose_spool(&data, Some(&other)).unwrap();
         write(&other, 2, "newer");
         let directories = SpoolDirectories::find(&data).unwrap();
-        directories.first().unwrap().file("here", Access::CreateNew).unwrap();
+        directories.primary().unwrap().file("here", Access::CreateNew).unwrap();
         assert!(other.join("here").exists());
         let mut lengths: Vec<u64> =
-            directories.list(&|_| true).unwrap().iter().map(|(_, file)| file.length).collect();
+            directories.list(&|_| true).unwrap().iter().map(|listed| listed.file.length).collect();
         lengths.sort_unstable();
         assert_eq!(lengths, [3, 5]);
         for number in [1, 2] {
@@ -234,10 +253,13 @@ mod tests {
             directories.unlink(&name).unwrap();
             assert!(directories.file(&name, Access::Read).unwrap().is_none());
         }
-        for usual in [None, Some(place.join(DIRECTORY))] {
-            choose_spool(&data, usual.as_deref()).unwrap();
-            assert!(!SpoolDirectories::find(&data).unwrap().begins_like(&directories), "{usual:?}");
-            assert_eq!(data.metadata(LINK).unwrap(), None, "{usual:?}");
+        for default_dir in [None, Some(place.join(DIRECTORY))] {
+            choose_spool(&data, default_dir.as_deref()).unwrap();
+            assert!(
+                !SpoolDirectories::find(&data).unwrap().has_same_primary(&directories),
+                "{default_dir:?}"
+            );
+            assert_eq!(data.metadata(LINK).unwrap(), None, "{default_dir:?}");
         }
     }
 

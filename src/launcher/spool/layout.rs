@@ -50,12 +50,21 @@ impl SpoolFile {
 
 /// Where the next output of a run belongs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct SpoolPlace {
-    /// The offset of the file.
-    pub(super) file: u64,
+pub(super) struct Allocation {
+    /// The offset of the file in the output of the run.
+    pub(super) file_offset: u64,
+    /// Whether the file must be created.
     pub(super) is_new: bool,
     /// How many bytes fit into the file.
     pub(super) room: usize,
+}
+
+/// A file of an ended run.
+#[derive(Clone, Copy, Debug)]
+struct EndedFile {
+    file: SpoolFile,
+    /// When the run ended, in seconds.
+    ended_s: i64,
 }
 
 /// The table.
@@ -65,8 +74,8 @@ pub(super) struct SpoolLayout {
     taken_bytes: u64,
     count: usize,
     open: BTreeMap<RunId, Vec<SpoolFile>>,
-    /// The files of ended runs and when these ended, in seconds, oldest first.
-    ended: VecDeque<(SpoolFile, i64)>,
+    /// The files of ended runs, oldest first.
+    ended: VecDeque<EndedFile>,
     /// The files that only repeat what the journal has, oldest first.
     copies: VecDeque<SpoolFile>,
     /// The files to remove from the disk.
@@ -76,10 +85,10 @@ pub(super) struct SpoolLayout {
 impl SpoolLayout {
     /// Adds a file of an earlier launcher, oldest first. Its run has ended, as far as this launcher
     /// can know.
-    pub(super) fn found(&mut self, file: SpoolFile, ended_s: i64) {
+    pub(super) fn add_existing(&mut self, file: SpoolFile, ended_s: i64) {
         self.taken_bytes += file.taken_bytes();
         self.count += 1;
-        self.ended.push_back((file, ended_s));
+        self.ended.push_back(EndedFile { file, ended_s });
     }
 
     /// The runs with files that have not ended.
@@ -89,12 +98,12 @@ impl SpoolLayout {
 
     /// Notes that these runs have not ended, although their files were found.
     pub(super) fn reopen(&mut self, runs: &BTreeSet<RunId>) {
-        let (open, ended) = std::mem::take(&mut self.ended)
-            .into_iter()
-            .partition::<VecDeque<_>, _>(|(file, _)| runs.contains(&file.run));
-        self.ended = ended;
-        for (file, _) in open {
-            self.open.entry(file.run).or_default().push(file);
+        for ended in std::mem::take(&mut self.ended) {
+            if runs.contains(&ended.file.run) {
+                self.open.entry(ended.file.run).or_default().push(ended.file);
+            } else {
+                self.ended.push_back(ended);
+            }
         }
         for files in self.open.values_mut() {
             files.sort_unstable_by_key(|file| file.offset);
@@ -104,47 +113,44 @@ impl SpoolLayout {
     /// Sets how much space all files may take.
     pub(super) fn limit(&mut self, bytes_max: u64) {
         self.bytes_max = bytes_max;
-        while self.taken_bytes > bytes_max && self.make_room() {}
+        self.shrink_to(bytes_max);
     }
 
     /// Removes files until they take `bytes` less, if so many can go.
-    pub(super) fn give_back(&mut self, bytes: u64) {
-        let wanted = self.taken_bytes.saturating_sub(bytes);
-        while self.taken_bytes > wanted && self.make_room() {}
+    pub(super) fn free(&mut self, bytes: u64) {
+        self.shrink_to(self.taken_bytes.saturating_sub(bytes));
     }
 
     /// Where to write `length` bytes of a run that begin at the offset `at`. `None` if they must be
     /// dropped. The run keeps at least `limit` bytes of all its output.
-    pub(super) fn place(
+    pub(super) fn allocate(
         &mut self,
         run: RunId,
         at: u64,
         length: usize,
         limit: u64,
-    ) -> Option<SpoolPlace> {
-        let last = self.open.get(&run).and_then(|files| files.last());
-        let last = last.filter(|last| last.end() == at && !at.is_multiple_of(FILE_BYTES)).copied();
-        if last.is_none() {
+    ) -> Option<Allocation> {
+        let appendable = self.appendable_file(run, at);
+        let is_new = appendable.is_none();
+        if is_new {
             self.shorten(run, limit);
         }
         let room = length.min((FILE_BYTES - at % FILE_BYTES) as usize);
-        let file = last.unwrap_or(SpoolFile { run, offset: at, length: 0 });
+        let file = appendable.unwrap_or(SpoolFile { run, offset: at, length: 0 });
         let longer = SpoolFile { length: file.length + room as u64, ..file };
         let growth = longer.taken_bytes() - file.taken_bytes();
-        let is_new = last.is_none();
-        while self.taken_bytes + growth > self.bytes_max || is_new && self.count >= FILES_MAX {
-            if !self.make_room() {
-                return None;
-            }
+        while self.taken_bytes + growth > self.bytes_max || (is_new && self.count >= FILES_MAX) {
+            let file = self.take_least_needed()?;
+            self.remove(file);
         }
-        Some(SpoolPlace { file: file.offset, is_new, room })
+        Some(Allocation { file_offset: file.offset, is_new, room })
     }
 
-    /// Notes that `length` bytes were written to the place that [`SpoolLayout::place`] returned.
-    pub(super) fn wrote(&mut self, run: RunId, place: SpoolPlace, length: usize) {
+    /// Notes that `length` bytes were written to what [`SpoolLayout::allocate`] returned.
+    pub(super) fn wrote(&mut self, run: RunId, allocation: Allocation, length: usize) {
         let files = self.open.entry(run).or_default();
-        if place.is_new {
-            files.push(SpoolFile { run, offset: place.file, length: 0 });
+        if allocation.is_new {
+            files.push(SpoolFile { run, offset: allocation.file_offset, length: 0 });
             self.count += 1;
         }
         if let Some(file) = files.last_mut() {
@@ -160,33 +166,30 @@ impl SpoolLayout {
         if is_copied {
             self.copies.extend(files);
         } else {
-            self.ended.extend(files.into_iter().map(|file| (file, now_s)));
+            self.ended.extend(files.into_iter().map(|file| EndedFile { file, ended_s: now_s }));
         }
-        while self.copies.len() > COPIES_MAX {
-            let oldest = self.copies.pop_front();
+        while self.copies.len() > COPIES_MAX
+            && let Some(oldest) = self.copies.pop_front()
+        {
             self.remove(oldest);
         }
-        let is_old = |ended_s: i64| now_s.saturating_sub(ended_s) >= AGE_MAX.as_secs() as i64;
-        while let Some(&(oldest, _)) = self.ended.front().filter(|(_, ended_s)| is_old(*ended_s)) {
+        while let Some(&oldest) = self.ended.front()
+            && now_s.saturating_sub(oldest.ended_s) >= AGE_MAX.as_secs() as i64
+        {
             self.ended.pop_front();
-            self.remove(Some(oldest));
+            self.remove(oldest.file);
         }
     }
 
     /// Forgets the files of an ended run whose id is used again, after a new cluster was created in
     /// the same directory.
     pub(super) fn forget(&mut self, run: RunId) {
-        let mut old = Vec::new();
-        let mut is_other = |file: &SpoolFile| {
-            if file.run == run {
-                old.push(*file);
-            }
-            file.run != run
-        };
-        self.ended.retain(|(file, _)| is_other(file));
-        self.copies.retain(&mut is_other);
-        for file in old {
-            self.remove(Some(file));
+        let files = self.ended.iter().map(|ended| &ended.file).chain(&self.copies);
+        let forgotten: Vec<SpoolFile> = files.filter(|file| file.run == run).copied().collect();
+        self.ended.retain(|ended| ended.file.run != run);
+        self.copies.retain(|file| file.run != run);
+        for file in forgotten {
+            self.remove(file);
         }
     }
 
@@ -207,27 +210,41 @@ impl SpoolLayout {
             removed.push(file);
         }
         for file in removed {
-            self.remove(Some(file));
+            self.remove(file);
         }
     }
 
-    /// Removes the file that is needed least. Returns false if none can go.
-    fn make_room(&mut self) -> bool {
-        let ended = self.copies.pop_front().or_else(|| Some(self.ended.pop_front()?.0));
-        let file = ended.or_else(|| {
-            let longest = self.open.values_mut().max_by_key(|files| files.len());
-            longest.filter(|files| files.len() > 1).map(remove_middle)
-        });
-        self.remove(file);
-        file.is_some()
+    /// The last file of an open run, if it ends at the offset `at` and is not full.
+    fn appendable_file(&self, run: RunId, at: u64) -> Option<SpoolFile> {
+        let last = *self.open.get(&run)?.last()?;
+        if last.end() == at && !at.is_multiple_of(FILE_BYTES) { Some(last) } else { None }
     }
 
-    fn remove(&mut self, file: Option<SpoolFile>) {
-        if let Some(file) = file {
-            self.taken_bytes -= file.taken_bytes();
-            self.count -= 1;
-            self.removed.push(file);
+    /// Removes files until they take at most `bytes`, or no further one can go.
+    fn shrink_to(&mut self, bytes: u64) {
+        while self.taken_bytes > bytes {
+            let Some(file) = self.take_least_needed() else { return };
+            self.remove(file);
         }
+    }
+
+    /// Takes the file that is needed least from its list; `None` if none can go.
+    fn take_least_needed(&mut self) -> Option<SpoolFile> {
+        if let Some(copy) = self.copies.pop_front() {
+            return Some(copy);
+        }
+        if let Some(ended) = self.ended.pop_front() {
+            return Some(ended.file);
+        }
+        let longest = self.open.values_mut().max_by_key(|files| files.len())?;
+        if longest.len() > 1 { Some(remove_middle(longest)) } else { None }
+    }
+
+    /// Marks a file for removal that was taken from its list.
+    fn remove(&mut self, file: SpoolFile) {
+        self.taken_bytes -= file.taken_bytes();
+        self.count -= 1;
+        self.removed.push(file);
     }
 }
 
@@ -263,21 +280,24 @@ mod tests {
         let mut dropped = 0;
         while next < end {
             let count = piece.min(end - next);
-            let place = layout.place(run(number), next, count as usize, limit);
-            let Some(place) = place else {
+            let allocation = layout.allocate(run(number), next, count as usize, limit);
+            let Some(allocation) = allocation else {
                 (dropped, next) = (dropped + count, next + count);
                 continue;
             };
-            assert!(place.file <= next && place.file / MIB == next / MIB, "{place:?} at {next}");
-            layout.wrote(run(number), place, place.room);
-            next += place.room as u64;
+            assert!(
+                allocation.file_offset <= next && allocation.file_offset / MIB == next / MIB,
+                "{allocation:?} at {next}"
+            );
+            layout.wrote(run(number), allocation, allocation.room);
+            next += allocation.room as u64;
         }
         dropped
     }
 
     /// What is kept of a run, as offset and length of each file.
     fn kept(layout: &SpoolLayout, number: u64) -> Vec<(u64, u64)> {
-        let ended = layout.ended.iter().map(|(file, _)| file).chain(&layout.copies);
+        let ended = layout.ended.iter().map(|ended| &ended.file).chain(&layout.copies);
         let files = layout.open.values().flatten().chain(ended);
         files
             .filter(|file| file.run == run(number))
@@ -350,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn files_go_with_their_age_and_small_ones_with_their_number() {
+    fn files_are_removed_when_they_are_too_old_or_too_many() {
         let mut layout = with_room(u64::MAX);
         let day = 86_400;
         for (number, ended_s) in [(1, 0), (2, day), (3, 31 * day)] {
@@ -390,10 +410,11 @@ mod tests {
                 } else {
                     let at = printed.entry(number).or_default();
                     let length = 1 + rng.below(2 * MIB) as usize;
-                    if let Some(place) = layout.place(run(number), *at, length, MIB) {
-                        let count = place.room.min(1 + rng.below(2 * MIB) as usize);
-                        layout.wrote(run(number), place, count);
-                        *on_disk.entry((run(number), place.file)).or_insert(0) += count as u64;
+                    if let Some(allocation) = layout.allocate(run(number), *at, length, MIB) {
+                        let count = allocation.room.min(1 + rng.below(2 * MIB) as usize);
+                        layout.wrote(run(number), allocation, count);
+                        *on_disk.entry((run(number), allocation.file_offset)).or_insert(0) +=
+                            count as u64;
                     }
                     *at += length as u64;
                 }

@@ -27,9 +27,9 @@ use bellwether_sys::file::{Access, Dir};
 
 use crate::rights::FileRights;
 
-pub use directories::{DIRECTORY, LINK, SpoolDirectories, file_name};
+pub use directories::{DIRECTORY, LINK, ListedFile, SpoolDirectories, file_name};
+use layout::{Allocation, SpoolLayout};
 pub use layout::{FILE_BYTES, SpoolFile};
-use layout::{SpoolLayout, SpoolPlace};
 
 /// How long output is dropped after a failed write, before the next attempt.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -49,8 +49,17 @@ pub struct SpoolLimits {
     pub reserve_bytes: u64,
 }
 
+/// Where a piece of output belongs.
+#[derive(Clone, Copy)]
+pub(super) struct OutputPosition {
+    /// How many bytes the run had printed before.
+    pub(super) offset: u64,
+    /// How many bytes of its whole output the run may keep.
+    pub(super) limit: u64,
+}
+
 /// The limits under an agent of version 0.1.0, which sets none.
-const USUAL_LIMITS: SpoolLimits = SpoolLimits { bytes: None, reserve_bytes: 48 << 20 };
+const DEFAULT_LIMITS: SpoolLimits = SpoolLimits { bytes: None, reserve_bytes: 48 << 20 };
 
 /// The spool.
 #[derive(Debug)]
@@ -59,16 +68,16 @@ pub(super) struct Spool {
     data: Dir,
     directories: SpoolDirectories,
     /// The directory that a policy names for new files.
-    chosen: Option<PathBuf>,
+    configured: Option<PathBuf>,
     /// The spool of a launcher with a policy belongs to root, and its agent can only read it.
     rights: FileRights,
     layout: SpoolLayout,
     reserve_bytes: u64,
     limits: Option<SpoolLimits>,
     /// After a failure, nothing is written before this time.
-    rests_until: Option<Mono>,
+    retry_at: Option<Mono>,
     /// How long the writes of this turn have taken.
-    written_for: Duration,
+    write_time: Duration,
     /// The output that has no file yet, and when all of that gets one.
     held: BTreeMap<RunId, Vec<u8>>,
     held_until: Mono,
@@ -76,18 +85,18 @@ pub(super) struct Spool {
 
 impl Spool {
     /// The spool of the data directory `data`, with what an earlier launcher has left there. If
-    /// there is a policy, it may name a directory as `chosen`.
-    pub(super) fn open(data: Dir, rights: FileRights, chosen: Option<PathBuf>) -> Self {
+    /// there is a policy, it may name a directory as `configured`.
+    pub(super) fn open(data: Dir, rights: FileRights, configured: Option<PathBuf>) -> Self {
         let mut spool = Self {
             directories: SpoolDirectories::default(),
-            chosen,
+            configured,
             data,
             rights,
             layout: SpoolLayout::default(),
             reserve_bytes: 0,
             limits: None,
-            rests_until: None,
-            written_for: Duration::ZERO,
+            retry_at: None,
+            write_time: Duration::ZERO,
             held: BTreeMap::new(),
             held_until: Mono(0),
         };
@@ -105,35 +114,47 @@ impl Spool {
 
     /// Sets how much space the spool may use.
     pub(super) fn limit(&mut self, limits: SpoolLimits) {
-        let linked = self.link();
-        if let Err(error) = linked.and_then(|()| self.rights.as_root(|| self.change_directory())) {
+        if let Err(error) = self.update_directory() {
             log::warn!(why:% = error; "the spool directory cannot be used");
         }
         self.rights.as_root(|| self.set_limits(limits));
     }
 
+    fn update_directory(&mut self) -> io::Result<()> {
+        self.link()?;
+        self.rights.as_root(|| self.change_directory())
+    }
+
+    /// Shows the agent which directory the policy names. Without a policy, the agent sets the link.
     fn link(&self) -> io::Result<()> {
-        let chosen = self.chosen.as_ref();
-        if self.rights.is_privileged() { directories::link(&self.data, chosen) } else { Ok(()) }
+        if !self.rights.is_privileged() {
+            return Ok(());
+        }
+        directories::link(&self.data, self.configured.as_ref())
     }
 
     /// Uses the directory that the agent has chosen since the last connection.
     fn change_directory(&mut self) -> io::Result<()> {
         let directories = self.open_directories()?;
-        if directories.begins_like(&self.directories) {
+        if directories.has_same_primary(&self.directories) {
             return Ok(());
         }
         let open = self.layout.open_runs();
-        (self.directories, self.layout) = (directories, SpoolLayout::default());
+        self.directories = directories;
+        self.layout = SpoolLayout::default();
         self.find_files()?;
         self.layout.reopen(&open);
         Ok(())
     }
 
     fn set_limits(&mut self, limits: SpoolLimits) {
-        let tenth = || self.disk().size_bytes().unwrap_or(u64::MAX) / 10;
-        self.layout.limit(limits.bytes.unwrap_or_else(tenth).min(SPOOL_MAX_BYTES));
-        (self.reserve_bytes, self.limits) = (limits.reserve_bytes, Some(limits));
+        let bytes = match limits.bytes {
+            Some(bytes) => bytes,
+            None => self.disk().size_bytes().unwrap_or(u64::MAX) / 10,
+        };
+        self.layout.limit(bytes.min(SPOOL_MAX_BYTES));
+        self.reserve_bytes = limits.reserve_bytes;
+        self.limits = Some(limits);
         self.remove_files();
     }
 
@@ -150,17 +171,19 @@ impl Spool {
         }
     }
 
-    /// Writes output of a run that begins at the offset `at`. The run may keep `limit` bytes.
-    pub(super) fn write(&mut self, run: RunId, (at, limit): (u64, u64), bytes: &[u8]) {
+    /// Writes output of a run, or holds it back if it is the first and short.
+    pub(super) fn write(&mut self, run: RunId, position: OutputPosition, bytes: &[u8]) {
         if self.held.is_empty() {
             self.held_until = clock::mono() + HELD_FOR;
         }
-        let may_wait = self.held.contains_key(&run) || at == 0 && self.held.len() < HELD_RUNS_MAX;
-        if may_wait && at + bytes.len() as u64 <= HELD_MAX_BYTES {
-            return self.held.entry(run).or_default().extend_from_slice(bytes);
+        let may_begin_to_wait = position.offset == 0 && self.held.len() < HELD_RUNS_MAX;
+        let may_wait = may_begin_to_wait || self.held.contains_key(&run);
+        if may_wait && position.offset + bytes.len() as u64 <= HELD_MAX_BYTES {
+            self.held.entry(run).or_default().extend_from_slice(bytes);
+            return;
         }
         self.write_held(run);
-        self.rights.as_root(|| self.write_all(run, (at, limit), bytes));
+        self.rights.as_root(|| self.write_all(run, position, bytes));
     }
 
     /// When [`Spool::flush`] must be called.
@@ -178,40 +201,43 @@ impl Spool {
     fn write_held(&mut self, run: RunId) {
         if let Some(bytes) = self.held.remove(&run) {
             // No limit removes the first file of a run.
-            self.rights.as_root(|| self.write_all(run, (0, u64::MAX), &bytes));
+            let position = OutputPosition { offset: 0, limit: u64::MAX };
+            self.rights.as_root(|| self.write_all(run, position, &bytes));
         }
     }
 
-    fn write_all(&mut self, run: RunId, (mut at, limit): (u64, u64), mut bytes: &[u8]) {
+    fn write_all(&mut self, run: RunId, position: OutputPosition, mut bytes: &[u8]) {
         if self.limits.is_none() {
-            self.set_limits(USUAL_LIMITS);
+            self.set_limits(DEFAULT_LIMITS);
         }
-        let begun = clock::now().mono;
-        if self.rests_until.is_some_and(|until| begun < until) {
+        let started = clock::now().mono;
+        if self.retry_at.is_some_and(|until| started < until) {
             return;
         }
+        let mut at = position.offset;
         while !bytes.is_empty() {
-            let place = self.layout.place(run, at, bytes.len(), limit);
+            let allocation = self.layout.allocate(run, at, bytes.len(), position.limit);
             self.remove_files();
-            let Some(place) = place else { break };
-            match self.write_at(run, place, at, &bytes[..place.room]) {
+            let Some(allocation) = allocation else { break };
+            match self.write_at(run, allocation, at, &bytes[..allocation.room]) {
                 Ok(count) => {
-                    self.layout.wrote(run, place, count);
-                    self.rests_until = None;
-                    (at, bytes) = (at + count as u64, &bytes[count..]);
+                    self.layout.wrote(run, allocation, count);
+                    self.retry_at = None;
+                    at += count as u64;
+                    bytes = &bytes[count..];
                 }
                 Err(error) => {
-                    if self.rests_until.is_none() {
+                    if self.retry_at.is_none() {
                         log::warn!(run:%, why:% = error; "output is dropped: it cannot be written");
                     }
                     // Somebody may have deleted the directory.
                     self.directories = SpoolDirectories::default();
-                    self.rests_until = Some(begun + RETRY_PAUSE);
+                    self.retry_at = Some(started + RETRY_PAUSE);
                     break;
                 }
             }
         }
-        self.written_for += clock::now().mono.since(begun);
+        self.write_time += clock::now().mono.since(started);
     }
 
     /// Notes that a run has ended. `is_copied` says whether the journal gets its whole output.
@@ -226,28 +252,29 @@ impl Spool {
 
     /// Begins a turn of the launcher.
     pub(super) fn begin_turn(&mut self) {
-        self.written_for = Duration::ZERO;
+        self.write_time = Duration::ZERO;
     }
 
     /// Whether the rest of the output should wait for the next turn, because the disk is slow.
     pub(super) fn is_slow(&self) -> bool {
-        self.written_for >= WRITE_MAX
+        self.write_time >= WRITE_MAX
     }
 
     fn write_at(
         &mut self,
         run: RunId,
-        place: SpoolPlace,
+        allocation: Allocation,
         at: u64,
         bytes: &[u8],
     ) -> io::Result<usize> {
         self.keep_reserve()?;
-        let name = file_name(run, place.file);
-        if !place.is_new {
+        let name = file_name(run, allocation.file_offset);
+        if !allocation.is_new {
+            // This opens the directories again after a failure.
             self.directory()?;
             let file =
                 self.directories.file(&name, Access::Write)?.ok_or(io::ErrorKind::NotFound)?;
-            return write_some(&file, bytes, at - place.file);
+            return write_some(&file, bytes, at - allocation.file_offset);
         }
         let file = match self.directory()?.file(&name, Access::CreateNew) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -270,48 +297,52 @@ impl Spool {
 
     /// Removes old files until the agent has the free space that it needs.
     fn keep_reserve(&mut self) -> io::Result<()> {
-        for is_last in [false, true] {
-            let missing = self.reserve_bytes.saturating_sub(self.disk().free_bytes()?);
-            if missing == 0 {
-                break;
-            }
-            if is_last {
-                return Err(io::ErrorKind::StorageFull.into());
-            }
-            self.layout.give_back(missing);
-            self.remove_files();
+        let missing = self.missing_reserve_bytes()?;
+        if missing == 0 {
+            return Ok(());
+        }
+        self.layout.free(missing);
+        self.remove_files();
+        if self.missing_reserve_bytes()? > 0 {
+            return Err(io::ErrorKind::StorageFull.into());
         }
         Ok(())
     }
 
+    fn missing_reserve_bytes(&self) -> io::Result<u64> {
+        Ok(self.reserve_bytes.saturating_sub(self.disk().free_bytes()?))
+    }
+
     /// The directory for new files.
     fn directory(&mut self) -> io::Result<&Dir> {
-        if self.directories.first().is_none() {
+        if self.directories.primary().is_none() {
             self.directories = self.open_directories()?;
         }
-        if self.directories.first().is_none() {
+        if self.directories.primary().is_none() {
             self.data.make_dir(DIRECTORY)?;
             self.directories = self.open_directories()?;
         }
-        self.directories.first().ok_or_else(|| io::ErrorKind::NotFound.into())
+        self.directories.primary().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    /// Opens the directories that exist. Takes the usual one from an agent that had its own
+    /// Opens the directories that exist. Takes the default one from an agent that had its own
     /// launcher.
     fn open_directories(&self) -> io::Result<SpoolDirectories> {
         let directories = match self.rights.agent() {
             Some(agent) => {
-                SpoolDirectories::of_root(&self.data, self.chosen.as_deref(), agent.gid)?
+                SpoolDirectories::of_root(&self.data, self.configured.as_deref(), agent.gid)?
             }
             None => SpoolDirectories::find(&self.data)?,
         };
-        directories.usual().map_or(Ok(()), |dir| self.rights.make_read_only_for_agent(dir))?;
+        if let Some(dir) = directories.default_dir() {
+            self.rights.make_read_only_for_agent(dir)?;
+        }
         Ok(directories)
     }
 
     /// A directory on the disk with the files.
     fn disk(&self) -> &Dir {
-        self.directories.first().unwrap_or(&self.data)
+        self.directories.primary().unwrap_or(&self.data)
     }
 
     fn remove_files(&mut self) {
@@ -325,12 +356,15 @@ impl Spool {
     /// Adds the files of earlier launchers, oldest first. Their ages count from the newest one, so
     /// that a wrong clock removes nothing.
     fn find_files(&mut self) -> io::Result<()> {
-        let mut found = self.directories.list(&|_| true)?;
-        found.sort_unstable_by_key(|(modified_s, file)| (*modified_s, file.run, file.offset));
-        let newest = found.last().map_or(0, |(modified_s, _)| *modified_s);
-        let now = seconds(clock::now().mono);
-        for (modified_s, file) in found {
-            self.layout.found(file, now.saturating_sub(newest.saturating_sub(modified_s)));
+        let mut files = self.directories.list(&|_| true)?;
+        files.sort_unstable_by_key(|listed| {
+            (listed.modified_s, listed.file.run, listed.file.offset)
+        });
+        let newest_s = files.last().map_or(0, |newest| newest.modified_s);
+        let now_s = seconds(clock::now().mono);
+        for ListedFile { file, modified_s } in files {
+            let age_s = newest_s.saturating_sub(modified_s);
+            self.layout.add_existing(file, now_s.saturating_sub(age_s));
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use bellwether_base::exec::order::{LauncherEvent, ListedRun};
 use bellwether_base::ident::RunId;
 use bellwether_sys::file::{Access, Dir};
 
-use super::Table;
+use super::{RunCounts, Table};
 use crate::protocol::{self, EventReader};
 
 /// The name of the file.
@@ -24,16 +24,14 @@ const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The runs in the table of an earlier launcher; none if there is no file or it is damaged.
 pub(crate) fn read(dir: &Dir) -> Vec<(RunId, ListedRun)> {
-    let mut bytes = Vec::new();
-    let file = dir.file(FILE, Access::Read);
-    match file.and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes)) {
-        Ok(_) => {}
+    let bytes = match read_bytes(dir) {
+        Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
         Err(error) => {
             log::error!(file = FILE, why:% = error; "cannot read how earlier runs ended");
             return Vec::new();
         }
-    }
+    };
     let mut reader = EventReader::default();
     reader.push(&bytes);
     match reader.next() {
@@ -45,18 +43,27 @@ pub(crate) fn read(dir: &Dir) -> Vec<(RunId, ListedRun)> {
     }
 }
 
+fn read_bytes(dir: &Dir) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    dir.file(FILE, Access::Read)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
 /// Writes the ended runs of `table`. Deletes the file if there are none.
 pub(crate) fn write(dir: &Dir, table: &mut Table) {
-    let (runs, alive) = table.counts();
+    let RunCounts { runs, alive } = table.counts();
     let mut bytes = Vec::new();
-    table.agent_came();
+    table.agent_connected();
     while let Some(reply) = table.poll_reply(&|_| None) {
         if let Some(reply) = reply.in_version(PROTOCOL_VERSION) {
             protocol::encode_answer(&reply, &mut bytes);
         }
     }
-    let written =
-        if table.has_ended() { dir.replace(FILE, &bytes) } else { dir.unlink(FILE).map(drop) };
+    let written = if table.has_unacknowledged_ends() {
+        dir.replace(FILE, &bytes)
+    } else {
+        dir.unlink(FILE).map(drop)
+    };
     if let Err(error) = written {
         log::error!(runs, why:% = error; "cannot write how runs have ended");
     }

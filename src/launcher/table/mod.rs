@@ -9,13 +9,14 @@
 pub(crate) mod ends;
 pub(crate) mod slot;
 mod stop;
+mod validate;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::time::Duration;
 
 use bellwether_base::exec::order::{
-    AbnormalEnd, EndCause, Exit, LauncherCommand, ListedRun, Process, SpawnOrder, StartFailure,
+    AbnormalEnd, EndCause, LauncherCommand, ListedRun, Process, SpawnOrder, StartFailure,
     StartStage,
 };
 use bellwether_base::ident::{Instance, RunId};
@@ -24,7 +25,8 @@ use bellwether_base::timer::TimerQueue;
 use bellwether_sys::signal::FatalSignal;
 
 use crate::protocol::LauncherReply;
-use slot::{Failure, LeaderExit, RunSlot, SlotState, Usage, is_allowed};
+use crate::spool::OutputPosition;
+use slot::{EndFailure, Failure, LeaderExit, RunSlot, SlotState, Usage};
 
 /// Maximum number of runs in the table, including those whose end is not acknowledged.
 pub(super) const RUNS_MAX: usize = 10_000;
@@ -43,7 +45,7 @@ pub(super) const START_WAIT: Duration = Duration::from_secs(1);
 /// How long after the end of a run its output is still read, for the last lines of its helpers.
 pub(super) const OUTPUT_WAIT: Duration = Duration::from_secs(2);
 /// The time between two attempts to kill the processes that have outlived the leader of a run.
-pub(super) const KILL_AGAIN: Duration = Duration::from_secs(2);
+pub(super) const KILL_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 pub use stop::STOP_GRACE_MAX;
 
@@ -68,9 +70,12 @@ pub(super) struct Table {
     timers: TimerQueue<Mono, RunId>,
     effects: VecDeque<LauncherEffect>,
     replies: VecDeque<LauncherReply>,
-    news: BTreeSet<RunId>,
+    /// The runs whose new state the agent must still get.
+    changed: BTreeSet<RunId>,
     listing: ListingState,
+    /// The number of runs that have not ended.
     alive: usize,
+    /// The bytes of output that all slots keep.
     tails_bytes: usize,
     /// Whether the launcher was asked to stop, and has not ended all runs yet.
     pub(super) is_stopping: bool,
@@ -78,9 +83,18 @@ pub(super) struct Table {
     pub(super) kills_leftovers: BTreeSet<RunId>,
 }
 
+/// The size of the table.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct RunCounts {
+    pub(super) runs: usize,
+    /// How many of them have not ended.
+    pub(super) alive: usize,
+}
+
 /// Returns the process of a run, if it has one.
 pub(super) type Identify<'i> = dyn Fn(RunId) -> Option<Process> + 'i;
 
+/// How much of the table the agent has received.
 #[derive(Debug)]
 enum ListingState {
     /// No agent is connected.
@@ -102,7 +116,7 @@ impl Table {
             timers: TimerQueue::new(),
             effects: VecDeque::new(),
             replies: VecDeque::new(),
-            news: BTreeSet::new(),
+            changed: BTreeSet::new(),
             listing: ListingState::NoAgent,
             alive: 0,
             tails_bytes: 0,
@@ -112,20 +126,20 @@ impl Table {
     }
 
     /// Notes that an agent has connected. The agent gets the whole table.
-    pub(super) fn agent_came(&mut self) {
+    pub(super) fn agent_connected(&mut self) {
         self.listing = ListingState::Welcome;
-        self.news.clear();
+        self.changed.clear();
         self.replies.clear();
     }
 
     /// Notes that the agent has disconnected. Its runs continue.
-    pub(super) fn agent_went(&mut self) {
+    pub(super) fn agent_disconnected(&mut self) {
         self.listing = ListingState::NoAgent;
-        self.news.clear();
+        self.changed.clear();
         self.replies.clear();
     }
 
-    /// Carries out a command. Call it only while [`Table::takes_commands`] is true.
+    /// Carries out a command. Call it only while [`Table::accepts_commands`] is true.
     pub(super) fn command(&mut self, command: LauncherCommand, now: Now) {
         match command {
             LauncherCommand::Spawn(order) => self.spawn(order, now),
@@ -160,7 +174,7 @@ impl Table {
     pub(super) fn expired(&mut self, run: RunId) {
         self.ended(run);
         self.slots.remove(&run);
-        self.news.remove(&run);
+        self.changed.remove(&run);
         self.refuse(run);
     }
 
@@ -184,7 +198,7 @@ impl Table {
         // Report this only if the run is still starting. After [`START_WAIT`] it already counts as
         // running, and it may also be terminating.
         if self.slots.get(&run).is_some_and(|slot| matches!(slot.state, SlotState::Starting)) {
-            self.becomes_running(run);
+            self.mark_running(run);
         }
     }
 
@@ -199,16 +213,18 @@ impl Table {
     /// Notes that the launcher may not send a signal to any process of the run. Returns whether
     /// this is new.
     pub(super) fn signal_refused(&mut self, run: RunId, errno: i32, now: Now) -> bool {
-        let Some(slot) = self.slots.get_mut(&run).filter(|slot| !slot.is_over()) else {
+        let Some(slot) = self.slots.get_mut(&run) else { return false };
+        if slot.is_over() {
             return false;
-        };
-        let refused = Failure::End(AbnormalEnd::SignalRefused(errno), now.wall);
-        let before = slot.failure.replace(refused);
-        !matches!(before, Some(Failure::End(AbnormalEnd::SignalRefused(_), _)))
+        }
+        let was_refused = slot.failure.is_some_and(Failure::is_refused_signal);
+        let how = AbnormalEnd::SignalRefused(errno);
+        slot.failure = Some(Failure::End(EndFailure { how, at: now.wall }));
+        !was_refused
     }
 
     /// Tells the agent, if one is connected, that the launcher may not end the run.
-    pub(super) fn resists(&mut self, run: RunId, errno: i32) {
+    pub(super) fn report_resisting(&mut self, run: RunId, errno: i32) {
         if matches!(self.listing, ListingState::Done) {
             self.replies.push_back(LauncherReply::Resists(run, errno));
         }
@@ -222,7 +238,7 @@ impl Table {
     }
 
     /// Notes that the run had succeeded before the launcher began to end it, if it has.
-    pub(super) fn has_succeeded(&mut self, run: RunId) {
+    pub(super) fn mark_succeeded(&mut self, run: RunId) {
         if let Some(slot) = self.slots.get_mut(&run)
             && matches!(slot.state, SlotState::Terminating(_) | SlotState::Killed(_))
         {
@@ -234,42 +250,46 @@ impl Table {
 
     /// Notes what has gone wrong with the run, unless it is being ended anyway. At its
     /// own limit on memory, all its processes are killed.
-    pub(super) fn ends_abnormally(&mut self, run: RunId, how: AbnormalEnd, now: Now) {
+    pub(super) fn mark_abnormal_end(&mut self, run: RunId, how: AbnormalEnd, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         if !matches!(slot.state, SlotState::Starting | SlotState::Running) {
             return;
         }
-        slot.failure = Some(Failure::End(how, now.wall));
+        slot.failure = Some(Failure::End(EndFailure { how, at: now.wall }));
         if how == AbnormalEnd::MemoryLimit {
-            (slot.state, slot.deadline) = (SlotState::Killed(EndCause::Own), None);
+            slot.state = SlotState::Killed(EndCause::Own);
+            slot.deadline = None;
             self.effects.push_back(LauncherEffect::Signal(run, FatalSignal::Kill));
         }
     }
 
-    /// Adds output of the run. Returns the number of bytes that it had printed before, and how many
-    /// the spool keeps; `None` if this output no longer belongs to the run.
-    pub(super) fn output(&mut self, run: RunId, bytes: &[u8]) -> Option<(u64, u64)> {
-        let slot = self.slots.get_mut(&run).filter(|slot| !slot.is_over())?;
-        let place = (slot.tail.total_bytes(), slot.output_limit);
-        let others = self.tails_bytes - slot.tail.len();
-        let room = TAILS_MAX_BYTES.saturating_sub(others).max(TAIL_FLOOR_BYTES);
+    /// Adds output of the run, and returns where it belongs in the spool. `None` if this output no
+    /// longer belongs to the run.
+    pub(super) fn output(&mut self, run: RunId, bytes: &[u8]) -> Option<OutputPosition> {
+        let slot = self.slots.get_mut(&run)?;
+        if slot.is_over() {
+            return None;
+        }
+        let position = OutputPosition { offset: slot.tail.total_bytes(), limit: slot.output_limit };
+        let other_tails_bytes = self.tails_bytes - slot.tail.len();
+        let room = TAILS_MAX_BYTES.saturating_sub(other_tails_bytes).max(TAIL_FLOOR_BYTES);
         slot.tail.push(bytes, room);
-        self.tails_bytes = others + slot.tail.len();
-        Some(place)
+        self.tails_bytes = other_tails_bytes + slot.tail.len();
+        Some(position)
     }
 
     /// Whether the run has ended, and the agent gets its whole output with the end.
-    pub(super) fn tells_whole_output(&self, run: RunId) -> bool {
-        self.slots.get(&run).is_some_and(|slot| match &slot.state {
-            SlotState::Ended(exit, _) => exit.output_bytes == exit.tail.len() as u64,
-            _ => false,
-        })
+    pub(super) fn reports_whole_output(&self, run: RunId) -> bool {
+        let Some(slot) = self.slots.get(&run) else { return false };
+        let SlotState::Ended(exit, _) = &slot.state else { return false };
+        exit.output_bytes == exit.tail.len() as u64
     }
 
     /// Whether [`Table::handle_timeout`] ends the run at `now` although its output is still open.
     pub(super) fn stops_reading(&self, run: RunId, now: Mono) -> bool {
-        let slot = self.slots.get(&run).filter(|it| matches!(it.state, SlotState::Draining(..)));
-        slot.and_then(|slot| slot.deadline).is_some_and(|at| at <= now)
+        let Some(slot) = self.slots.get(&run) else { return false };
+        matches!(slot.state, SlotState::Draining(..))
+            && slot.deadline.is_some_and(|at| at <= now)
             && !self.kills_leftovers.contains(&run)
     }
 
@@ -277,8 +297,8 @@ impl Table {
     pub(super) fn output_ended(&mut self, run: RunId, now: Mono) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         slot.has_writer = false;
-        if let SlotState::Draining(cause, end, at) = slot.state {
-            self.finish(run, cause, end, at, now);
+        if let SlotState::Draining(cause, end, ended_at) = slot.state {
+            self.finish(run, cause, end, ended_at, now);
         }
     }
 
@@ -293,7 +313,7 @@ impl Table {
             SlotState::Terminating(cause) => slot.state = SlotState::Lingering(cause, end),
             SlotState::Killed(cause) => {
                 slot.state = SlotState::Lingering(cause, end);
-                self.arm(run, now.mono + KILL_AGAIN);
+                self.arm(run, now.mono + KILL_RETRY_INTERVAL);
             }
             SlotState::Lingering(..)
             | SlotState::Draining(..)
@@ -306,7 +326,7 @@ impl Table {
     pub(super) fn all_gone(&mut self, run: RunId, usage: Usage, now: Now) {
         let Some(slot) = self.slots.get(&run) else { return };
         if let SlotState::Lingering(cause, end) = slot.state {
-            self.drain(run, cause, end.with(usage), now);
+            self.drain(run, cause, end.with_usage(usage), now);
         }
     }
 
@@ -318,11 +338,11 @@ impl Table {
     /// Carries out everything that is due at `now`.
     pub(super) fn handle_timeout(&mut self, now: Now) {
         while let Some((deadline, run)) = self.timers.pop_due(now.mono) {
-            let slot = self.slots.get_mut(&run);
+            let Some(slot) = self.slots.get_mut(&run) else { continue };
             // The deadline may have changed since this timer was set.
-            if let Some(slot) = slot.filter(|slot| slot.deadline == Some(deadline)) {
+            if slot.deadline == Some(deadline) {
                 slot.deadline = None;
-                self.due(run, now);
+                self.deadline_passed(run, now);
             }
         }
     }
@@ -353,10 +373,8 @@ impl Table {
                 Some(LauncherReply::Welcome(self.instance))
             }
             ListingState::After(last) => Some(self.list_after(last, identify)),
-            ListingState::Done => self.replies.pop_front().or_else(|| {
-                let run = self.news.pop_first()?;
-                self.tell(run, identify).map(|entry| LauncherReply::Run(run, entry))
-            }),
+            ListingState::Done if self.replies.is_empty() => self.next_change(identify),
+            ListingState::Done => self.replies.pop_front(),
         }
     }
 
@@ -365,12 +383,12 @@ impl Table {
         match self.listing {
             ListingState::NoAgent => false,
             ListingState::Welcome | ListingState::After(_) => true,
-            ListingState::Done => !self.replies.is_empty() || !self.news.is_empty(),
+            ListingState::Done => !self.replies.is_empty() || !self.changed.is_empty(),
         }
     }
 
     /// Whether another command may be carried out, because few replies are waiting.
-    pub(super) fn takes_commands(&self) -> bool {
+    pub(super) fn accepts_commands(&self) -> bool {
         self.replies.len() < REPLIES_MAX
     }
 
@@ -380,8 +398,8 @@ impl Table {
     }
 
     /// How many runs are in the table, and how many of them have not ended.
-    pub(super) fn counts(&self) -> (usize, usize) {
-        (self.slots.len(), self.alive)
+    pub(super) fn counts(&self) -> RunCounts {
+        RunCounts { runs: self.slots.len(), alive: self.alive }
     }
 
     fn spawn(&mut self, order: SpawnOrder, now: Now) {
@@ -394,7 +412,7 @@ impl Table {
             self.refuse(run);
         } else if self.slots.contains_key(&run) {
             self.announce(run);
-        } else if !is_allowed(&order) {
+        } else if !validate::is_valid(&order) {
             // A refused run is not kept. If it is ordered again, it is refused again.
             self.replies.push_back(refused(0));
         } else if self.slots.len() >= RUNS_MAX {
@@ -419,17 +437,20 @@ impl Table {
     }
 
     fn acknowledge(&mut self, run: RunId) {
+        let Some(slot) = self.slots.get(&run) else { return };
         // Never remove a run that has a process, even if the agent requests it.
-        let Some(slot) = self.slots.get(&run).filter(|slot| slot.is_over()) else { return };
+        if !slot.is_over() {
+            return;
+        }
         self.tails_bytes -= slot.kept_bytes();
         self.slots.remove(&run);
-        self.news.remove(&run);
+        self.changed.remove(&run);
     }
 
-    fn due(&mut self, run: RunId, now: Now) {
+    fn deadline_passed(&mut self, run: RunId, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         match slot.state {
-            SlotState::Starting => self.becomes_running(run),
+            SlotState::Starting => self.mark_running(run),
             SlotState::Running => self.terminate(run, EndCause::TimedOut, now.mono),
             SlotState::Terminating(cause) => {
                 slot.state = SlotState::Killed(cause);
@@ -438,16 +459,18 @@ impl Table {
             // Some of the processes may resist.
             SlotState::Lingering(..) => {
                 self.effects.push_back(LauncherEffect::Signal(run, FatalSignal::Kill));
-                self.arm(run, now.mono + KILL_AGAIN);
+                self.arm(run, now.mono + KILL_RETRY_INTERVAL);
             }
-            SlotState::Draining(cause, end, at) => self.finish(run, cause, end, at, now.mono),
+            SlotState::Draining(cause, end, ended_at) => {
+                self.finish(run, cause, end, ended_at, now.mono);
+            }
             SlotState::Killed(_) | SlotState::Ended(..) | SlotState::Failed(..) => {
                 unreachable!("has no deadline")
             }
         }
     }
 
-    fn becomes_running(&mut self, run: RunId) {
+    fn mark_running(&mut self, run: RunId) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         slot.state = SlotState::Running;
         slot.is_reported = true;
@@ -480,45 +503,19 @@ impl Table {
         }
     }
 
-    /// Ends the run, whose first process has ended `at`, or first the processes that it has left.
-    fn finish(&mut self, run: RunId, cause: EndCause, end: LeaderExit, at: Now, now: Mono) {
+    /// Ends the run, whose leader has ended at `ended_at`. If its leftover processes must be ended,
+    /// it lingers until they are gone.
+    fn finish(&mut self, run: RunId, cause: EndCause, end: LeaderExit, ended_at: Now, now: Mono) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
-        if self.kills_leftovers.contains(&run) && !matches!(slot.failure, Some(Failure::Start(_))) {
+        let has_started = !matches!(slot.failure, Some(Failure::Start(_)));
+        if has_started && self.kills_leftovers.contains(&run) {
             self.terminate(run, cause, now);
-            self.slots.entry(run).and_modify(|slot| slot.state = SlotState::Lingering(cause, end));
+            if let Some(slot) = self.slots.get_mut(&run) {
+                slot.state = SlotState::Lingering(cause, end);
+            }
             return;
         }
-        slot.state = match slot.failure {
-            Some(Failure::Start(failure))
-                if !slot.is_reported || failure.stage == StartStage::Refused =>
-            {
-                SlotState::Failed(failure, slot.tail.take())
-            }
-            failure => {
-                let exit = Exit {
-                    status: end.status,
-                    cause,
-                    started: slot.started.wall,
-                    finished: at.wall,
-                    duration_ms: u64::try_from(at.mono.since(slot.started.mono).as_millis())
-                        .unwrap_or(u64::MAX),
-                    cpu_ms: end.cpu_ms,
-                    max_rss_bytes: end.max_rss_bytes,
-                    output_bytes: slot.tail.total_bytes(),
-                    tail: slot.tail.take(),
-                };
-                match failure {
-                    // This would replace the exit status, which decides the result.
-                    Some(Failure::End(AbnormalEnd::SignalRefused(_), _))
-                        if cause == EndCause::Own =>
-                    {
-                        SlotState::Ended(exit, None)
-                    }
-                    Some(Failure::End(how, at)) => SlotState::Ended(exit, Some((how, at))),
-                    Some(Failure::Start(_)) | None => SlotState::Ended(exit, None),
-                }
-            }
-        };
+        slot.finish(cause, end, ended_at);
         self.effects.push_back(LauncherEffect::Release(run));
         self.ended(run);
     }
@@ -551,34 +548,39 @@ impl Table {
     /// Reports a change of this run to the agent, unless the list of all runs has not reached this
     /// run yet.
     fn announce(&mut self, run: RunId) {
-        match self.listing {
-            ListingState::NoAgent | ListingState::Welcome => {}
-            ListingState::After(last) if last.is_none_or(|last| last < run) => {}
-            ListingState::After(_) | ListingState::Done => {
-                self.news.insert(run);
-            }
+        let is_listed = match self.listing {
+            ListingState::NoAgent | ListingState::Welcome | ListingState::After(None) => false,
+            ListingState::After(Some(last)) => run <= last,
+            ListingState::Done => true,
+        };
+        if is_listed {
+            self.changed.insert(run);
         }
     }
 
     fn list_after(&mut self, last: Option<RunId>, identify: &Identify<'_>) -> LauncherReply {
         let start = last.map_or(Bound::Unbounded, Bound::Excluded);
-        let Some((&run, _)) = self.slots.range((start, Bound::Unbounded)).next() else {
+        let Some((&run, slot)) = self.slots.range_mut((start, Bound::Unbounded)).next() else {
             self.listing = ListingState::Done;
             return LauncherReply::ListedAll;
         };
         self.listing = ListingState::After(Some(run));
-        let entry = self.slots.get_mut(&run).and_then(|slot| slot.entry(|| identify(run)));
-        match entry {
-            Some(entry) => LauncherReply::Listed(run, entry),
+        match slot.report(|| identify(run)) {
+            Some(listed) => LauncherReply::Listed(run, listed),
             // The run has no process yet, so continue with the next run.
             None => self.list_after(Some(run), identify),
         }
     }
 
-    fn tell(&mut self, run: RunId, identify: &Identify<'_>) -> Option<ListedRun> {
+    fn next_change(&mut self, identify: &Identify<'_>) -> Option<LauncherReply> {
+        let run = self.changed.pop_first()?;
         let slot = self.slots.get_mut(&run)?;
         // A starting run is reported only when it is running.
-        if matches!(slot.state, SlotState::Starting) { None } else { slot.entry(|| identify(run)) }
+        if matches!(slot.state, SlotState::Starting) {
+            return None;
+        }
+        let listed = slot.report(|| identify(run))?;
+        Some(LauncherReply::Run(run, listed))
     }
 }
 

@@ -1,24 +1,15 @@
-//! One run in the launcher's table: its state, the last part of its output, and the check of its
-//! order.
+//! One run in the launcher's table: its state, and the last part of its output.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use bellwether_base::codec::{Codec, Decoded, Decoder, Encoder, fields, variants};
-use bellwether_base::exec::NICE_MAX;
 use bellwether_base::exec::order::{
-    AbnormalEnd, EndCause, Exit, ExitStatus, INPUT_MAX_BYTES, ListedRun, OUTPUT_KEPT_BYTES,
-    Process, Program, SpawnOrder, StartFailure, StartStage, TAIL_MAX_BYTES, VARIABLES_MAX,
-    WORDS_MAX,
+    AbnormalEnd, EndCause, Exit, ExitStatus, ListedRun, OUTPUT_KEPT_BYTES, Process, SpawnOrder,
+    StartFailure, StartStage, TAIL_MAX_BYTES,
 };
-use bellwether_base::exec::secret::{SECRETS_MAX, SecretRequest};
-use bellwether_base::exec::unit::check_name;
 use bellwether_base::time::{Mono, Now, Wall};
 
-/// Longest working directory, in bytes, with its final NUL: PATH_MAX of Linux.
-const PATH_MAX_BYTES: usize = 4_096;
-/// Longest argument or variable, in bytes, with its final NUL: 32 pages, a limit of Linux.
-const STRING_MAX_BYTES: usize = 128 * 1024;
 /// The grace period of a supervisor, in milliseconds. systemd decides when to kill a unit, and the
 /// run must stay open until then.
 const UNIT_GRACE_MS: u64 = 24 * 3_600_000;
@@ -48,7 +39,21 @@ pub(crate) struct RunSlot {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Failure {
     Start(StartFailure),
-    End(AbnormalEnd, Wall),
+    End(EndFailure),
+}
+
+/// What has gone wrong with the end of a run, and when.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EndFailure {
+    pub(crate) how: AbnormalEnd,
+    pub(crate) at: Wall,
+}
+
+impl Failure {
+    /// Whether the launcher may not signal the processes of the run.
+    pub(crate) fn is_refused_signal(self) -> bool {
+        matches!(self, Self::End(EndFailure { how: AbnormalEnd::SignalRefused(_), .. }))
+    }
 }
 
 /// The numbers of the stages tell the two apart.
@@ -56,14 +61,14 @@ impl Codec for Failure {
     fn encode(&self, out: &mut Encoder) {
         match self {
             Self::Start(failure) => out.put(failure),
-            Self::End(how, at) => out.put(how).put(at),
+            Self::End(failure) => out.put(failure),
         };
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
         let (stage, errno, at) = input.get()?;
         if let Some(how) = AbnormalEnd::from_numbers(stage, errno) {
-            return Ok(Self::End(how, at));
+            return Ok(Self::End(EndFailure { how, at }));
         }
         Ok(Self::Start(StartFailure { stage: StartStage::from_bytes(&[stage])?, errno, at }))
     }
@@ -85,8 +90,8 @@ pub(crate) enum SlotState {
     Lingering(EndCause, LeaderExit),
     /// The run has ended at this time, but another process may still print what belongs to it.
     Draining(EndCause, LeaderExit, Now),
-    /// The run has ended. With what has gone wrong with that, and when.
-    Ended(Exit, Option<(AbnormalEnd, Wall)>),
+    /// The run has ended.
+    Ended(Exit, Option<EndFailure>),
     /// The run could not start. The bytes are a message about the reason, or empty.
     Failed(StartFailure, Vec<u8>),
 }
@@ -113,11 +118,13 @@ impl RunSlot {
 
     /// A run of an earlier launcher, whose end no agent has acknowledged. `None` if it had not
     /// ended.
-    pub(crate) fn restored(entry: ListedRun, now: Now) -> Option<Self> {
-        let state = match entry {
+    pub(crate) fn restored(listed: ListedRun, now: Now) -> Option<Self> {
+        let state = match listed {
             ListedRun::Running(..) => return None,
             ListedRun::Ended(exit) => SlotState::Ended(exit, None),
-            ListedRun::EndedAbnormally(exit, how, at) => SlotState::Ended(exit, Some((how, at))),
+            ListedRun::EndedAbnormally(exit, how, at) => {
+                SlotState::Ended(exit, Some(EndFailure { how, at }))
+            }
             ListedRun::Failed(failure) => SlotState::Failed(failure, Vec::new()),
             ListedRun::Explained(failure, text) => SlotState::Failed(failure, text),
         };
@@ -139,13 +146,13 @@ impl RunSlot {
     /// The state of the run in the form that the launcher reports to the agent. After a run was
     /// reported as running, it can only end. `identify` returns the process of the run, and is
     /// called only if the process is needed and unknown.
-    pub(crate) fn entry(
+    pub(crate) fn report(
         &mut self,
         identify: impl FnOnce() -> Option<Process>,
     ) -> Option<ListedRun> {
         match &self.state {
             SlotState::Ended(exit, None) => Some(ListedRun::Ended(exit.clone())),
-            SlotState::Ended(exit, Some((how, at))) => {
+            SlotState::Ended(exit, Some(EndFailure { how, at })) => {
                 Some(ListedRun::EndedAbnormally(exit.clone(), *how, *at))
             }
             SlotState::Failed(failure, text) if text.is_empty() => {
@@ -158,11 +165,44 @@ impl RunSlot {
             | SlotState::Killed(_)
             | SlotState::Lingering(..)
             | SlotState::Draining(..) => {
-                self.process = self.process.or_else(identify);
-                self.is_reported |= self.process.is_some();
-                self.process.map(|process| ListedRun::Running(process, self.started.wall))
+                if self.process.is_none() {
+                    self.process = identify();
+                }
+                let process = self.process?;
+                self.is_reported = true;
+                Some(ListedRun::Running(process, self.started.wall))
             }
         }
+    }
+
+    /// Enters the final state. The leader has ended with `end` at `ended_at`.
+    pub(crate) fn finish(&mut self, cause: EndCause, end: LeaderExit, ended_at: Now) {
+        // A run that was reported as running can only end, unless it is refused.
+        if let Some(Failure::Start(failure)) = self.failure
+            && (!self.is_reported || failure.stage == StartStage::Refused)
+        {
+            self.state = SlotState::Failed(failure, self.tail.take());
+            return;
+        }
+        let duration = ended_at.mono.since(self.started.mono);
+        let exit = Exit {
+            status: end.status,
+            cause,
+            started: self.started.wall,
+            finished: ended_at.wall,
+            duration_ms: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
+            cpu_ms: end.cpu_ms,
+            max_rss_bytes: end.max_rss_bytes,
+            output_bytes: self.tail.total_bytes(),
+            tail: self.tail.take(),
+        };
+        let failure = match self.failure {
+            // This would replace the exit status, which decides the result.
+            Some(failure) if failure.is_refused_signal() && cause == EndCause::Own => None,
+            Some(Failure::End(failure)) => Some(failure),
+            Some(Failure::Start(_)) | None => None,
+        };
+        self.state = SlotState::Ended(exit, failure);
     }
 
     /// Whether the run has no process any more.
@@ -193,9 +233,12 @@ pub(crate) struct LeaderExit {
 
 impl LeaderExit {
     /// The same end, with the usage of the whole run where that is higher.
-    pub(crate) fn with(self, usage: Usage) -> Self {
-        let cpu_ms = self.cpu_ms.max(usage.cpu_ms);
-        Self { cpu_ms, max_rss_bytes: self.max_rss_bytes.max(usage.max_rss_bytes), ..self }
+    pub(crate) fn with_usage(self, usage: Usage) -> Self {
+        Self {
+            status: self.status,
+            cpu_ms: self.cpu_ms.max(usage.cpu_ms),
+            max_rss_bytes: self.max_rss_bytes.max(usage.max_rss_bytes),
+        }
     }
 }
 
@@ -276,42 +319,13 @@ variants!(SlotState "state of a run" {
     Ended = 6 (exit, failure),
     Failed = 7 (failure, text),
 });
+fields!(EndFailure { how, at });
 fields!(LeaderExit { status, cpu_ms, max_rss_bytes });
 fields!(TailBuffer { bytes, limit, total });
-
-/// Whether `order` may be carried out. The agent talks to the network, so the launcher checks its
-/// orders again.
-pub(crate) fn is_allowed(order: &SpawnOrder) -> bool {
-    let fits = |text: &str, limit: usize| !text.contains('\0') && text.len() < limit;
-    let has_program = match &order.program {
-        _ if !order.extras.unit.is_empty() => check_name(&order.extras.unit).is_ok(),
-        Program::Words(words) => {
-            words.first().is_some_and(|program| !program.is_empty())
-                && words.len() <= WORDS_MAX
-                && words.iter().all(|word| fits(word, STRING_MAX_BYTES))
-        }
-        Program::Shell(text) => !text.is_empty() && fits(text, STRING_MAX_BYTES),
-    };
-    let is_variable = |(name, value): &(String, String)| {
-        // The limit of Linux applies to the whole text `NAME=value`.
-        let left = STRING_MAX_BYTES.saturating_sub(name.len() + 1);
-        !name.is_empty() && !name.contains('=') && fits(name, STRING_MAX_BYTES) && fits(value, left)
-    };
-    has_program
-        && order.env.len() <= VARIABLES_MAX
-        && order.env.iter().all(is_variable)
-        && order.cwd.as_ref().is_none_or(|cwd| cwd.starts_with('/') && fits(cwd, PATH_MAX_BYTES))
-        && order.tail_max_bytes as usize <= TAIL_MAX_BYTES
-        && order.extras.input.len() <= INPUT_MAX_BYTES
-        && order.extras.secrets.len() <= SECRETS_MAX
-        && order.extras.secrets.iter().all(SecretRequest::is_valid)
-        && order.extras.limits.nice.is_none_or(|nice| nice <= NICE_MAX)
-}
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::order;
 
     #[test]
     fn the_last_bytes_stay_and_all_are_counted() {
@@ -336,83 +350,5 @@ mod tests {
         assert_eq!(tail.bytes.capacity(), 0, "a silent run takes nothing");
         tail.push(&vec![b'x'; 3 * TAIL_MAX_BYTES], usize::MAX);
         assert_eq!(tail.len(), TAIL_MAX_BYTES);
-    }
-
-    #[test]
-    fn an_order_is_refused_for_each_thing_that_can_be_wrong() {
-        let words = |count: usize| Program::Words(vec!["x".into(); count]);
-        let shell = |text: String| Program::Shell(text);
-        let long = "x".repeat(STRING_MAX_BYTES);
-        let path = "/".repeat(PATH_MAX_BYTES);
-        let fine = |change: &dyn Fn(&mut SpawnOrder)| {
-            let mut order = order(1, words(1));
-            change(&mut order);
-            is_allowed(&order)
-        };
-        assert!(fine(&|_| {}));
-        for (program, wanted) in [
-            (words(WORDS_MAX), true),
-            (words(WORDS_MAX + 1), false),
-            (words(0), false),
-            (Program::Words(vec![String::new()]), false),
-            (Program::Words(vec!["a".into(), "b\0".into()]), false),
-            (Program::Words(vec!["a".into(), String::new()]), true),
-            (shell(String::new()), false),
-            (shell(long[1..].into()), true),
-            (shell(long.clone()), false),
-        ] {
-            assert_eq!(fine(&|order| order.program = program.clone()), wanted);
-        }
-        for (count, name, value, wanted) in [
-            (VARIABLES_MAX, "A", "b=c", true),
-            (VARIABLES_MAX + 1, "A", "", false),
-            (1, "", "", false),
-            (1, "A=B", "", false),
-            (1, "A\0", "", false),
-            (1, "A", "\0", false),
-            (1, "A", &long[3..], true),
-            (1, "A", &long[2..], false),
-        ] {
-            let env = vec![(name.to_string(), value.to_string()); count];
-            assert_eq!(fine(&|order| order.env = env.clone()), wanted, "{count} {name:?}");
-        }
-        for (cwd, wanted) in [
-            ("/tmp", true),
-            ("tmp", false),
-            ("", false),
-            ("/a\0", false),
-            (&path[1..], true),
-            (&path, false),
-        ] {
-            assert_eq!(fine(&|order| order.cwd = Some(cwd.into())), wanted);
-        }
-        for (length, wanted) in [(INPUT_MAX_BYTES, true), (INPUT_MAX_BYTES + 1, false)] {
-            assert_eq!(fine(&|order| order.extras.input = "x".repeat(length)), wanted);
-        }
-        for (nice, wanted) in [(NICE_MAX, true), (NICE_MAX + 1, false)] {
-            assert_eq!(fine(&|order| order.extras.limits.nice = Some(nice)), wanted);
-        }
-        for (count, name, variable, wanted) in [
-            (SECRETS_MAX, "a.b", Some("A"), true),
-            (SECRETS_MAX + 1, "a", None, false),
-            (1, "../a", None, false),
-            (1, "/a", None, false),
-            (1, "", None, false),
-            (1, "a", Some("A=B"), false),
-            (1, "a", Some("PATH"), false),
-        ] {
-            let secret = SecretRequest { name: name.into(), variable: variable.map(str::to_owned) };
-            assert_eq!(fine(&|order| order.extras.secrets = vec![secret.clone(); count]), wanted);
-        }
-        for (unit, wanted) in [("a.service", true), ("../a.service", false), ("*.service", false)] {
-            let start_unit = |order: &mut SpawnOrder| {
-                order.program = words(0);
-                order.extras.unit = unit.into();
-            };
-            assert_eq!(fine(&start_unit), wanted, "{unit}");
-        }
-        let tail = TAIL_MAX_BYTES as u32;
-        assert!(fine(&|order| order.tail_max_bytes = tail));
-        assert!(!fine(&|order| order.tail_max_bytes = tail + 1));
     }
 }

@@ -8,7 +8,7 @@ use bellwether_base::ident::{Instance, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_sys::signal::FatalSignal;
 
-use super::slot::{Failure, RunSlot, SlotState};
+use super::slot::{EndFailure, Failure, RunSlot, SlotState};
 use super::{RUNS_MAX, Table};
 
 /// The longest grace period of a run when the launcher is stopped.
@@ -20,7 +20,9 @@ impl Table {
         let mut table = Self::new(instance);
         for (run, slot) in slots {
             table.tails_bytes += slot.kept_bytes();
-            table.alive += usize::from(!slot.is_over());
+            if !slot.is_over() {
+                table.alive += 1;
+            }
             if let Some(deadline) = slot.deadline {
                 table.timers.arm(deadline, run);
             }
@@ -61,9 +63,9 @@ impl Table {
 
     /// Adds a run that has ended under an earlier launcher, and no agent has acknowledged. Ignores
     /// a run that had not ended.
-    pub(crate) fn restore(&mut self, run: RunId, entry: ListedRun, now: Now) {
+    pub(crate) fn restore(&mut self, run: RunId, listed: ListedRun, now: Now) {
         if self.slots.len() < RUNS_MAX
-            && let Some(slot) = RunSlot::restored(entry, now)
+            && let Some(slot) = RunSlot::restored(listed, now)
         {
             self.tails_bytes += slot.kept_bytes();
             self.slots.insert(run, slot);
@@ -71,7 +73,7 @@ impl Table {
     }
 
     /// Whether a run has ended and the agent has not acknowledged that.
-    pub(crate) fn has_ended(&self) -> bool {
+    pub(crate) fn has_unacknowledged_ends(&self) -> bool {
         self.slots.len() > self.alive
     }
 
@@ -80,7 +82,8 @@ impl Table {
     pub(crate) fn stop(&mut self, why: AbnormalEnd, now: Now) {
         self.is_stopping = true;
         let latest = now.mono + STOP_GRACE_MAX;
-        for run in self.slots.keys().copied().collect::<Vec<_>>() {
+        let runs: Vec<RunId> = self.slots.keys().copied().collect();
+        for run in runs {
             let Some(slot) = self.slots.get_mut(&run) else { continue };
             slot.kill_grace = slot.kill_grace.min(STOP_GRACE_MAX);
             match slot.state {
@@ -105,7 +108,7 @@ impl Table {
         if let Some(slot) = self.slots.get_mut(&run)
             && matches!(slot.state, SlotState::Starting | SlotState::Running)
         {
-            slot.failure.get_or_insert(Failure::End(why, now.wall));
+            slot.failure.get_or_insert(Failure::End(EndFailure { how: why, at: now.wall }));
             self.terminate(run, EndCause::Killed, now.mono);
         }
     }

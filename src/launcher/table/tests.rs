@@ -1,6 +1,6 @@
 use std::cell::RefCell;
 
-use bellwether_base::exec::order::{ExitStatus, Program};
+use bellwether_base::exec::order::{Exit, ExitStatus, Program};
 use bellwether_base::ident::BootId;
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Wall;
@@ -22,7 +22,7 @@ fn process(pid: u32) -> Process {
     Process { pid, start_ticks: 1, boot: BootId(1) }
 }
 
-/// A table with an agent, and everything it has said.
+/// A table with a connected agent.
 struct Bench {
     table: Table,
     now: u64,
@@ -34,7 +34,7 @@ impl Bench {
     fn new() -> Self {
         let mut bench =
             Self { table: Table::new(INSTANCE), now: 0, identified: RefCell::default() };
-        bench.table.agent_came();
+        bench.table.agent_connected();
         assert_eq!(bench.replies(), ["welcome", "listed"]);
         bench
     }
@@ -286,7 +286,7 @@ fn a_run_at_its_memory_limit_is_killed_whole_and_one_that_is_being_ended_keeps_i
         if is_killed {
             bench.kill(1);
         }
-        bench.table.ends_abnormally(run(1), stage, at(0));
+        bench.table.mark_abnormal_end(run(1), stage, at(0));
         bench.reap(1, false);
         assert_eq!(bench.effects(), effects);
         let reply = bench.reply().unwrap();
@@ -359,7 +359,7 @@ fn a_run_that_resists_stays_open_until_its_processes_have_ended() {
             bench.table.all_gone(run(1), Usage::default(), at(60_000));
         }
         assert_eq!(bench.replies(), ["run 1 ended Code(0) TimedOut, SignalRefused(1)"]);
-        bench.table.agent_came();
+        bench.table.agent_connected();
         bench.reply();
         let Some(entry) = bench.reply() else { panic!("it is in the table") };
         let old = entry.clone().in_version(1).map(|reply| show(&reply));
@@ -418,7 +418,7 @@ fn the_ends_that_nobody_has_acknowledged_pass_to_the_next_launcher() {
     bench.reap(4, false);
     bench.table.signal_refused(run(2), 1, at(0));
     bench.reap(2, false);
-    bench.table.agent_came();
+    bench.table.agent_connected();
     let list: Vec<LauncherReply> = std::iter::from_fn(|| bench.reply()).collect();
     let mut next = Table::new(Instance(10));
     for reply in list.clone() {
@@ -426,9 +426,13 @@ fn the_ends_that_nobody_has_acknowledged_pass_to_the_next_launcher() {
             next.restore(run, entry, at(0));
         }
     }
-    assert_eq!(next.counts(), (3, 0), "a run that has not ended does not pass");
+    assert_eq!(
+        next.counts(),
+        RunCounts { runs: 3, alive: 0 },
+        "a run that has not ended does not pass"
+    );
     assert_eq!(next.tails_bytes, bench.table.tails_bytes);
-    next.agent_came();
+    next.agent_connected();
     let again: Vec<LauncherReply> = std::iter::from_fn(|| next.poll_reply(&|_| None)).collect();
     let is_running =
         |reply: &&LauncherReply| matches!(reply, LauncherReply::Listed(_, ListedRun::Running(..)));
@@ -468,7 +472,7 @@ fn an_order_that_expires_before_its_fork_leaves_no_entry() {
         bench.table.expired(run(1));
         bench.advance(10_000);
         assert_eq!(bench.replies(), ["refused 1"]);
-        assert_eq!(bench.table.counts(), (0, 0));
+        assert_eq!(bench.table.counts(), RunCounts { runs: 0, alive: 0 });
     }
 }
 
@@ -488,7 +492,7 @@ fn a_start_that_fails_leaves_an_entry_with_its_step() {
     assert_eq!(bench.replies(), ["run 2 failed Directory 2"]);
     bench.ack(1);
     bench.ack(2);
-    assert_eq!(bench.table.counts(), (0, 0));
+    assert_eq!(bench.table.counts(), RunCounts { runs: 0, alive: 0 });
 }
 
 #[test]
@@ -505,7 +509,7 @@ fn a_start_that_hangs_counts_as_running_and_can_then_only_end() {
             assert_eq!(bench.replies(), ["run 1 running"]);
             assert_eq!(bench.effects(), ["Terminate 1"], "its timeout has passed as well");
         } else {
-            bench.table.agent_came();
+            bench.table.agent_connected();
             assert_eq!(bench.replies(), ["welcome", "list 1 running", "listed"]);
         }
         bench.table.exec_failed(run(1), StartStage::Exec, 2, at(bench.now));
@@ -518,7 +522,7 @@ fn a_start_that_hangs_counts_as_running_and_can_then_only_end() {
 }
 
 #[test]
-fn a_process_is_looked_up_once_and_only_for_a_run_that_is_told_as_running() {
+fn a_process_is_looked_up_once_and_only_for_a_run_that_is_reported_as_running() {
     let mut bench = Bench::new();
     bench.order(1, 0, 0);
     bench.order(2, 0, 0);
@@ -527,7 +531,7 @@ fn a_process_is_looked_up_once_and_only_for_a_run_that_is_told_as_running() {
     bench.table.executed(run(2));
     bench.reap(1, false);
     assert_eq!(bench.replies(), ["run 1 ended Code(0) Own", "run 2 running"]);
-    bench.table.agent_came();
+    bench.table.agent_connected();
     bench.replies();
     bench.reap(2, false);
     bench.replies();
@@ -564,38 +568,38 @@ fn orders_that_cannot_be_carried_out_leave_no_entry() {
     for number in 1..=RUNS_MAX as u64 + 1 {
         bench.order(number, 0, 0);
     }
-    assert_eq!(bench.table.counts(), (RUNS_MAX, RUNS_MAX));
+    assert_eq!(bench.table.counts(), RunCounts { runs: RUNS_MAX, alive: RUNS_MAX });
     assert_eq!(bench.replies(), [format!("run {} failed Refused 11", RUNS_MAX + 1)]);
 }
 
 #[test]
-fn answers_without_an_entry_hold_up_commands_until_they_are_taken() {
+fn replies_about_unknown_runs_block_commands_until_they_are_read() {
     let mut bench = Bench::new();
     let strange = SpawnOrder { instance: Instance(8), ..order(1, Program::Shell("x".into())) };
     for _ in 0..REPLIES_MAX {
-        assert!(bench.table.takes_commands());
+        assert!(bench.table.accepts_commands());
         bench.table.command(LauncherCommand::Spawn(strange.clone()), at(0));
     }
-    assert!(!bench.table.takes_commands());
+    assert!(!bench.table.accepts_commands());
     assert_eq!(bench.replies().len(), REPLIES_MAX);
-    assert!(bench.table.takes_commands());
+    assert!(bench.table.accepts_commands());
 }
 
 #[test]
-fn an_agent_hears_the_whole_table_and_then_only_news() {
+fn an_agent_gets_the_whole_table_and_then_only_changes() {
     let mut bench = Bench::new();
     for number in 1..=4 {
         bench.running(number, 0, 0);
     }
-    bench.table.agent_went();
+    bench.table.agent_disconnected();
     bench.reap(2, false);
     bench.effects();
     assert_eq!(bench.replies(), NONE);
     assert!(!bench.table.has_replies());
-    bench.table.agent_came();
+    bench.table.agent_connected();
     let mut next = || bench.reply().map(|reply| show(&reply)).unwrap();
     assert_eq!([next(), next(), next()], ["welcome", "list 1 running", "list 2 ended Code(0) Own"]);
-    // Of what has been listed there are news; what has not is listed as it is by then.
+    // A run that was listed reports its changes; any other is listed in its latest state.
     bench.reap(1, false);
     bench.reap(3, false);
     let ended = |start: &str| format!("{start} ended Code(0) Own");
@@ -604,7 +608,7 @@ fn an_agent_hears_the_whole_table_and_then_only_news() {
 }
 
 #[test]
-fn news_that_nobody_reads_become_one() {
+fn unread_changes_of_a_run_are_merged() {
     let mut bench = Bench::new();
     bench.order(1, 0, 0);
     bench.table.executed(run(1));
@@ -665,8 +669,8 @@ fn shuffle(seed: u64) {
             0 => bench.order(number, rng.below(3) * 500, rng.below(500)),
             1 => bench.kill(number),
             2 => bench.ack(number),
-            3 => bench.table.agent_came(),
-            4 => bench.table.agent_went(),
+            3 => bench.table.agent_connected(),
+            4 => bench.table.agent_disconnected(),
             5 => bench.table.executed(run(number)),
             6 => drop(bench.table.output(run(number), &[b'x'; 600])),
             7 if alive.contains(&number) => {
@@ -701,7 +705,7 @@ fn shuffle(seed: u64) {
                 LauncherEffect::Signal(..) | LauncherEffect::EndOrphan(..) => {}
             }
         }
-        let (runs, count) = bench.table.counts();
+        let RunCounts { runs, alive: count } = bench.table.counts();
         let living = |slot: &&RunSlot| !slot.is_over();
         assert_eq!(bench.table.slots.values().filter(living).count(), count);
         assert!(count <= runs && alive.len() <= count);
