@@ -155,7 +155,7 @@ pub fn run(settings: &LauncherSettings, policy: Option<PathBuf>) -> ExitCode {
                 }
             };
         }
-        Some(Resume::From(descriptor)) => UpgradeState::take(descriptor).map(Some),
+        Some(Resume::From(descriptor)) => UpgradeState::read_inherited(descriptor).map(Some),
     };
     match upgrade_state
         .and_then(|upgrade_state| service::Service::open(settings, policy, upgrade_state))
@@ -257,12 +257,6 @@ fn is_trusted(uid: u32) -> bool {
 
 fn other_user() -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, "the other end belongs to another user")
-}
-
-/// Opens the lock file and takes its lock; `None` if another launcher holds it.
-fn take_lock(dir: &Dir) -> io::Result<Option<std::fs::File>> {
-    let lock = dir.file(LOCK, Access::Create)?;
-    Ok(file::lock_exclusive(&lock)?.then_some(lock))
 }
 
 #[cfg(test)]

@@ -3,9 +3,10 @@
 //! An order that waits is not in the table. It is refused if its kill follows or its deadline
 //! passes. It is dropped with the connection, and the agent then sees that its run has not started.
 
-use bellwether_base::exec::order::LauncherCommand;
+use bellwether_base::exec::order::{LauncherCommand, SpawnOrder};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::RunId;
+use bellwether_base::time::Mono;
 use bellwether_sys::clock;
 
 use super::{ORDERS_PER_TURN, Service};
@@ -15,16 +16,26 @@ use crate::protocol::LauncherReply;
 use crate::reload::ReloadReport;
 use crate::table::RUNS_MAX;
 
+/// An order that is not in the table yet.
+pub(super) struct WaitingOrder {
+    order: SpawnOrder,
+    /// When it is refused if it has not started.
+    deadline: Option<Mono>,
+}
+
 impl Service {
     /// Passes a command to the table, unless it concerns an order that is not carried out yet.
-    pub(super) fn command(&mut self, command: LauncherCommand) {
+    pub(super) fn handle_command(&mut self, command: LauncherCommand) {
         let now = clock::now();
-        let deadline = self.link.as_mut().and_then(|link| link.deadline.take());
+        let deadline = match &mut self.link {
+            Some(link) => link.deadline.take(),
+            None => None,
+        };
         match command {
             LauncherCommand::Spawn(order) if !self.table.has(order.run) => {
                 self.waiting.remove(&order.run);
                 if self.waiting.len() < RUNS_MAX {
-                    self.waiting.insert(order.run, (order, deadline));
+                    self.waiting.insert(order.run, WaitingOrder { order, deadline });
                 } else {
                     self.table.refuse(order.run);
                 }
@@ -52,7 +63,7 @@ impl Service {
         if !self.waiting.is_empty() {
             self.policy.refresh();
         }
-        for run in self.ready_orders() {
+        for run in self.poll_waiting() {
             // The starts before this one may have taken long, or the process was suspended.
             if let Some(link) = &mut self.link {
                 link.set_readable();
@@ -61,26 +72,32 @@ impl Service {
             if self.table.is_stopping {
                 return;
             }
-            let Some((order, deadline)) = self.waiting.remove(&run) else { continue };
+            let Some(WaitingOrder { order, deadline }) = self.waiting.remove(&run) else {
+                continue;
+            };
             let now = clock::now();
             if deadline.is_some_and(|at| at <= now.mono) {
                 self.table.refuse(run);
                 continue;
             }
-            self.start_by = deadline;
+            self.start_deadline = deadline;
             self.table.command(LauncherCommand::Spawn(order), now);
-            self.carry_out();
+            self.apply_effects();
         }
     }
 
-    /// The orders for one turn, oldest first. Those without a deadline deliver notifications, and
-    /// go before the others.
-    pub(super) fn ready_orders(&mut self) -> Vec<RunId> {
+    /// Starts the lookups that waiting orders need, and returns the orders for one turn, oldest
+    /// first. Those without a deadline deliver notifications, and go before the others.
+    pub(super) fn poll_waiting(&mut self) -> Vec<RunId> {
         let now = clock::mono();
+        if self.table.is_stopping {
+            return Vec::new();
+        }
         let mut ready = Vec::new();
-        for (run, (order, deadline)) in &self.waiting {
-            if !self.table.is_stopping && self.policy.start_lookups(order, now) == Lookups::Done {
-                ready.push((*deadline, *run));
+        for (&run, waiting) in &self.waiting {
+            match self.policy.start_lookups(&waiting.order, now) {
+                Lookups::Done => ready.push((waiting.deadline, run)),
+                Lookups::Pending => {}
             }
         }
         ready.sort_unstable();
@@ -98,32 +115,34 @@ impl Service {
 
     /// Checks the policy, and reports changes to the log, the agent and `bellwether reload`.
     pub(super) fn step_policy(&mut self) {
-        let policy = &mut self.policy;
         let now = clock::mono();
-        if policy.step(now) {
-            let report = report_of(&policy.status());
-            log_changes(&self.logged, &report);
-            self.logged = report;
+        let may_have_changed = self.policy.step(now);
+        if may_have_changed {
+            let report = report_of(&self.policy.status());
+            log_changes(&self.policy_report, &report);
+            self.policy_report = report;
             self.send_policy();
         }
-        let policy = &self.policy;
-        if self.report_by.take_if(|by| *by <= now || policy.is_complete()).is_some() {
-            self.logged.send(&self.dir, RELOAD_SOCKET);
+        if let Some(deadline) = self.report_deadline
+            && (deadline <= now || self.policy.is_complete())
+        {
+            self.report_deadline = None;
+            self.policy_report.send(&self.dir, RELOAD_SOCKET);
         }
     }
 
     /// Sends the agent what it does not know about the policy yet.
     pub(super) fn send_policy(&mut self) {
-        let Some(link) = self.link.as_mut().filter(|it| it.greeted && it.has_room()) else {
+        let Some(link) = &mut self.link else { return };
+        if !link.is_ready() {
             return;
-        };
-        let policy = &self.policy;
-        let any_writer = policy.any_writer();
+        }
+        let any_writer = self.policy.any_writer();
         if link.any_writer != any_writer {
             link.any_writer = any_writer;
             link.push(LauncherReply::AnyWriter(link.any_writer.clone()));
         }
-        let status = policy.status();
+        let status = self.policy.status();
         if link.policy.as_ref() != Some(&status) {
             link.policy = Some(status.clone());
             link.push(LauncherReply::Policy(status));

@@ -97,6 +97,11 @@ impl AgentLink {
         self.out.len() < BACKLOG_MAX_BYTES
     }
 
+    /// Whether a message that the table does not create may be queued now.
+    pub(super) fn is_ready(&self) -> bool {
+        self.greeted && self.has_room()
+    }
+
     /// Queues a reply.
     pub(super) fn push(&mut self, reply: LauncherReply) {
         if let Some(reply) = reply.in_version(self.version) {

@@ -4,7 +4,9 @@
 //! each of them, so that neither a job with much output nor many orders delay the others.
 
 mod admit;
+mod agent;
 mod end;
+mod endpoint;
 mod link;
 mod orphans;
 mod start;
@@ -15,23 +17,21 @@ pub(crate) mod upgrade_state;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::os::fd::{AsFd, AsRawFd};
-use std::os::unix::net;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use mio::net::{UnixListener, UnixStream};
+use mio::net::UnixListener;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
-use bellwether_base::exec::order::SpawnOrder;
 use bellwether_base::ident::{BootId, Instance, RunId};
 use bellwether_base::time::{Mono, Now};
-use bellwether_sys::file::{Access, Dir};
+use bellwether_sys::file::Dir;
 use bellwether_sys::process;
 use bellwether_sys::signal::{self, Signal, SignalPipe};
-use bellwether_sys::{clock, limits, random, unix_socket};
+use bellwether_sys::{clock, limits, random};
 
 use crate::policy::Policy;
 use crate::policy::file::PolicyFile;
@@ -40,14 +40,16 @@ use crate::process::children::Children;
 use crate::process::leftovers::Leftovers;
 use crate::process::spawner::Spawner;
 use crate::process::tracker::Tracker;
-use crate::protocol::{self, LauncherReply, LauncherRequest};
 use crate::reload::ReloadReport;
 use crate::secrets::RunSecrets;
 use crate::spool::Spool;
 use crate::table::slot::LeaderExit;
 use crate::table::{LauncherEffect, RunCounts, Table, ends};
 use crate::unit::record::{Origin, UnitRuns};
-use crate::{IDLE_EXIT, LauncherSettings, PID, SOCKET, take_lock};
+use crate::{LauncherSettings, PID, SOCKET};
+use admit::WaitingOrder;
+use end::StopMode;
+use endpoint::Endpoint;
 use link::AgentLink;
 use orphans::Orphan;
 use upgrade::Successor;
@@ -56,24 +58,17 @@ use upgrade_state::UpgradeState;
 /// Maximum number of orders that one turn carries out. Each leaves two descriptors open until the
 /// next turn, which every later child must copy and close.
 const ORDERS_PER_TURN: usize = 32;
-/// Maximum number of messages that are read at once. A socket holds fewer, so an order does not
-/// start if its kill, or the end of the connection, has arrived behind it.
-const MESSAGES_PER_READ: usize = 16_384;
 /// Maximum number of output bytes that are read from one run in one turn.
 const OUTPUT_PER_TURN_BYTES: usize = 1024 * 1024;
 /// The size of the buffer for all reads.
 const BUFFER_BYTES: usize = 64 * 1024;
-/// How long a new connection may take to send its hello message. No other connection is served
-/// during this time.
-const HELLO_WAIT: Duration = Duration::from_secs(10);
 
 const LISTENER: Token = Token(0);
 const SIGNALS: Token = Token(1);
 const LINK: Token = Token(2);
 const POLICY: Token = Token(3);
-/// The first token of a child. Each child has two tokens: for its output, and for the result of its
-/// start.
-const CHILDREN: usize = 16;
+/// The first token of a child. Each child has two: see [`output_token`] and [`report_token`].
+const FIRST_CHILD_TOKEN: usize = 16;
 
 /// The running launcher.
 pub(super) struct Service {
@@ -82,22 +77,22 @@ pub(super) struct Service {
     listener: UnixListener,
     signals: SignalPipe,
     table: Table,
-    /// Orders that wait for their turn or for the lookup of a user, with their deadlines.
-    waiting: BTreeMap<RunId, (SpawnOrder, Option<Mono>)>,
+    /// Orders that wait for their turn or for the lookup of a user.
+    waiting: BTreeMap<RunId, WaitingOrder>,
     /// Whether one of them was ready at the end of the last turn.
-    admits_more: bool,
+    has_ready_orders: bool,
     /// The deadline of the order that is being carried out.
-    start_by: Option<Mono>,
+    start_deadline: Option<Mono>,
     /// The problems of the policy, as the log has them.
-    logged: ReloadReport,
+    policy_report: ReloadReport,
     /// When the result of a reload is reported, even if lookups are still in progress.
-    report_by: Option<Mono>,
+    report_deadline: Option<Mono>,
     children: Children,
     spool: Spool,
     secrets: RunSecrets,
     units: UnitRuns,
     /// Children whose output the last turn has not read completely.
-    chatty: VecDeque<usize>,
+    unread_output: VecDeque<usize>,
     cgroups: Cgroups,
     tracker: Tracker,
     leftovers: Leftovers,
@@ -109,9 +104,8 @@ pub(super) struct Service {
     idle_exit: Option<Duration>,
     idle_since: Mono,
     /// When the launcher stops at the latest, because it was asked to.
-    stop_by: Option<Mono>,
-    /// Whether it then waits for the next agent instead of ending.
-    stays: bool,
+    stop_deadline: Option<Mono>,
+    stop_mode: StopMode,
     is_done: bool,
     /// Whether the table has runs from the file of an earlier launcher.
     has_earlier_ends: bool,
@@ -126,8 +120,18 @@ pub(super) struct Service {
     next_program: Option<PathBuf>,
 }
 
-/// A queue with the events of all that the launcher has from its start.
-fn register(
+/// The token for the output of the child with this serial number.
+fn output_token(serial: usize) -> Token {
+    Token(FIRST_CHILD_TOKEN + 2 * serial)
+}
+
+/// The token for the result of its start.
+fn report_token(serial: usize) -> Token {
+    Token(FIRST_CHILD_TOKEN + 2 * serial + 1)
+}
+
+/// An event queue with the descriptors that the launcher has from its start.
+fn create_poll(
     listener: &mut UnixListener,
     signals: &SignalPipe,
     policy: &Policy,
@@ -150,23 +154,27 @@ impl Service {
         upgrade_state: Option<UpgradeState>,
     ) -> io::Result<Option<Self>> {
         // The policy says with whose rights this process accesses files from now on.
-        let agent = upgrade_state.as_ref().and_then(|left| left.agent);
+        let agent = upgrade_state.as_ref().and_then(|state| state.agent);
         let (policy, dir) = Policy::open(policy, agent, &settings.dir)?;
         signal::ignore_broken_pipes()?;
         let signals = SignalPipe::new()?;
         process::become_subreaper()?;
         // Best effort: older kernels don't support this; jobs then start later under load.
         let _ = process::ask_for_short_slices();
-        if let Some(UpgradeState { descriptors: (soft, hard), .. }) = upgrade_state {
-            limits::remember_original(limits::Limit { soft, hard });
+        if let Some(state) = &upgrade_state {
+            let limit =
+                limits::Limit { soft: state.descriptors_soft, hard: state.descriptors_hard };
+            limits::remember_original(limit);
         }
         let descriptors = limits::raise_descriptors()?;
-        let place =
-            upgrade_state.as_ref().map_or_else(|| occupy(&dir), |left| left.place().map(Some));
-        let Some((lock, listener)) = place? else { return Ok(None) };
+        let endpoint = match &upgrade_state {
+            Some(state) => Some(Endpoint::inherit(state)?),
+            None => Endpoint::acquire(&dir)?,
+        };
+        let Some(Endpoint { lock, listener }) = endpoint else { return Ok(None) };
         let mut listener = UnixListener::from_std(listener);
-        let poll = register(&mut listener, &signals, &policy)?;
-        let secrets = upgrade_state.as_ref().and_then(|left| left.secrets);
+        let poll = create_poll(&mut listener, &signals, &policy)?;
+        let secrets = upgrade_state.as_ref().and_then(|state| state.secrets);
         let (units, origins) = UnitRuns::open(&dir, policy.rights())?;
         let mut service = Self {
             poll,
@@ -178,12 +186,12 @@ impl Service {
             signals,
             table: Table::new(Instance(random::u64()?)),
             waiting: BTreeMap::new(),
-            admits_more: false,
-            start_by: None,
-            logged: ReloadReport::default(),
-            report_by: None,
+            has_ready_orders: false,
+            start_deadline: None,
+            policy_report: ReloadReport::default(),
+            report_deadline: None,
             children: Children::new(descriptors.soft),
-            chatty: VecDeque::new(),
+            unread_output: VecDeque::new(),
             cgroups: Cgroups::open(policy.rights()),
             tracker: Tracker::default(),
             leftovers: Leftovers::default(),
@@ -194,8 +202,8 @@ impl Service {
             buffer: vec![0; BUFFER_BYTES],
             idle_exit: settings.idle_exit,
             idle_since: clock::now().mono,
-            stop_by: None,
-            stays: false,
+            stop_deadline: None,
+            stop_mode: StopMode::Exit,
             is_done: false,
             has_earlier_ends: false,
             lock,
@@ -206,7 +214,7 @@ impl Service {
         };
         match upgrade_state {
             Some(upgrade_state) => service.resume(upgrade_state)?,
-            None => service.take_earlier_ends(),
+            None => service.restore_earlier_ends(),
         }
         service.adopt(origins);
         Ok(Some(service))
@@ -219,11 +227,11 @@ impl Service {
         self.resume_units(origins);
     }
 
-    fn take_earlier_ends(&mut self) {
+    fn restore_earlier_ends(&mut self) {
         let earlier = ends::read(&self.dir);
         self.has_earlier_ends = !earlier.is_empty();
-        for (run, entry) in earlier {
-            self.table.restore(run, entry, clock::now());
+        for (run, listed) in earlier {
+            self.table.restore(run, listed, clock::now());
         }
     }
 
@@ -231,8 +239,8 @@ impl Service {
     pub(super) fn serve(&mut self) -> io::Result<()> {
         let mut events = Events::with_capacity(256);
         while !self.is_done {
-            let wait = self.wait(clock::now().mono);
-            match self.poll.poll(&mut events, wait) {
+            let timeout = self.poll_timeout(clock::now().mono);
+            match self.poll.poll(&mut events, timeout) {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => return Err(error),
@@ -240,12 +248,12 @@ impl Service {
             self.turn(&events)?;
             if let Some(program) = self.next_program.take() {
                 self.spool.flush();
-                self.hand_over(&program);
+                self.complete_upgrade(&program);
             }
         }
         self.spool.flush();
         self.refuse_waiting();
-        if !ends::is_deleted(&self.lock) {
+        if !endpoint::is_deleted(&self.lock) {
             ends::write(&self.dir, &mut self.table);
         }
         self.cgroups.close();
@@ -268,31 +276,31 @@ impl Service {
         // it once instead of twice.
         self.read_link();
         self.admit_waiting();
-        self.carry_out();
+        self.apply_effects();
         self.spool.begin_turn();
         let mut had_signal = false;
-        let rested = self.chatty.len();
+        let unread_count = self.unread_output.len();
         for event in events {
             match event.token() {
                 LISTENER | LINK => {}
                 SIGNALS => had_signal = true,
                 POLICY => self.policy.files_changed(clock::mono()),
-                Token(number) => self.child_is_ready(number - CHILDREN),
+                token => self.child_is_ready(token),
             }
         }
         // Read only from children that the last turn has left over, not from those that this turn
         // has just read.
-        for _ in 0..rested {
-            if let Some(serial) = self.chatty.pop_front() {
+        for _ in 0..unread_count {
+            if let Some(serial) = self.unread_output.pop_front() {
                 self.read_output(serial);
             }
         }
         if had_signal {
-            self.take_signals()?;
+            self.handle_signals()?;
         }
         self.step_policy();
         self.handle_timeouts(clock::now());
-        self.carry_out();
+        self.apply_effects();
         self.track();
         self.reply();
         self.accept();
@@ -300,14 +308,15 @@ impl Service {
             self.has_earlier_ends = false;
             self.dir.unlink(ends::FILE)?;
         }
-        self.judge_end(clock::now().mono);
-        self.admits_more = !self.ready_orders().is_empty();
+        self.check_exit(clock::now().mono);
+        self.has_ready_orders = !self.poll_waiting().is_empty();
         Ok(())
     }
 
     fn handle_timeouts(&mut self, now: Now) {
-        let ending = self.secrets.runs().filter(|run| self.table.stops_reading(*run, now.mono));
-        for run in ending.collect::<Vec<_>>() {
+        let ending: Vec<RunId> =
+            self.secrets.runs().filter(|run| self.table.stops_reading(*run, now.mono)).collect();
+        for run in ending {
             self.finish_output(run);
         }
         if self.table.poll_timeout().is_some_and(|at| at <= now.mono) {
@@ -321,38 +330,40 @@ impl Service {
     }
 
     /// How long the loop may wait for the descriptors.
-    fn wait(&self, now: Mono) -> Option<Duration> {
-        let link_waits = self.link.as_ref().is_some_and(AgentLink::may_have_more);
-        if !self.chatty.is_empty()
-            || self.admits_more
-            || (link_waits && self.table.accepts_commands())
-        {
+    fn poll_timeout(&self, now: Mono) -> Option<Duration> {
+        let may_have_requests = self.link.as_ref().is_some_and(AgentLink::may_have_more);
+        let has_work = !self.unread_output.is_empty()
+            || self.has_ready_orders
+            || (may_have_requests && self.table.accepts_commands());
+        if has_work {
             return Some(Duration::ZERO);
         }
-        let hello = self.link.as_ref().filter(|link| !link.greeted);
-        let hello = hello.map(|link| link.since + HELLO_WAIT);
-        let idle = self.is_idle().then(|| self.idle_since + self.idle_exit.unwrap_or(IDLE_EXIT));
-        let runs =
-            [self.table.poll_timeout(), self.tracker.poll_timeout(), self.secrets.poll_timeout()];
-        let cgroups = self.cgroups.poll_timeout();
-        let stop = self.stop_by;
-        let policy = self.policy.poll_timeout();
-        let deadlines =
-            [hello, idle, stop, cgroups, policy, self.report_by, self.spool.poll_timeout()];
-        let deadline = deadlines.into_iter().chain(runs).flatten().min();
-        deadline.map(|deadline| deadline.since(now))
+        let deadlines = [
+            self.hello_deadline(),
+            self.idle_deadline(),
+            self.stop_deadline,
+            self.report_deadline,
+            self.table.poll_timeout(),
+            self.tracker.poll_timeout(),
+            self.secrets.poll_timeout(),
+            self.cgroups.poll_timeout(),
+            self.policy.poll_timeout(),
+            self.spool.poll_timeout(),
+        ];
+        let earliest = deadlines.into_iter().flatten().min()?;
+        Some(earliest.since(now))
     }
 
-    fn take_signals(&mut self) -> io::Result<()> {
+    fn handle_signals(&mut self) -> io::Result<()> {
         while let Some(signal) = self.signals.next()? {
             match signal {
                 Signal::Child => self.reap()?,
-                Signal::Terminate => self.stop(true),
+                Signal::Terminate => self.stop(StopMode::Exit),
                 Signal::User1 => {
                     let RunCounts { runs, alive } = self.table.counts();
                     log::info!(runs, alive; "state");
                 }
-                Signal::Hangup => self.renew(self.program.clone()),
+                Signal::Hangup => self.begin_upgrade(self.program.clone()),
                 // These are meant for the agent.
                 Signal::Interrupt | Signal::Power => {}
             }
@@ -368,28 +379,32 @@ impl Service {
                 self.read_report(serial);
                 self.read_output(serial);
             }
-            let Some(found) = process::reap(pid)? else { continue };
+            let Some(reaped) = process::reap(pid)? else { continue };
             self.tracker.child_reaped();
-            let run = serial.and_then(|serial| self.children.get_mut(serial)).map(|it| it.run);
-            let Some(run) = run else {
+            let child = serial.and_then(|serial| self.children.get_mut(serial));
+            let Some(run) = child.map(|child| child.run) else {
                 self.policy.child_ended(pid, clock::mono());
-                self.other_child_ended(pid, found.ended);
+                self.other_child_ended(pid, reaped.ended);
                 continue;
             };
             self.children.reaped(pid);
             let end = LeaderExit {
-                status: found.ended.into(),
-                cpu_ms: found.cpu_ms,
-                max_rss_bytes: found.max_rss_bytes,
+                status: reaped.ended.into(),
+                cpu_ms: reaped.cpu_ms,
+                max_rss_bytes: reaped.max_rss_bytes,
             };
             self.leader_reaped(run, end);
         }
         Ok(())
     }
 
-    fn child_is_ready(&mut self, number: usize) {
-        let serial = number / 2;
-        if number.is_multiple_of(2) { self.read_output(serial) } else { self.read_report(serial) }
+    fn child_is_ready(&mut self, token: Token) {
+        let serial = (token.0 - FIRST_CHILD_TOKEN) / 2;
+        if token == output_token(serial) {
+            self.read_output(serial);
+        } else {
+            self.read_report(serial);
+        }
     }
 
     fn read_output(&mut self, serial: usize) {
@@ -418,120 +433,21 @@ impl Service {
                 }
             }
         }
-        if !self.chatty.contains(&serial) {
-            self.chatty.push_back(serial);
+        if !self.unread_output.contains(&serial) {
+            self.unread_output.push_back(serial);
         }
     }
 
     /// Passes on the output of `run` that was held back because a secret begins like it.
     fn finish_output(&mut self, run: RunId) {
-        let Some(rest) = self.secrets.mask(run).map(|mask| mask.finish()) else { return };
+        let Some(mask) = self.secrets.mask(run) else { return };
+        let rest = mask.finish();
         if let Some(position) = self.table.output(run, &rest) {
             self.spool.write(run, position, &rest);
         }
     }
 
-    fn read_link(&mut self) {
-        for _ in 0..MESSAGES_PER_READ {
-            let Some(link) = &mut self.link else { return };
-            if !link.may_have_more() || !self.table.accepts_commands() {
-                return;
-            }
-            match link.next(&mut self.buffer) {
-                Ok(Some(LauncherRequest::Command(command))) => self.command(command),
-                Ok(Some(LauncherRequest::Hello(version))) => self.greet(version),
-                Ok(Some(LauncherRequest::Spool(limits))) => self.spool.limit(limits),
-                Ok(Some(LauncherRequest::Program(path))) => self.follow(path.into()),
-                Ok(Some(LauncherRequest::Stop)) => self.stop(self.idle_exit.is_some()),
-                Ok(Some(LauncherRequest::Deadline(at))) => link.deadline = Some(at),
-                Ok(Some(LauncherRequest::Beat)) => {
-                    // At once, because the rest of a turn may take long.
-                    self.table.beat(clock::mono());
-                    self.reply();
-                }
-                Ok(None) => return,
-                Err(reason) => return self.drop_link(&reason),
-            }
-        }
-    }
-
-    fn greet(&mut self, version: u32) {
-        let Some(link) = &mut self.link else { return };
-        if (protocol::VERSION_MIN..=protocol::VERSION).contains(&version) {
-            link.version = version;
-            link.greeted = true;
-            self.policy.refresh();
-            link.push(LauncherReply::Tracking(self.cgroups.method()));
-            link.push(LauncherReply::Beat(clock::mono()));
-            self.send_policy();
-            self.table.agent_connected();
-            return;
-        }
-        link.push(LauncherReply::Mismatch { agent: version, launcher: protocol::VERSION });
-        // This message fits in the buffer of a new socket.
-        let _ = link.flush();
-        self.drop_link(&format!("the agent speaks version {version}"));
-    }
-
-    /// Closes the connection, and drops all unread and unwritten data.
-    fn drop_link(&mut self, reason: &str) {
-        self.link = None;
-        self.waiting.clear();
-        self.idle_since = clock::now().mono;
-        self.table.agent_disconnected();
-        let alive = self.table.counts().alive;
-        log::info!(why = reason, alive; "the connection to the agent has ended; runs continue");
-    }
-
-    /// Accepts a connection if none is open, and closes a connection that has not sent a hello
-    /// message in time.
-    fn accept(&mut self) {
-        let now = clock::now().mono;
-        if self.link.as_ref().is_some_and(|it| !it.greeted && now.since(it.since) >= HELLO_WAIT) {
-            self.drop_link("a connection did not complete the handshake");
-        }
-        while self.link.is_none() {
-            let mut stream = match self.listener.accept() {
-                Ok((stream, _)) => stream,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => {
-                    log::error!(why:% = error; "cannot accept a connection");
-                    return;
-                }
-            };
-            match self.admit(&mut stream) {
-                Ok(()) => self.link = Some(AgentLink::new(stream, now)),
-                Err(error) => log::warn!(why:% = error; "a connection was refused"),
-            }
-        }
-    }
-
-    fn admit(&self, stream: &mut UnixStream) -> io::Result<()> {
-        if !self.policy.trusts(unix_socket::peer_uid(stream)?) {
-            return Err(crate::other_user());
-        }
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        self.poll.registry().register(stream, LINK, interest)
-    }
-
-    fn reply(&mut self) {
-        let Some(link) = &mut self.link else { return };
-        let identify = |run| self.children.process_of(run, self.boot);
-        loop {
-            while link.has_room() {
-                let Some(reply) = self.table.poll_reply(&identify) else { break };
-                link.push(reply);
-            }
-            match link.flush() {
-                Ok(true) if link.has_room() && self.table.has_replies() => {}
-                Ok(_) => return,
-                Err(_) => return self.drop_link("the agent has disconnected"),
-            }
-        }
-    }
-
-    fn carry_out(&mut self) {
+    fn apply_effects(&mut self) {
         while let Some(effect) = self.table.poll_effect() {
             match effect {
                 LauncherEffect::Spawn(order) => self.spawn(&order),
@@ -541,7 +457,8 @@ impl Service {
                     self.release_processes(run);
                     self.secrets.release(run);
                     self.spool.end(run, self.table.reports_whole_output(run));
-                    if !self.children.release(run) {
+                    let is_within_limit = self.children.release(run);
+                    if !is_within_limit {
                         log::warn!(
                             run:%;
                             "too many processes hold the output of ended runs; a process of this \
@@ -554,27 +471,19 @@ impl Service {
     }
 }
 
-/// Takes the lock of the directory and listens there; `None` if another launcher has the lock.
-fn occupy(dir: &Dir) -> io::Result<Option<(File, net::UnixListener)>> {
-    let Some(lock) = take_lock(dir)? else { return Ok(None) };
-    let mut pid = dir.file(PID, Access::Create)?;
-    // Only people and scripts read this file, so jobs run without it if the disk is full.
-    if let Err(error) = pid.set_len(0).and_then(|()| writeln!(pid, "{}", std::process::id())) {
-        log::warn!(file = PID, why:% = error; "cannot write the process id");
-    }
-    // The lock was free, so the launcher that created this socket has ended.
-    dir.unlink(SOCKET)?;
-    Ok(Some((lock, unix_socket::bind(dir, SOCKET)?)))
-}
-
 #[cfg(test)]
 mod tests {
-    use bellwether_base::exec::order::{Exit, LauncherCommand, LauncherEvent, ListedRun, Program};
+    use std::io::Write;
+    use std::os::unix::net;
+
+    use bellwether_base::exec::order::{
+        Exit, LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder,
+    };
     use bellwether_sys::process::PidFd;
     use bellwether_sys::spawn::in_fork;
 
     use super::*;
-    use crate::protocol::EventReader;
+    use crate::protocol::{self, EventReader};
     use crate::testing::{order, run};
 
     const TIMEOUT: Duration = Duration::from_secs(30);
@@ -697,9 +606,9 @@ mod tests {
         let code = in_fork(|| {
             let mut rig = Rig::new(&temp.path().join("data"));
             let order = SpawnOrder { instance: rig.instance, ..order(1, Program::of(&["true"])) };
-            rig.service.start_by = Some(clock::mono());
+            rig.service.start_deadline = Some(clock::mono());
             rig.service.table.command(LauncherCommand::Spawn(order), clock::now());
-            rig.service.carry_out();
+            rig.service.apply_effects();
             assert!(rig.service.table.is_empty() && rig.service.children.is_empty());
         });
         assert_eq!(code, 0);
@@ -718,7 +627,7 @@ mod tests {
             let pid = rig.service.children.pid_of(run(1)).unwrap();
             let gone = PidFd::open(pid).unwrap().unwrap();
             assert!(bellwether_sys::file::wait_readable(gone.as_fd(), TIMEOUT).unwrap());
-            assert!(rig.ended.is_empty(), "it has not been looked at");
+            assert!(rig.ended.is_empty(), "it has not been reaped");
             let last = ORDERS_PER_TURN as u64 + 1;
             rig.order(2..=last + 1);
             rig.turn();

@@ -32,63 +32,67 @@ pub(super) struct Orphan {
     tracked: TrackedRun,
     /// When the next signal is due: SIGTERM, and then SIGKILL.
     signal_at: Mono,
-    has_resisted: bool,
+    has_logged_refusal: bool,
 }
 
 impl Service {
     /// Terminates the processes of the run that `leader` has begun, and later kills them.
     pub(super) fn end_orphan(&mut self, run: Option<RunId>, leader: Process) {
-        if leader.boot != self.boot && ![leader.boot, self.boot].contains(&UNKNOWN_BOOT) {
+        let are_boots_known = leader.boot != UNKNOWN_BOOT && self.boot != UNKNOWN_BOOT;
+        if are_boots_known && leader.boot != self.boot {
             if let Some(run) = run {
                 self.table.orphan_ended(run);
             }
             return;
         }
-        let is_known = self.orphans.iter().any(|known| (known.run, known.leader) == (run, leader));
+        let is_known = self.orphans.iter().any(|known| known.run == run && known.leader == leader);
         if is_known || self.orphans.len() >= ORPHANS_MAX {
             return;
         }
         // Whether a process belongs to a user of jobs is known only after the lookups.
-        let is_complete = self.policy.is_complete();
-        let signal_at = clock::mono() + if is_complete { Duration::ZERO } else { LOOKUP_TIMEOUT };
-        let has_cgroup =
-            run.and_then(|run| self.cgroups.of(run)).is_some_and(|it| it.is_populated());
+        let delay = if self.policy.is_complete() { Duration::ZERO } else { LOOKUP_TIMEOUT };
+        let signal_at = clock::mono() + delay;
+        let has_cgroup = run.is_some_and(|run| self.cgroups.is_populated(run));
         let tracked = TrackedRun::orphan(run, leader.pid, has_cgroup);
-        self.orphans.push(Orphan { run, leader, tracked, signal_at, has_resisted: false });
+        self.orphans.push(Orphan { run, leader, tracked, signal_at, has_logged_refusal: false });
         self.tracker.request_sweep();
     }
 
     /// Sends the signals that are due. Returns whether a process is left.
     pub(super) fn sweep_orphans(&mut self, list: Option<&ProcessList>) -> bool {
-        let mut orphans = std::mem::take(&mut self.orphans);
-        orphans.retain_mut(|orphan| self.sweep_orphan(orphan, list));
-        self.orphans = orphans;
+        for mut orphan in std::mem::take(&mut self.orphans) {
+            let is_alive = self.sweep_orphan(&mut orphan, list);
+            if is_alive {
+                self.orphans.push(orphan);
+            }
+        }
         !self.orphans.is_empty()
     }
 
     fn sweep_orphan(&mut self, orphan: &mut Orphan, list: Option<&ProcessList>) -> bool {
-        let Orphan { run, leader, tracked, signal_at, has_resisted } = orphan;
+        let Orphan { run, leader, tracked, signal_at, has_logged_refusal } = orphan;
         let now = clock::mono();
-        match (*signal_at <= now, tracked.is_ending()) {
-            (false, false) => return true,
-            (false, true) => {}
-            (true, false) => {
-                if let Ok(Some(pid)) = self.find_leader(*leader) {
-                    tracked.confirm_leader(pid, Some(leader.start_ticks));
-                }
-                tracked.signal(FatalSignal::Terminate);
-                *signal_at = now + ORPHAN_GRACE;
+        let is_signal_due = *signal_at <= now;
+        if !tracked.is_ending() {
+            if !is_signal_due {
+                return true;
             }
-            (true, true) => tracked.signal(FatalSignal::Kill),
+            if let Ok(Some(pid)) = self.verify_leader(*leader) {
+                tracked.confirm_leader(pid, Some(leader.start_ticks));
+            }
+            tracked.signal(FatalSignal::Terminate);
+            *signal_at = now + ORPHAN_GRACE;
+        } else if is_signal_due {
+            tracked.signal(FatalSignal::Kill);
         }
-        let swept = tracked.sweep(*run, list, false, &self.cgroups);
-        if !*has_resisted && let Some(errno) = swept.refusal {
-            *has_resisted = true;
+        let result = tracked.sweep(*run, list, false, &self.cgroups);
+        if !*has_logged_refusal && let Some(errno) = result.refusal {
+            *has_logged_refusal = true;
             let why = io::Error::from_raw_os_error(errno);
             log::error!(pid = leader.pid, why:%; "cannot end a process of an earlier launcher");
         }
         // The leader may be one that this launcher does not end.
-        let is_alive = swept.is_alive
+        let is_alive = result.is_alive
             || process::is_alive(leader.pid, leader.start_ticks, leader.boot).unwrap_or(true);
         if !is_alive && let Some(run) = run {
             self.table.orphan_ended(*run);
@@ -96,14 +100,16 @@ impl Service {
         is_alive
     }
 
-    /// The number of the process, if it still belongs to it and to the leader of a job's session.
-    fn find_leader(&self, process: Process) -> io::Result<Option<Pid>> {
-        let Some(pid) = Pid::new(process.pid).filter(|pid| pid.get() > 1) else { return Ok(None) };
-        if !process::exists(process.pid, process.start_ticks, process.boot)? {
+    /// The ID of `leader`, if that process still exists, may be one of a job, and leads its session
+    /// and its group.
+    fn verify_leader(&self, leader: Process) -> io::Result<Option<Pid>> {
+        let Some(pid) = Pid::new(leader.pid) else { return Ok(None) };
+        if pid.get() <= 1 || !process::exists(leader.pid, leader.start_ticks, leader.boot)? {
             return Ok(None);
         }
-        let leads = |stat: process::Stat| (stat.session, stat.group) == (pid.get(), pid.get());
-        let may_end = self.policy.may_be_job(pid, process::owner(pid)?);
-        Ok(process::stat(pid)?.filter(|stat| leads(*stat) && may_end).map(|_| pid))
+        let may_be_job = self.policy.may_be_job(pid, process::owner(pid)?);
+        let Some(stat) = process::stat(pid)? else { return Ok(None) };
+        let is_leader = stat.session == pid.get() && stat.group == pid.get();
+        Ok(if may_be_job && is_leader { Some(pid) } else { None })
     }
 }

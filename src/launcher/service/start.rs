@@ -2,14 +2,14 @@
 
 use std::os::fd::{AsFd, AsRawFd};
 
+use mio::Interest;
 use mio::unix::SourceFd;
-use mio::{Interest, Token};
 
 use bellwether_base::exec::order::{SpawnOrder, StartStage};
 use bellwether_sys::clock;
 use bellwether_sys::spawn::{Containment, SpawnProgress};
 
-use super::{CHILDREN, Service};
+use super::{Service, output_token, report_token};
 use crate::process::children::Child;
 use crate::process::explain::explain;
 use crate::process::spawner::{SpawnError, stage_of};
@@ -20,7 +20,8 @@ impl Service {
     pub(super) fn spawn(&mut self, order: &SpawnOrder) {
         match self.start(order) {
             Ok(Some(child)) => {
-                self.take_in(child);
+                let serial = self.children.insert(child);
+                self.watch(serial);
                 self.secrets.started(order.run, || self.children.process_of(order.run, self.boot));
             }
             Ok(None) => {
@@ -52,8 +53,13 @@ impl Service {
         }
         let containment =
             Containment { cgroup: cgroup.as_ref().map(AsFd::as_fd), label: Some(label_of(run)) };
-        let started =
-            self.spawner.start(order, self.start_by, containment, &self.policy, &mut self.secrets);
+        let started = self.spawner.start(
+            order,
+            self.start_deadline,
+            containment,
+            &self.policy,
+            &mut self.secrets,
+        );
         match &started {
             Ok(Some(child)) => {
                 let mut tracked = TrackedRun::new(run, child.pid, cgroup.is_some(), limits.memory);
@@ -66,20 +72,14 @@ impl Service {
         started
     }
 
-    fn take_in(&mut self, child: Child) {
-        let serial = self.children.insert(child);
-        self.watch(serial);
-    }
-
     /// Waits for the output of a child, and for the result of its start.
     pub(super) fn watch(&mut self, serial: usize) {
         let Some(child) = self.children.get_mut(serial) else { return };
         let run = child.run;
         let output = child.output.as_ref().map(AsRawFd::as_raw_fd);
         let report = child.report.as_ref().map(|report| report.as_fd().as_raw_fd());
-        for (fd, place) in [(output, 0), (report, 1)] {
+        for (fd, token) in [(output, output_token(serial)), (report, report_token(serial))] {
             let Some(fd) = fd else { continue };
-            let token = Token(CHILDREN + serial * 2 + place);
             let added =
                 self.poll.registry().register(&mut SourceFd(&fd), token, Interest::READABLE);
             if let Err(error) = added {
@@ -98,11 +98,12 @@ impl Service {
             SpawnProgress::Started => self.table.executed(child.run),
             SpawnProgress::Failed(error) => {
                 self.table.exec_failed(child.run, stage_of(error.step), error.errno, clock::now());
-                let why = report.failed_image().and_then(|image| {
+                let mut why = String::new();
+                if let Some(image) = report.failed_image() {
                     let rights = self.policy.rights();
-                    rights.as_job(image.user.as_ref(), || explain(image, error)).ok()
-                });
-                let mut why = why.unwrap_or_default();
+                    let explained = rights.as_job(image.user.as_ref(), || explain(image, error));
+                    why = explained.unwrap_or_default();
+                }
                 // The process that copies the output may have a message of its own.
                 if child.copier.is_some() && !why.is_empty() {
                     why.push('\n');

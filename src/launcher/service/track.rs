@@ -9,7 +9,7 @@ use bellwether_sys::clock;
 use bellwether_sys::process::{self, Pid};
 
 use super::Service;
-use crate::process::tracker::{TrackedRun, list_processes};
+use crate::process::tracker::{SweepResult, TrackedRun, list_processes};
 use crate::process::tree::ProcessList;
 use crate::table::slot::{LeaderExit, Usage};
 
@@ -22,7 +22,7 @@ impl Service {
             let before = clock::thread_time();
             self.sample();
             self.tracker.sampled(clock::thread_time() - before, clock::mono());
-            self.carry_out();
+            self.apply_effects();
         }
         if self.tracker.is_sweep_due(clock::mono()) {
             let before = clock::thread_time();
@@ -31,17 +31,22 @@ impl Service {
             let has_survivors = match list {
                 Ok(list) => {
                     let list = list.as_ref();
-                    self.sweep(list, true) | self.sweep_orphans(list) | self.sweep_leftovers(list)
+                    let has_runs = self.sweep_runs(list);
+                    let has_orphans = self.sweep_orphans(list);
+                    let has_leftovers = self.sweep_leftovers(list);
+                    has_runs || has_orphans || has_leftovers
                 }
                 // Probably the descriptors are used up. Ending the groups of runs frees some.
                 Err(why) => {
                     log::error!(why:%; "cannot list the processes of runs");
-                    self.sweep(None, false);
+                    for (run, result) in self.signal_runs(None) {
+                        self.report_refusal(run, result);
+                    }
                     true
                 }
             };
             self.tracker.swept(clock::thread_time() - before, clock::mono(), has_survivors);
-            self.carry_out();
+            self.apply_effects();
         }
     }
 
@@ -56,15 +61,7 @@ impl Service {
     /// Passes the end of the first process of `run` to the table.
     pub(super) fn leader_reaped(&mut self, run: RunId, end: LeaderExit) {
         let end = if self.units.has(run) { self.unit_ended(run, end) } else { end };
-        let is_limited = self.tracker.get(run).is_some_and(|it| it.memory_limit.is_some());
-        let may_lack_memory = is_limited || end.status != ExitStatus::Code(0);
-        let cgroup = if may_lack_memory { self.cgroup_of(run) } else { None };
-        let lack = match cgroup.map(|it| it.counters("memory.events", ["oom", "oom_kill"])) {
-            None | Some([_, 0]) => None,
-            Some([hits, _]) if is_limited && hits > 0 => Some(AbnormalEnd::MemoryLimit),
-            Some(_) => Some(AbnormalEnd::OutOfMemory),
-        };
-        if let Some(how) = lack {
+        if let Some(how) = self.memory_failure(run, end.status) {
             self.table.mark_abnormal_end(run, how, clock::now());
         }
         self.table.reaped(run, end.with_usage(self.usage_of(run)), clock::now());
@@ -73,6 +70,24 @@ impl Service {
             && let Some(tracked) = self.tracker.get_mut(run)
         {
             tracked.tree.forget_sessions();
+        }
+    }
+
+    /// Why the kernel has killed a process in the cgroup of `run`, if it has for lack of memory.
+    /// This does not count if the run has no limit and its leader has succeeded.
+    fn memory_failure(&self, run: RunId, status: ExitStatus) -> Option<AbnormalEnd> {
+        let has_limit = self.tracker.get(run)?.memory_limit.is_some();
+        if !has_limit && status == ExitStatus::Code(0) {
+            return None;
+        }
+        let cgroup = self.cgroup_of(run)?;
+        let [limit_hits, kills] = cgroup.counters("memory.events", ["oom", "oom_kill"]);
+        if kills == 0 {
+            None
+        } else if has_limit && limit_hits > 0 {
+            Some(AbnormalEnd::MemoryLimit)
+        } else {
+            Some(AbnormalEnd::OutOfMemory)
         }
     }
 
@@ -95,9 +110,10 @@ impl Service {
         }
         let signalled = self.table.signalled_runs();
         for run in self.table.open_runs() {
-            let (None, Some(leader)) = (self.tracker.get(run), self.children.pid_of(run)) else {
+            if self.tracker.get(run).is_some() {
                 continue;
-            };
+            }
+            let Some(leader) = self.children.pid_of(run) else { continue };
             let mut tracked = TrackedRun::new(run, leader, false, None);
             if let Some((_, signal)) = signalled.iter().find(|(other, _)| *other == run) {
                 tracked.set_signalled(*signal);
@@ -116,41 +132,56 @@ impl Service {
         rights.as_root(|| list_processes(&self.cgroups, &may_be_orphan, rights.is_privileged()))
     }
 
-    /// Signals the runs that must end, and ends those without a process if the sweep `may_end`
-    /// runs. Returns whether one of them has a process left.
-    fn sweep(&mut self, list: Option<&ProcessList>, may_end: bool) -> bool {
-        let children = &self.children;
-        let cgroups = &self.cgroups;
-        let ending = self.tracker.iter_mut().filter(|(_, tracked)| tracked.is_ending());
-        let swept = ending.map(|(run, tracked)| {
-            let has_unreaped_leader = children.has_unreaped_leader(run);
-            (run, tracked.sweep(Some(run), list, has_unreaped_leader, cgroups))
-        });
-        let swept: Vec<_> = swept.collect();
-        for &(run, swept) in &swept {
-            if let Some(errno) = swept.refusal
-                && self.table.signal_refused(run, errno, clock::now())
-            {
-                let why = io::Error::from_raw_os_error(errno);
-                log::error!(
-                    run:%, why:%;
-                    "cannot end a run; it stays open until its processes have ended"
-                );
-                self.table.report_resisting(run, errno);
+    /// Signals the runs that must end, and ends those without a process. Returns whether one of
+    /// them has a process left.
+    fn sweep_runs(&mut self, list: Option<&ProcessList>) -> bool {
+        let mut has_survivors = false;
+        for (run, result) in self.signal_runs(list) {
+            self.report_refusal(run, result);
+            if result.is_alive {
+                has_survivors = true;
+                continue;
             }
-            if may_end && !swept.is_alive {
-                if let Some(serial) = self.children.serial_of_run(run) {
-                    self.read_output(serial);
-                }
-                self.table.all_gone(run, self.usage_of(run), clock::now());
+            if let Some(serial) = self.children.serial_of_run(run) {
+                self.read_output(serial);
+            }
+            self.table.all_gone(run, self.usage_of(run), clock::now());
+        }
+        has_survivors
+    }
+
+    /// Sends the signals that are due to the runs that must end.
+    fn signal_runs(&mut self, list: Option<&ProcessList>) -> Vec<(RunId, SweepResult)> {
+        let mut results = Vec::new();
+        for (run, tracked) in self.tracker.iter_mut() {
+            if tracked.is_ending() {
+                let has_unreaped_leader = self.children.has_unreaped_leader(run);
+                let result = tracked.sweep(Some(run), list, has_unreaped_leader, &self.cgroups);
+                results.push((run, result));
             }
         }
-        swept.iter().any(|(_, swept)| swept.is_alive)
+        results
+    }
+
+    /// Reports once for each run that the launcher may not signal it.
+    fn report_refusal(&mut self, run: RunId, result: SweepResult) {
+        let Some(errno) = result.refusal else { return };
+        let is_new = self.table.signal_refused(run, errno, clock::now());
+        if is_new {
+            let why = io::Error::from_raw_os_error(errno);
+            log::error!(
+                run:%, why:%;
+                "cannot end a run; it stays open until its processes have ended"
+            );
+            self.table.report_resisting(run, errno);
+        }
     }
 
     fn sweep_leftovers(&mut self, list: Option<&ProcessList>) -> bool {
         self.leftovers.sweep(list, &self.cgroups, clock::mono(), |reply| {
-            if let Some(link) = self.link.as_mut().filter(|it| it.greeted && it.has_room()) {
+            if let Some(link) = &mut self.link
+                && link.is_ready()
+            {
                 link.push(reply);
             }
         })
@@ -158,35 +189,39 @@ impl Service {
 
     /// Measures the resident memory of the runs, and enforces the limits that no cgroup does.
     fn sample(&mut self) {
-        let is_polled = self.tracker.iter_mut().any(|(_, tracked)| tracked.is_polled());
-        let list = is_polled.then(|| self.list_processes().ok().flatten()).flatten();
+        let needs_list = self.tracker.iter_mut().any(|(_, tracked)| tracked.is_polled());
+        let list = if needs_list { self.list_processes().unwrap_or(None) } else { None };
         for (run, tracked) in self.tracker.iter_mut() {
-            let has_unreaped_leader = self.children.has_unreaped_leader(run);
             let cgroup = if tracked.has_cgroup { self.cgroups.of(run) } else { None };
-            let bytes = match (&list, cgroup) {
+            let bytes = if let Some(cgroup) = cgroup {
                 // `memory.peak` would include every file that the run has read or written.
-                (_, Some(cgroup)) => {
-                    cgroup.counters("memory.stat", ["anon", "file_mapped"]).iter().sum()
-                }
-                (Some(list), None) if tracked.is_polled() && has_unreaped_leader => tracked
-                    .find(list, true)
-                    .iter()
-                    .map(|it| process::resident(it.pid, &it.stat))
-                    .sum(),
-                (_, None) => continue,
+                cgroup.counters("memory.stat", ["anon", "file_mapped"]).iter().sum()
+            } else if tracked.is_polled()
+                && self.children.has_unreaped_leader(run)
+                && let Some(list) = &list
+            {
+                let members = tracked.find(list, true);
+                members.iter().map(|member| process::resident(member.pid, &member.stat)).sum()
+            } else {
+                continue;
             };
             tracked.max_rss_bytes = tracked.max_rss_bytes.max(bytes);
-            if tracked.is_polled() && tracked.memory_limit < Some(bytes) {
+            if tracked.is_polled() && tracked.memory_limit.is_some_and(|limit| bytes > limit) {
                 self.table.mark_abnormal_end(run, AbnormalEnd::MemoryLimit, clock::now());
             }
         }
     }
 
     fn usage_of(&self, run: RunId) -> Usage {
-        let [cpu_us] =
-            self.cgroup_of(run).map_or([0], |it| it.counters("cpu.stat", ["usage_usec"]));
-        let max_rss_bytes = self.tracker.get(run).map_or(0, |tracked| tracked.max_rss_bytes);
-        Usage { cpu_ms: cpu_us / 1_000, max_rss_bytes }
+        let mut usage = Usage::default();
+        if let Some(cgroup) = self.cgroup_of(run) {
+            let [cpu_us] = cgroup.counters("cpu.stat", ["usage_usec"]);
+            usage.cpu_ms = cpu_us / 1_000;
+        }
+        if let Some(tracked) = self.tracker.get(run) {
+            usage.max_rss_bytes = tracked.max_rss_bytes;
+        }
+        usage
     }
 
     fn cgroup_of(&self, run: RunId) -> Option<Cgroup> {

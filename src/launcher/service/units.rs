@@ -31,7 +31,7 @@ impl Service {
             added.map_err(|why| refused(format!("unit: cannot write to /run: {why}")))?;
         }
         let dir = self.units.dir_of(run);
-        let mode = if is_new { Mode::Start(self.start_by) } else { Mode::Resume };
+        let mode = if is_new { Mode::Start(self.start_deadline) } else { Mode::Resume };
         let child =
             self.spawner.start_supervisor(run, mode.arguments(&dir), self.policy.rights())?;
         self.tracker.insert(run, TrackedRun::new(run, child.pid, false, None), clock::mono());
@@ -46,11 +46,12 @@ impl Service {
             }
             let deadline = started.mono + Duration::from_millis(order.timeout_ms);
             if self.units.outcome(order.run).is_some_and(|outcome| outcome.at.mono < deadline) {
+                // The unit has ended in time, so the run must not time out now.
                 order.timeout_ms = 0;
             }
             order.instance = self.table.instance();
             self.table.command(LauncherCommand::Spawn(order), started);
-            self.carry_out();
+            self.apply_effects();
         }
     }
 
@@ -75,6 +76,6 @@ impl Service {
             UnitEnd::Succeeded | UnitEnd::Skipped(_) | UnitEnd::Shutdown => ExitStatus::Code(0),
             UnitEnd::Unknown => end.status,
         };
-        LeaderExit { status, cpu_ms: outcome.map_or(0, |it| it.cpu_ms), max_rss_bytes: 0 }
+        LeaderExit { status, cpu_ms: outcome.map_or(0, |outcome| outcome.cpu_ms), max_rss_bytes: 0 }
     }
 }

@@ -4,6 +4,7 @@
 //! first started as a child, which reads the state of this launcher and tells whether it can take
 //! over. Only then does it replace this one. Whatever fails, this launcher stays.
 
+use std::convert::Infallible;
 use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -15,11 +16,11 @@ use bellwether_base::time::Mono;
 use bellwether_sys::file::FileVersion;
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
-use bellwether_sys::spawn::{Image, OrRoot, SpawnReport, spawn};
+use bellwether_sys::spawn::{Image, OrRoot, SpawnReport, Spawned, spawn};
 use bellwether_sys::{clock, limits, signal};
 
 use super::Service;
-use super::upgrade_state::{Head, UpgradeState};
+use super::upgrade_state::{Header, UpgradeState};
 use crate::policy::users::LOOKUP_TIMEOUT;
 use crate::programs::LAUNCHER_PROGRAM;
 use crate::table::{RunCounts, Table};
@@ -32,7 +33,7 @@ const CHECK_WAIT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct Successor {
     program: PathBuf,
-    asked: Mono,
+    started: Mono,
     pid: Pid,
     report: SpawnReport,
 }
@@ -43,15 +44,15 @@ impl Service {
         self.has_earlier_ends = upgrade_state.has_earlier_ends;
         let is_complete = self.policy.is_complete();
         let delay = if is_complete { Duration::ZERO } else { 2 * LOOKUP_TIMEOUT };
-        self.report_by = Some(clock::mono() + delay);
+        self.report_deadline = Some(clock::mono() + delay);
         self.table = Table::resumed(upgrade_state.instance, upgrade_state.slots);
-        self.table.kills_leftovers.extend(upgrade_state.head.kills_leftovers);
-        self.leftovers.runs.extend(upgrade_state.head.leftovers);
+        self.table.kills_leftovers.extend(upgrade_state.header.kills_leftovers);
+        self.leftovers.runs.extend(upgrade_state.header.leftovers);
         // Some of them may be in their grace period.
         self.tracker.request_sweep();
         self.spool.resume(upgrade_state.spool, &self.table.open_runs());
-        for held in upgrade_state.children {
-            let serial = self.children.resume(&held)?;
+        for saved in upgrade_state.children {
+            let serial = self.children.resume(&saved)?;
             self.watch(serial);
         }
         self.resume_tracking(upgrade_state.tracked);
@@ -62,26 +63,32 @@ impl Service {
     /// Becomes the program of an agent that has connected, if that is another one. If there is a
     /// policy, or if the launcher is a program of its own, the agent can't choose the program, but
     /// shows that it is time to look for a new one.
-    pub(super) fn follow(&mut self, program: PathBuf) {
+    pub(super) fn follow_agent_upgrade(&mut self, agent_program: PathBuf) {
         let rights = self.policy.rights();
-        let stays = rights.is_privileged() || self.program.ends_with(LAUNCHER_PROGRAM);
-        let program = if stays { self.program.clone() } else { program };
-        let version = |path: &Path| rights.as_root(|| FileVersion::of(path)).ok();
-        let new = version(&program);
-        if new.is_some() && new != version(Path::new("/proc/self/exe")) {
-            self.renew(program);
+        let keeps_own_path = rights.is_privileged() || self.program.ends_with(LAUNCHER_PROGRAM);
+        let program = if keeps_own_path { self.program.clone() } else { agent_program };
+        let Ok(new_version) = rights.as_root(|| FileVersion::of(&program)) else { return };
+        let own_version = rights.as_root(|| FileVersion::of(Path::new("/proc/self/exe")));
+        if own_version.ok() != Some(new_version) {
+            self.begin_upgrade(program);
         }
     }
 
     /// Asks `program` whether it can take over.
-    pub(super) fn renew(&mut self, program: PathBuf) {
-        let asked = clock::now().mono;
-        let is_asked = |other: &Successor| asked.since(other.asked) < CHECK_WAIT;
-        if self.stop_by.is_some() || self.successor.as_ref().is_some_and(is_asked) {
+    pub(super) fn begin_upgrade(&mut self, program: PathBuf) {
+        let now = clock::now().mono;
+        if self.stop_deadline.is_some() {
             return;
         }
-        match self.ask(&program) {
-            Ok((pid, report)) => self.successor = Some(Successor { program, asked, pid, report }),
+        if let Some(successor) = &self.successor
+            && now.since(successor.started) < CHECK_WAIT
+        {
+            return;
+        }
+        match self.spawn_check(&program) {
+            Ok(Spawned { pid, report }) => {
+                self.successor = Some(Successor { program, started: now, pid, report });
+            }
             Err(why) => self.report_failure(&program, &why.to_string()),
         }
     }
@@ -105,14 +112,14 @@ impl Service {
 
     /// Executes `program` in this process. Returns only if that fails, or if the launcher is to
     /// stop.
-    pub(super) fn hand_over(&mut self, program: &Path) {
-        if self.stop_by.is_some() {
+    pub(super) fn complete_upgrade(&mut self, program: &Path) {
+        if self.stop_deadline.is_some() {
             return;
         }
         let RunCounts { runs, alive } = self.table.counts();
         log::info!(program:?, runs, alive; "the launcher is upgraded");
         self.policy.cancel_lookups();
-        let (Ok(why) | Err(why)) = self.execute(program);
+        let Err(why) = self.execute(program);
         self.report_failure(program, &why.to_string());
     }
 
@@ -122,28 +129,35 @@ impl Service {
         ReloadReport { errors, warnings: Vec::new() }.send(&self.dir, RELOAD_SOCKET);
     }
 
-    /// Returns why the new program does not run in this process.
-    fn execute(&self, program: &Path) -> io::Result<io::Error> {
+    /// Replaces the program of this process, and passes its state and its descriptors on.
+    fn execute(&self, program: &Path) -> io::Result<Infallible> {
         let secrets = self.secrets.save()?;
         let state = self.upgrade_state(secrets.as_ref().map(number)).write()?;
-        let mut left: Vec<BorrowedFd<'_>> = self.children.descriptors();
-        left.extend([state.as_fd(), self.lock.as_fd(), self.listener.as_fd()]);
-        left.extend(secrets.as_ref().map(AsFd::as_fd));
-        let words = words(Resume::From(number(&state)))?;
+        let mut descriptors = self.children.descriptors();
+        descriptors.extend([state.as_fd(), self.lock.as_fd(), self.listener.as_fd()]);
+        if let Some(secrets) = &secrets {
+            descriptors.push(secrets.as_fd());
+        }
+        let arguments = arguments(Resume::From(number(&state)))?;
         let path = CString::new(program.as_os_str().as_bytes())?;
-        let set_all = |is_left| left.iter().try_for_each(|&fd| set_inherited(fd, is_left));
-        let rights = self.policy.rights();
-        let result = set_all(true).map(|()| rights.as_root(|| execute(&path, &words)));
-        set_all(false)?;
-        result
+        let error = match set_all_inherited(&descriptors, true) {
+            Ok(()) => self.policy.rights().as_root(|| execute(&path, &arguments)),
+            Err(error) => error,
+        };
+        // This program continues, and its jobs must not inherit these descriptors.
+        set_all_inherited(&descriptors, false)?;
+        Err(error)
     }
 
-    fn ask(&self, program: &Path) -> io::Result<(Pid, SpawnReport)> {
+    /// Starts `program` as a child that only checks whether it can read the state.
+    fn spawn_check(&self, program: &Path) -> io::Result<Spawned> {
         // The program must know of secrets, but does not get them for this check.
-        let state = self.upgrade_state(self.secrets.runs().next().map(|_| 0)).write()?;
+        let has_secrets = self.secrets.runs().next().is_some();
+        let secrets_placeholder = if has_secrets { Some(0) } else { None };
+        let state = self.upgrade_state(secrets_placeholder).write()?;
         let image = Image {
             paths: vec![CString::new(program.as_os_str().as_bytes())?],
-            words: words(Resume::Check)?,
+            words: arguments(Resume::Check)?,
             env: Vec::new(),
             directory: c".".into(),
             or_root: OrRoot::Always,
@@ -163,14 +177,13 @@ impl Service {
             rights.as_root(|| PathHandle::of_root_file(program))?;
         }
         let spawned = rights.as_root(|| spawn(image, state.as_fd(), log.as_fd()));
-        let spawned = spawned.map_err(|error| io::Error::from_raw_os_error(error.errno))?;
-        Ok((spawned.pid, spawned.report))
+        spawned.map_err(|error| io::Error::from_raw_os_error(error.errno))
     }
 
     fn upgrade_state(&self, secrets: Option<u32>) -> UpgradeState {
         let descriptors = self.spawner.descriptors;
         UpgradeState {
-            head: Head {
+            header: Header {
                 format: UpgradeState::FORMAT,
                 kills_leftovers: self.table.kills_leftovers.iter().copied().collect(),
                 leftovers: self.leftovers.runs.clone().into_iter().collect(),
@@ -180,7 +193,8 @@ impl Service {
             children: self.children.save(),
             lock: number(&self.lock),
             listener: number(&self.listener),
-            descriptors: (descriptors.soft, descriptors.hard),
+            descriptors_soft: descriptors.soft,
+            descriptors_hard: descriptors.hard,
             agent: self.policy.rights().agent(),
             spool: self.spool.limits(),
             has_earlier_ends: self.has_earlier_ends,
@@ -190,10 +204,17 @@ impl Service {
     }
 }
 
+fn set_all_inherited(descriptors: &[BorrowedFd<'_>], is_inherited: bool) -> io::Result<()> {
+    for &descriptor in descriptors {
+        set_inherited(descriptor, is_inherited)?;
+    }
+    Ok(())
+}
+
 /// The arguments of this process, with which the new program takes over.
-fn words(resume: Resume) -> io::Result<Vec<CString>> {
-    let mut words: Vec<Vec<u8>> = std::env::args_os().map(OsStringExt::into_vec).collect();
-    words.retain(|word| !word.starts_with(Resume::OPTION.as_bytes()));
-    words.push(resume.option().into());
-    Ok(words.into_iter().map(CString::new).collect::<Result<_, _>>()?)
+fn arguments(resume: Resume) -> io::Result<Vec<CString>> {
+    let mut arguments: Vec<Vec<u8>> = std::env::args_os().map(OsStringExt::into_vec).collect();
+    arguments.retain(|argument| !argument.starts_with(Resume::OPTION.as_bytes()));
+    arguments.push(resume.option().into());
+    Ok(arguments.into_iter().map(CString::new).collect::<Result<_, _>>()?)
 }

@@ -6,7 +6,6 @@
 
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::unix::net::UnixListener;
 
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields};
 use bellwether_base::ident::{Instance, RunId};
@@ -20,10 +19,10 @@ use crate::rights::AgentIds;
 use crate::spool::SpoolLimits;
 use crate::table::slot::RunSlot;
 
-/// The state.
+/// The state that a launcher passes on in an upgrade.
 #[derive(Debug)]
 pub struct UpgradeState {
-    pub(crate) head: Head,
+    pub(crate) header: Header,
     /// The launcher stays the same for its agent.
     pub(crate) instance: Instance,
     /// The table.
@@ -33,8 +32,10 @@ pub struct UpgradeState {
     pub(crate) lock: u32,
     /// The socket for agents.
     pub(crate) listener: u32,
-    /// The soft and the hard limit on descriptors with which jobs start.
-    pub(crate) descriptors: (u64, u64),
+    /// The soft limit on descriptors with which jobs start.
+    pub(crate) descriptors_soft: u64,
+    /// Their hard limit.
+    pub(crate) descriptors_hard: u64,
     /// The user and the group of the agent, if there is a policy.
     pub(crate) agent: Option<AgentIds>,
     pub(crate) spool: Option<SpoolLimits>,
@@ -48,13 +49,14 @@ pub struct UpgradeState {
 }
 
 fields!(UpgradeState {
-    head,
+    header,
     instance,
     slots,
     children,
     lock,
     listener,
-    descriptors,
+    descriptors_soft,
+    descriptors_hard,
     agent,
     spool,
     has_earlier_ends,
@@ -64,14 +66,14 @@ fields!(UpgradeState {
 
 /// The beginning of the state.
 #[derive(Debug, Default)]
-pub(crate) struct Head {
+pub(crate) struct Header {
     /// [`UpgradeState::FORMAT`]. Before format 3, nothing else is here.
     pub(crate) format: u32,
     pub(crate) kills_leftovers: Vec<RunId>,
     pub(crate) leftovers: Vec<(RunId, LeftoverRun)>,
 }
 
-impl Codec for Head {
+impl Codec for Header {
     fn encode(&self, out: &mut Encoder) {
         out.put(&self.format);
         if self.format >= 3 {
@@ -80,11 +82,10 @@ impl Codec for Head {
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
-        match input.get()? {
-            format @ 1..3 => Ok(Self { format, ..Self::default() }),
-            format @ 3 => {
-                Ok(Self { format, kills_leftovers: input.get()?, leftovers: input.get()? })
-            }
+        let format = input.get()?;
+        match format {
+            1 | 2 => Ok(Self { format, ..Self::default() }),
+            3 => Ok(Self { format, kills_leftovers: input.get()?, leftovers: input.get()? }),
             _ => Err(DecodeError::Invalid("number of its format")),
         }
     }
@@ -101,7 +102,10 @@ impl TrailingOption {
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Option<u32>> {
-        (input.remaining() > 0).then(|| input.get()).transpose()
+        if input.remaining() == 0 {
+            return Ok(None);
+        }
+        Ok(Some(input.get()?))
     }
 }
 
@@ -117,24 +121,16 @@ impl UpgradeState {
     pub(crate) fn read(mut file: impl Read) -> io::Result<Self> {
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
-        let wrong = |error| io::Error::new(io::ErrorKind::InvalidData, format!("it {error}"));
-        Self::from_bytes(&bytes).map_err(wrong)
+        Self::from_bytes(&bytes)
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("it {error}")))
     }
 
     /// Reads the state behind an inherited descriptor.
     ///
     /// # Errors
     /// Those of [`UpgradeState::read`].
-    pub(crate) fn take(descriptor: u32) -> io::Result<Self> {
+    pub(crate) fn read_inherited(descriptor: u32) -> io::Result<Self> {
         Self::read(File::from(process::inherited(descriptor)?))
-    }
-
-    /// The lock of the data directory, and the socket for agents.
-    ///
-    /// # Errors
-    /// If they are not open.
-    pub(crate) fn place(&self) -> io::Result<(File, UnixListener)> {
-        Ok((process::inherited(self.lock)?.into(), process::inherited(self.listener)?.into()))
     }
 
     /// A file in memory with the state.

@@ -4,9 +4,7 @@
 //! deletes the file when an agent has acknowledged them all. The file contains the messages that an
 //! agent gets in a welcome.
 
-use std::fs::File;
 use std::io::{self, Read};
-use std::os::unix::fs::MetadataExt;
 
 use bellwether_base::exec::order::{LauncherEvent, ListedRun};
 use bellwether_base::ident::RunId;
@@ -70,9 +68,4 @@ pub(crate) fn write(dir: &Dir, table: &mut Table) {
     if alive > 0 {
         log::warn!(alive; "the launcher ends although processes of its runs are alive");
     }
-}
-
-/// Whether the file has no name any more, for instance because its directory was deleted.
-pub(crate) fn is_deleted(file: &File) -> bool {
-    file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
 }
