@@ -99,21 +99,21 @@ fn parse(args: &[OsString]) -> Result<Command, String> {
     options.optflag("", "after-stop", "");
     options.optflag("h", "help", "");
     options.optflag("", "version", "");
-    let given = options.parse(args).map_err(|error| error.to_string())?;
-    if given.opt_present("help") {
+    let matches = options.parse(args).map_err(|error| error.to_string())?;
+    if matches.opt_present("help") {
         return Ok(Command::Help);
     }
-    if given.opt_present("version") {
+    if matches.opt_present("version") {
         return Ok(Command::Version);
     }
-    let dir = path(&given, "data-dir")?.ok_or("--data-dir: must be given")?;
-    let policy = path(&given, "policy")?;
-    let after_stop = given.opt_present("after-stop");
-    let resume = match given.opt_str("resume") {
+    let dir = path_option(&matches, "data-dir")?.ok_or("--data-dir: must be given")?;
+    let policy = path_option(&matches, "policy")?;
+    let after_stop = matches.opt_present("after-stop");
+    let resume = match matches.opt_str("resume") {
         Some(state) => Some(Resume::parse(&state).ok_or("--resume: no number")?),
         None => None,
     };
-    let words: Vec<&str> = given.free.iter().map(String::as_str).collect();
+    let words: Vec<&str> = matches.free.iter().map(String::as_str).collect();
     match words[..] {
         // So that a unit can replace `bellwether` with this program and keep the arguments.
         [] | ["launcher"] => {
@@ -127,15 +127,15 @@ fn parse(args: &[OsString]) -> Result<Command, String> {
     }
 }
 
-fn path(given: &Matches, option: &str) -> Result<Option<PathBuf>, String> {
-    match given.opt_str(option) {
+fn path_option(matches: &Matches, option: &str) -> Result<Option<PathBuf>, String> {
+    match matches.opt_str(option) {
         Some(text) if text.is_empty() => Err(format!("--{option}: must not be empty")),
         text => Ok(text.map(PathBuf::from)),
     }
 }
 
 fn reload(dir: &Path) -> ExitCode {
-    let result = match reload::find(Daemon::LAUNCHER, dir).and_then(|found| found.reload()) {
+    let result = match reload::find(Daemon::LAUNCHER, dir).and_then(|daemon| daemon.reload()) {
         Ok(result) => result,
         Err(error) => {
             report(&error.to_string());

@@ -46,24 +46,24 @@ pub fn execute(program: &Path, args: &[OsString]) -> io::Error {
 /// replace either program, and the user of a job can execute both.
 ///
 /// # Errors
-/// The first fault, with the path that has it.
+/// The first problem, with the path that has it.
 pub fn check_installation() -> io::Result<()> {
     let own = own_program();
     if !own.ends_with(MAIN_PROGRAM) && !own.ends_with(LAUNCHER_PROGRAM) {
-        return Err(fault(&own, "this program must have its usual name"));
+        return Err(path_error(&own, "this program must have its usual name"));
     }
     for name in [MAIN_PROGRAM, LAUNCHER_PROGRAM] {
         let program = own.with_file_name(name);
-        PathHandle::of_root_file(&program).map_err(|error| fault(&program, error))?;
+        PathHandle::of_root_file(&program).map_err(|error| path_error(&program, error))?;
         for path in program.ancestors() {
             if fs::metadata(path)?.mode() & 0o001 == 0 {
-                return Err(fault(path, "all users need the permission x"));
+                return Err(path_error(path, "all users need the permission x"));
             }
         }
     }
     Ok(())
 }
 
-fn fault(path: &Path, why: impl Display) -> io::Error {
+fn path_error(path: &Path, why: impl Display) -> io::Error {
     io::Error::other(format!("{}: {why}", path.display()))
 }

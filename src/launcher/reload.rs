@@ -161,10 +161,10 @@ fn limited(messages: &[String]) -> Vec<String> {
 
 /// The process that listens on `socket`. Root accesses files as the owner of `dir` from then on.
 fn listening_process(dir: &Dir, socket: &str) -> io::Result<Pid> {
-    let found = std::fs::metadata(dir.magic_path())?;
-    if user::uid() == 0 && found.uid() != 0 {
+    let metadata = std::fs::metadata(dir.magic_path())?;
+    if user::uid() == 0 && metadata.uid() != 0 {
         user::drop_groups()?;
-        user::access_files_as(found.uid(), found.gid())?;
+        user::access_files_as(metadata.uid(), metadata.gid())?;
     }
     let stream = unix_socket::connect(dir, socket)?;
     // The owner of the directory could have made the name a link to another service.

@@ -1,4 +1,5 @@
-//! The rights with which a launcher that runs as root accesses files.
+//! The rights with which a launcher that runs as root accesses files, and the users that may be at
+//! the other end of its socket.
 
 use std::io;
 use std::path::Path;
@@ -95,6 +96,17 @@ impl FileRights {
         }
         dir.give_to_root(agent.gid)
     }
+}
+
+/// Whether a process of the user `uid` may be at the other end of a connection. Only the current
+/// user and root may.
+pub(super) fn is_trusted(uid: u32) -> bool {
+    uid == 0 || uid == user::uid()
+}
+
+/// The error for a connection that is not trusted.
+pub(super) fn other_user() -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, "the other end belongs to another user")
 }
 
 /// Switches to the rights of the agent again. Root can always do this.

@@ -4,6 +4,9 @@
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use bellwether_base::exec::order::{
@@ -11,9 +14,11 @@ use bellwether_base::exec::order::{
     Program, SpawnOrder, StartStage,
 };
 use bellwether_base::ident::{Instance, RunId};
-use bellwether_sys::process;
-use bellwether_sys::process::PidFd;
+use bellwether_sys::file::Dir;
+use bellwether_sys::process::{self, Pid, PidFd};
 use bellwether_sys::signal::FatalSignal;
+use bellwether_sys::spawn::{self, SpawnStep};
+use bellwether_sys::{file, limits, user};
 
 use super::protocol::EventReader;
 use super::*;
@@ -239,7 +244,7 @@ fn codes_signals_and_output_come_back() {
 }
 
 #[test]
-fn the_environment_is_made_from_nothing() {
+fn a_job_inherits_no_environment() {
     let rig = Rig::new();
     let mut agent = rig.agent();
     let variables = |list: &[(&str, &str)]| {
@@ -498,7 +503,7 @@ fn two_hundred_at_once_all_start_and_all_end() {
 }
 
 #[test]
-fn the_next_agent_hears_what_happened_while_none_was_there() {
+fn the_next_agent_gets_what_happened_while_none_was_connected() {
     let rig = Rig::new();
     let mut agent = rig.agent();
     let fifo = rig.path("fifo");
@@ -558,7 +563,7 @@ fn an_agent_that_does_not_read_costs_nothing_and_misses_nothing() {
 }
 
 #[test]
-fn a_chatty_job_is_read_to_its_end_and_holds_up_nobody() {
+fn a_job_with_much_output_is_read_to_its_end_and_delays_no_other() {
     let rig = Rig::new();
     let mut agent = rig.agent();
     agent.shell(1, "exec yes");
@@ -597,7 +602,7 @@ fn a_run_ends_with_its_leader_and_no_zombie_stays() {
 }
 
 #[test]
-fn a_stranger_to_the_protocol_is_dropped_and_the_next_served() {
+fn a_client_that_violates_the_protocol_is_dropped_and_the_next_is_served() {
     let rig = Rig::new();
     drop(rig.agent());
     let old = [4, 0, 0, 0, 1, 99, 0, 0, 0];

@@ -30,7 +30,7 @@ use bellwether_sys::user::{self, Identity};
 use bellwether_sys::watch::DirWatch;
 use bellwether_sys::{clock, procfs};
 
-use crate::rights::{AgentIds, FileRights};
+use crate::rights::{AgentIds, FileRights, is_trusted};
 use crate::spool::directories::open_of_root;
 use crate::unit::timers::Timers;
 use file::{ParsedPolicy, PolicyFile, invalid};
@@ -322,7 +322,7 @@ impl Policy {
     /// Whether a process of the user `uid` may give orders.
     pub(super) fn trusts(&self, uid: u32) -> bool {
         match self {
-            Self::Own(_) => crate::is_trusted(uid),
+            Self::Own(_) => is_trusted(uid),
             Self::File(policy) => uid == policy.agent_uid || uid == 0,
         }
     }

@@ -19,7 +19,7 @@ use bellwether_base::exec::order::{
 use bellwether_base::exec::policy::{PolicyStatus, UnitGrants};
 use bellwether_base::exec::unit::{UNIT_FAILED, UnitFailure};
 use bellwether_base::ident::{Instance, NodeId, RunId};
-use bellwether_base::time::Mono;
+use bellwether_base::time::{Mono, Wall};
 
 use crate::spool::SpoolLimits;
 
@@ -27,18 +27,18 @@ use crate::spool::SpoolLimits;
 /// version, because the launcher keeps running after the agent that started it has ended. The agent
 /// then speaks the version of the launcher.
 ///
-/// In version 1, a launcher says neither [`ListedRun::Explained`] nor
-/// [`ListedRun::EndedAbnormally`] nor [`LauncherReply::Resists`]. An agent gives no order with
-/// extras, and does not say [`LauncherRequest::Spool`]. In version 2, a launcher does not say
-/// [`LauncherReply::AnyWriter`], and an agent neither gives an order with a user nor says
-/// [`LauncherCommand::EndOrphan`], [`LauncherRequest::Stop`] or [`LauncherRequest::Program`]. In
-/// version 3, a launcher does not say [`LauncherReply::Policy`]. In version 4, a launcher says
-/// neither [`LauncherReply::Tracking`] nor [`LauncherReply::OrphanEnded`], and does not report a
-/// lack of memory. An agent neither gives an order with secrets or limits of the whole run nor says
-/// [`LauncherCommand::KillOrphan`]. In version 5, nothing is said about leftover processes, and
-/// there are neither beats nor deadlines. An order has no user ID and no unit, and a policy has
-/// neither secrets nor units. In version 6, a launcher names neither a shutdown nor why a unit has
-/// not succeeded.
+/// What each version has added:
+///
+/// 2. Orders with extras, [`LauncherRequest::Spool`], [`ListedRun::Explained`],
+///    [`ListedRun::EndedAbnormally`] and [`LauncherReply::Resists`].
+/// 3. Orders with a user, [`LauncherCommand::EndOrphan`], [`LauncherRequest::Stop`],
+///    [`LauncherRequest::Program`] and [`LauncherReply::AnyWriter`].
+/// 4. [`LauncherReply::Policy`].
+/// 5. Orders with secrets or limits of the whole run, [`LauncherCommand::KillOrphan`],
+///    [`LauncherReply::Tracking`], [`LauncherReply::OrphanEnded`], and ends for lack of memory.
+/// 6. Leftover processes, beats, deadlines, orders with a user ID or a unit, and the secrets and
+///    units of a policy.
+/// 7. The end at a shutdown, and why a unit has not succeeded.
 pub const VERSION: u32 = 7;
 /// The first version whose launchers find all processes of a run.
 pub const TRACKING_VERSION: u32 = 5;
@@ -174,7 +174,7 @@ pub enum LauncherReply {
 }
 
 impl LauncherReply {
-    /// The same message in the words of protocol `version`; `None` if that has no words for it.
+    /// The same message for protocol `version`; `None` if that has no such message.
     pub fn in_version(self, version: u32) -> Option<Self> {
         match self {
             Self::Resists(..) if version == 1 => None,
@@ -187,35 +187,39 @@ impl LauncherReply {
             })),
             Self::OrphanEnded(_) | Self::Tracking(_) if version < TRACKING_VERSION => None,
             Self::Beat(_) if version < 6 => None,
-            Self::Listed(run, entry) => Some(Self::Listed(run, entry_in_version(entry, version))),
-            Self::Run(run, entry) => Some(Self::Run(run, entry_in_version(entry, version))),
+            Self::Listed(run, entry) => Some(Self::Listed(run, listed_in_version(entry, version))),
+            Self::Run(run, entry) => Some(Self::Run(run, listed_in_version(entry, version))),
             other => Some(other),
         }
     }
 }
 
-fn entry_in_version(entry: ListedRun, version: u32) -> ListedRun {
-    match entry {
+fn listed_in_version(listed: ListedRun, version: u32) -> ListedRun {
+    match listed {
         ListedRun::Explained(failure, _) if version == 1 => ListedRun::Failed(failure),
-        ListedRun::EndedAbnormally(exit, how, at) if version < 7 => match how {
-            // To an agent that has seen the run start, a failed start means that it is lost.
-            AbnormalEnd::Unit(UnitFailure::Unknown) => {
-                ListedRun::Failed(StartFailure { stage: StartStage::Refused, errno: 0, at })
-            }
-            // Without its reason, a unit that was stopped and has exited with 0 would be a success.
-            AbnormalEnd::Unit(_) if exit.status == ExitStatus::Code(0) => {
-                ListedRun::Ended(Exit { status: ExitStatus::Code(UNIT_FAILED), ..exit })
-            }
-            AbnormalEnd::Unit(_) | AbnormalEnd::DeadlinePassed => ListedRun::Ended(exit),
-            _ if version == 1 || version < TRACKING_VERSION && how.is_memory() => {
-                ListedRun::Ended(exit)
-            }
-            AbnormalEnd::Shutdown => {
-                ListedRun::EndedAbnormally(exit, AbnormalEnd::LauncherStopped, at)
-            }
-            _ => ListedRun::EndedAbnormally(exit, how, at),
-        },
+        ListedRun::EndedAbnormally(exit, how, at) if version < 7 => {
+            abnormal_end_before_7(exit, how, at, version)
+        }
         other => other,
+    }
+}
+
+/// What an agent with a `version` below 7 gets for a [`ListedRun::EndedAbnormally`].
+fn abnormal_end_before_7(exit: Exit, how: AbnormalEnd, at: Wall, version: u32) -> ListedRun {
+    match how {
+        // To an agent that has seen the run start, a failed start means that it is lost.
+        AbnormalEnd::Unit(UnitFailure::Unknown) => {
+            ListedRun::Failed(StartFailure { stage: StartStage::Refused, errno: 0, at })
+        }
+        // Without its reason, a unit that was stopped and has exited with 0 would be a success.
+        AbnormalEnd::Unit(_) if exit.status == ExitStatus::Code(0) => {
+            ListedRun::Ended(Exit { status: ExitStatus::Code(UNIT_FAILED), ..exit })
+        }
+        AbnormalEnd::Unit(_) | AbnormalEnd::DeadlinePassed => ListedRun::Ended(exit),
+        _ if version == 1 => ListedRun::Ended(exit),
+        _ if version < TRACKING_VERSION && how.is_memory() => ListedRun::Ended(exit),
+        AbnormalEnd::Shutdown => ListedRun::EndedAbnormally(exit, AbnormalEnd::LauncherStopped, at),
+        _ => ListedRun::EndedAbnormally(exit, how, at),
     }
 }
 
@@ -293,14 +297,14 @@ pub fn encode_command(
     version: u32,
     out: &mut Vec<u8>,
 ) -> Result<(), ProtocolError> {
-    let oldest = match command {
+    let required_version = match command {
         LauncherCommand::Spawn(order) => u32::from(order.extras.version()),
         LauncherCommand::EndOrphan(_) => 3,
         LauncherCommand::KillOrphan(..) => TRACKING_VERSION,
         LauncherCommand::Leftovers(_) => 6,
         LauncherCommand::Kill(_) | LauncherCommand::Ack(_) => 1,
     };
-    if version < oldest {
+    if version < required_version {
         return Err(ProtocolError::Extras);
     }
     let bytes = match command {
@@ -312,13 +316,12 @@ pub fn encode_command(
         }
         _ => command.to_bytes(),
     };
-    match bytes.len() - 1 {
-        length if length > PAYLOAD_MAX_BYTES => Err(ProtocolError::TooLong(length)),
-        _ => {
-            append(&bytes, out);
-            Ok(())
-        }
+    let payload_bytes = bytes.len() - 1;
+    if payload_bytes > PAYLOAD_MAX_BYTES {
+        return Err(ProtocolError::TooLong(payload_bytes));
     }
+    append(&bytes, out);
+    Ok(())
 }
 
 /// Appends a reply.
@@ -332,17 +335,24 @@ fn append(message: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(message);
 }
 
-/// Removes the next complete frame from `bytes`. Returns its kind, and the message that was passed
-/// to [`append`].
-fn next_frame(bytes: &mut Buffer) -> Result<Option<(u8, Vec<u8>)>, ProtocolError> {
-    let Some((length, rest)) = bytes.rest().split_first_chunk() else { return Ok(None) };
-    let length = u32::from_le_bytes(*length) as usize;
-    if length > PAYLOAD_MAX_BYTES {
-        return Err(ProtocolError::TooLong(length));
+/// A received frame.
+struct Frame {
+    kind: u8,
+    /// What was passed to [`append`]: the kind, and then the payload.
+    message: Vec<u8>,
+}
+
+/// Removes the next complete frame from `bytes`.
+fn next_frame(bytes: &mut Buffer) -> Result<Option<Frame>, ProtocolError> {
+    let Some((header, rest)) = bytes.rest().split_first_chunk() else { return Ok(None) };
+    let payload_bytes = u32::from_le_bytes(*header) as usize;
+    if payload_bytes > PAYLOAD_MAX_BYTES {
+        return Err(ProtocolError::TooLong(payload_bytes));
     }
-    let Some(message) = rest.get(..=length) else { return Ok(None) };
-    let frame = (message[0], message.to_vec());
-    bytes.consume(size_of::<u32>() + 1 + length);
+    let message_bytes = 1 + payload_bytes;
+    let Some(message) = rest.get(..message_bytes) else { return Ok(None) };
+    let frame = Frame { kind: message[0], message: message.to_vec() };
+    bytes.consume(size_of::<u32>() + message_bytes);
     Ok(Some(frame))
 }
 
@@ -370,18 +380,20 @@ impl RequestReader {
     /// The connection must be closed.
     #[allow(clippy::should_implement_trait)] // An iterator would go on after an error.
     pub fn next(&mut self) -> Result<Option<LauncherRequest>, ProtocolError> {
-        let Some((kind, message)) = next_frame(&mut self.bytes)? else { return Ok(None) };
-        if (kind == HELLO) == self.greeted {
+        let Some(Frame { kind, message }) = next_frame(&mut self.bytes)? else { return Ok(None) };
+        let is_in_order = if self.greeted { kind != HELLO } else { kind == HELLO };
+        if !is_in_order {
             return Err(ProtocolError::Order(kind));
         }
         self.greeted = true;
+        let payload = &message[1..];
         let request = match kind {
-            HELLO => u32::from_bytes(&message[1..]).map(LauncherRequest::Hello),
-            SPOOL => SpoolLimits::from_bytes(&message[1..]).map(LauncherRequest::Spool),
-            PROGRAM => String::from_bytes(&message[1..]).map(LauncherRequest::Program),
-            STOP => Decoder::new(&message[1..]).finish().map(|()| LauncherRequest::Stop),
-            BEAT => Decoder::new(&message[1..]).finish().map(|()| LauncherRequest::Beat),
-            DEADLINE => Mono::from_bytes(&message[1..]).map(LauncherRequest::Deadline),
+            HELLO => u32::from_bytes(payload).map(LauncherRequest::Hello),
+            SPOOL => SpoolLimits::from_bytes(payload).map(LauncherRequest::Spool),
+            PROGRAM => String::from_bytes(payload).map(LauncherRequest::Program),
+            STOP => Decoder::new(payload).finish().map(|()| LauncherRequest::Stop),
+            BEAT => Decoder::new(payload).finish().map(|()| LauncherRequest::Beat),
+            DEADLINE => Mono::from_bytes(payload).map(LauncherRequest::Deadline),
             _ => LauncherCommand::from_bytes(&message).map(LauncherRequest::Command),
         };
         request.map(Some).map_err(|error| ProtocolError::Payload(kind, error))
@@ -440,7 +452,7 @@ impl EventReader {
     /// The connection must be closed.
     #[allow(clippy::should_implement_trait)] // An iterator would go on after an error.
     pub fn next(&mut self) -> Result<Option<LauncherEvent>, ProtocolError> {
-        while let Some((kind, message)) = next_frame(&mut self.bytes)? {
+        while let Some(Frame { kind, message }) = next_frame(&mut self.bytes)? {
             let reply = LauncherReply::from_bytes(&message)
                 .map_err(|error| ProtocolError::Payload(kind, error))?;
             match (reply, &mut self.listing) {

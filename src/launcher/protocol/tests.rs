@@ -126,7 +126,7 @@ fn commands_are_read_as_they_were_written_wherever_the_stream_is_cut() {
 }
 
 #[test]
-fn a_welcome_is_put_together_and_news_follow() {
+fn a_welcome_is_assembled_and_changes_follow() {
     let listed = entries().into_iter().map(|(run, entry)| LauncherReply::Listed(run, entry));
     let mut list = vec![LauncherReply::Welcome(Instance(9))];
     list.extend(listed);
@@ -140,7 +140,7 @@ fn a_welcome_is_put_together_and_news_follow() {
 }
 
 #[test]
-fn answers_out_of_order_or_of_another_version_end_the_connection() {
+fn replies_out_of_order_or_of_another_version_end_the_connection() {
     let welcome = LauncherReply::Welcome(Instance(1));
     let run_7 = run(7);
     let entry = entries().remove(0).1;
@@ -316,10 +316,10 @@ fn an_agent_of_version_6_gets_each_newer_end_as_it_did() {
         (AbnormalEnd::Unit(UnitFailure::Unknown), lost),
     ] {
         assert_eq!(ListedRun::from_bytes(&ended(how).to_bytes()), Ok(ended(how)));
-        assert_eq!(entry_in_version(ended(how), VERSION), ended(how));
-        assert_eq!(entry_in_version(ended(how), 6), older);
+        assert_eq!(listed_in_version(ended(how), VERSION), ended(how));
+        assert_eq!(listed_in_version(ended(how), 6), older);
     }
     let clean = Exit { status: ExitStatus::Code(0), ..exit.clone() };
     let stopped = ListedRun::EndedAbnormally(clean, AbnormalEnd::Unit(UnitFailure::Stopped), at);
-    assert_eq!(entry_in_version(stopped, 6), ListedRun::Ended(exit));
+    assert_eq!(listed_in_version(stopped, 6), ListedRun::Ended(exit));
 }

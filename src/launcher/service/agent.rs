@@ -13,6 +13,7 @@ use super::end::StopMode;
 use super::link::AgentLink;
 use super::{LINK, Service};
 use crate::protocol::{self, LauncherReply, LauncherRequest};
+use crate::rights::other_user;
 
 /// Maximum number of messages that are read at once. A socket holds fewer, so an order does not
 /// start if its kill, or the end of the connection, has arrived behind it.
@@ -114,7 +115,7 @@ impl Service {
 
     fn authorize_and_register(&self, stream: &mut UnixStream) -> io::Result<()> {
         if !self.policy.trusts(unix_socket::peer_uid(stream)?) {
-            return Err(crate::other_user());
+            return Err(other_user());
         }
         let interest = Interest::READABLE | Interest::WRITABLE;
         self.poll.registry().register(stream, LINK, interest)
