@@ -26,7 +26,7 @@ pub type FindKey<K> = fn(&str) -> Result<&'static K, String>;
 
 /// A valid line.
 #[derive(Debug)]
-pub struct Entry<'a, K: 'static> {
+pub struct Assignment<'a, K: 'static> {
     /// Its key.
     pub key: &'static K,
     /// Its value, which is not empty.
@@ -53,38 +53,38 @@ pub fn parse<'a, K: Key>(
     name: &str,
     bytes: &'a [u8],
     find: FindKey<K>,
-) -> (Vec<Entry<'a, K>>, Vec<Error>) {
+) -> (Vec<Assignment<'a, K>>, Vec<Error>) {
     let content = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
-    let unusable = if bytes.len() > FILE_MAX_BYTES {
-        Some(format!("is larger than {FILE_MAX_BYTES} bytes"))
-    } else {
-        text::other_format(bytes).or_else(|| format_of_dkron(content)).map(str::to_owned)
-    };
-    if let Some(why) = unusable {
+    if let Err(why) = check_file(bytes, content) {
         return (Vec::new(), vec![Error { line: 0, column: 0, message: format!("{name}: {why}") }]);
     }
-    let mut entries: Vec<Entry<'a, K>> = Vec::new();
+    let mut assignments: Vec<Assignment<'a, K>> = Vec::new();
     let mut errors = Vec::new();
     for (line, bytes) in (1..).zip(lines(content)) {
-        let mut fail = |column: usize, what: String| {
-            errors.push(Error { line, column, message: format!("{name}:{line}:{column}: {what}") });
-        };
-        match parse_line(line, bytes, find) {
+        match parse_line(line, bytes, find, &assignments) {
             Ok(None) => {}
-            Ok(Some((entry, key_column))) => {
-                let key = entry.key.name();
-                match entries.iter().find(|first| first.key.name() == key) {
-                    Some(first) if !entry.key.is_repeatable() => {
-                        let what = format!("{key}: is given again, after line {}", first.line);
-                        fail(key_column, what);
-                    }
-                    _ => entries.push(entry),
-                }
+            Ok(Some(assignment)) => assignments.push(assignment),
+            Err(LineError { column, what }) => {
+                let message = format!("{name}:{line}:{column}: {what}");
+                errors.push(Error { line, column, message });
             }
-            Err((column, what)) => fail(column, what),
         }
     }
-    (entries, errors)
+    (assignments, errors)
+}
+
+/// Checks the size and the format of a whole file. `content` is `bytes` without a byte order mark.
+fn check_file(bytes: &[u8], content: &[u8]) -> Result<(), String> {
+    if bytes.len() > FILE_MAX_BYTES {
+        return Err(format!("is larger than {FILE_MAX_BYTES} bytes"));
+    }
+    if let Some(why) = text::other_format(bytes) {
+        return Err(why.to_owned());
+    }
+    if let Some(why) = format_of_dkron(content) {
+        return Err(why.to_owned());
+    }
+    Ok(())
 }
 
 /// The lines without their ends, which are LF, CR LF or CR.
@@ -96,23 +96,28 @@ pub fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 /// The error for a file in YAML or JSON, which Dkron reads. It has no line with `key = value`.
 pub fn format_of_dkron(bytes: &[u8]) -> Option<&'static str> {
-    let has_key_before = |separator: u8| {
-        lines(bytes).any(|line| {
-            let is_of_key = |byte: &&u8| byte.is_ascii_alphanumeric() || b"-_.".contains(byte);
-            let (key, rest) = line.split_at(line.iter().take_while(is_of_key).count());
-            key.len() > 1 && rest.trim_ascii_start().first() == Some(&separator)
-        })
-    };
-    if has_key_before(b'=') {
+    if lines(bytes).any(|line| separator_after_key(line) == Some(b'=')) {
         None
     } else if bytes.trim_ascii_start().starts_with(b"{") {
         Some("this is JSON; write one key = value in each line, without quotes and braces")
-    } else {
-        has_key_before(b':').then_some(
+    } else if lines(bytes).any(|line| separator_after_key(line) == Some(b':')) {
+        Some(
             "this is YAML; write key = value instead of key: value, without quotes. Repeat the key \
              for each item of a list, and write each tag as tag = KEY=VALUE",
         )
+    } else {
+        None
     }
+}
+
+/// The first byte that is not blank after the key with which `line` begins, if it begins with one.
+fn separator_after_key(line: &[u8]) -> Option<u8> {
+    let key_bytes =
+        line.iter().position(|byte| !byte.is_ascii_alphanumeric() && !b"-_.".contains(byte))?;
+    if key_bytes < 2 {
+        return None;
+    }
+    line[key_bytes..].trim_ascii_start().first().copied()
 }
 
 /// How an error calls an unknown key. Unless it `is_similar` to a known one or is written like one,
@@ -121,65 +126,92 @@ pub fn unknown_key(key: &str, is_similar: bool) -> String {
     if is_similar || text::is_key_like(key) { quoted(key) } else { "the text before \"=\"".into() }
 }
 
-/// A column, and what is wrong there.
-type LineError = (usize, String);
+/// What is wrong with a line.
+struct LineError {
+    /// From 1.
+    column: usize,
+    what: String,
+}
 
-/// Parses line `number`, and returns it with the column of its key. Returns `None` if it is empty
-/// or a comment.
-fn parse_line<K: Key>(
+/// Parses line `number`, which follows the assignments `earlier`. Returns `None` if it is empty or
+/// a comment.
+fn parse_line<'a, K: Key>(
     number: usize,
-    bytes: &[u8],
+    bytes: &'a [u8],
     find: FindKey<K>,
-) -> Result<Option<(Entry<'_, K>, usize)>, LineError> {
-    if bytes.len() > LINE_MAX_BYTES {
-        let what = format!("the line is longer than {LINE_MAX_BYTES} bytes");
-        return Err((LINE_MAX_BYTES + 1, what));
-    }
-    // A comment may have any bytes.
-    let line = text::utf8(&bytes[..comment_start(bytes)]).map_err(|(at, what)| (at + 1, what))?;
-    if let Some((at, c)) = line.char_indices().find(|&(_, c)| c.is_control() && c != '\t') {
-        return Err((at + 1, format!("{} is not allowed", text::character(c))));
-    }
-    let content = line.trim_end();
-    let key_at = content.len() - content.trim_start().len();
+    earlier: &[Assignment<'a, K>],
+) -> Result<Option<Assignment<'a, K>>, LineError> {
+    let content = without_comment(bytes)?.trim_end();
     if content.is_empty() {
         return Ok(None);
     }
-    let Some((key, text)) = content.split_once('=') else {
-        let key = content.trim_start().split([' ', '\t', ':']).next().unwrap_or_default();
-        let subject = find(key).map_or("the line".into(), |key| format!("{}:", key.name()));
-        return Err((key_at + 1, format!("{subject} has no \"=\"; write key = value")));
+    let key_column = content.len() - content.trim_start().len() + 1;
+    let key_error = |what| LineError { column: key_column, what };
+    let Some((before_equals, after_equals)) = content.split_once('=') else {
+        let first_word = content.trim_start().split([' ', '\t', ':']).next().unwrap_or_default();
+        let subject = match find(first_word) {
+            Ok(key) => format!("{}:", key.name()),
+            Err(_) => "the line".into(),
+        };
+        return Err(key_error(format!("{subject} has no \"=\"; write key = value")));
     };
-    let column = content.len() - text.trim_start().len() + 1;
-    let key = key.trim();
-    let text = text.trim();
-    let key_column = key_at + 1;
-    let known = find(key).map_err(|what| (key_column, what))?;
-    if text.is_empty() {
-        let what = format!("{key}: has no value; write {key} = {}", known.placeholder());
-        return Err((key_column, what));
+    let name = before_equals.trim();
+    let value = after_equals.trim();
+    let column = content.len() - after_equals.trim_start().len() + 1;
+    let key = find(name).map_err(key_error)?;
+    if value.is_empty() {
+        let what = format!("{name}: has no value; write {name} = {}", key.placeholder());
+        return Err(key_error(what));
     }
-    let is_named_address = text.contains("\" <") && text.ends_with('>');
-    if text.starts_with(['"', '\'', '“', '”', '„', '‘', '’']) && !is_named_address {
-        return Err((column, format!("{key}: a value is written without quotes")));
+    // As in `"Ann Lee" <ann@example.com>`.
+    let is_named_address = value.contains("\" <") && value.ends_with('>');
+    if value.starts_with(['"', '\'', '“', '”', '„', '‘', '’']) && !is_named_address {
+        let what = format!("{name}: a value is written without quotes");
+        return Err(LineError { column, what });
     }
-    Ok(Some((Entry { key: known, value: text, line: number, column }, key_column)))
+    if !key.is_repeatable()
+        && let Some(first) = earlier.iter().find(|other| other.key.name() == key.name())
+    {
+        let what = format!("{}: is given again, after line {}", key.name(), first.line);
+        return Err(key_error(what));
+    }
+    Ok(Some(Assignment { key, value, line: number, column }))
+}
+
+/// The text of a line before its comment, which may have any bytes.
+fn without_comment(bytes: &[u8]) -> Result<&str, LineError> {
+    if bytes.len() > LINE_MAX_BYTES {
+        let what = format!("the line is longer than {LINE_MAX_BYTES} bytes");
+        return Err(LineError { column: LINE_MAX_BYTES + 1, what });
+    }
+    let line = text::utf8(&bytes[..comment_start(bytes)])
+        .map_err(|(at, what)| LineError { column: at + 1, what })?;
+    if let Some((at, c)) = line.char_indices().find(|&(_, c)| c.is_control() && c != '\t') {
+        let what = format!("{} is not allowed", text::character(c));
+        return Err(LineError { column: at + 1, what });
+    }
+    Ok(line)
 }
 
 /// Where the comment begins; the length of `line` if there is none.
 fn comment_start(line: &[u8]) -> usize {
-    // `start` is the first `#` after an open quote. It counts if that quote is never closed.
-    let mut start = None;
+    // The first `#` after an open quote. It counts if that quote is never closed.
+    let mut quoted_hash = None;
     let mut is_quoted = false;
-    let mut before = b' ';
+    let mut follows_blank = true;
+    let mut is_escaped = false;
     for (at, &byte) in line.iter().enumerate() {
-        match byte {
-            b'#' if matches!(before, b' ' | b'\t') && !is_quoted => return at,
-            b'#' if matches!(before, b' ' | b'\t') => start = start.or(Some(at)),
-            b'"' if before != b'\\' => (start, is_quoted) = (None, !is_quoted),
-            _ => {}
+        if byte == b'#' && follows_blank {
+            if !is_quoted {
+                return at;
+            }
+            quoted_hash.get_or_insert(at);
+        } else if byte == b'"' && !is_escaped {
+            is_quoted = !is_quoted;
+            quoted_hash = None;
         }
-        before = if before == b'\\' && byte == b'\\' { 0 } else { byte };
+        follows_blank = matches!(byte, b' ' | b'\t');
+        is_escaped = byte == b'\\' && !is_escaped;
     }
-    start.unwrap_or(line.len())
+    quoted_hash.unwrap_or(line.len())
 }

@@ -1,7 +1,7 @@
 //! The configuration file: `key = value` lines, where keys are the names of the flags.
 
 use bellwether_base::english::did_you_mean;
-use bellwether_base::key_value::{self, Entry, Error};
+use bellwether_base::key_value::{self, Assignment, Error};
 use bellwether_base::text;
 use bellwether_core::settings;
 use bellwether_core::settings::types::Setting;
@@ -18,7 +18,7 @@ pub fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>)
     {
         error.message += &dkron::translation(&String::from_utf8_lossy(content));
     }
-    for Entry { key, line, column, .. } in entries.extract_if(.., |it| has_next_entry(it)) {
+    for Assignment { key, line, column, .. } in entries.extract_if(.., |it| has_next_entry(it)) {
         let what = format!("{}: the line has a second setting; add a line end", key.name);
         errors.push(Error { line, column, message: format!("{name}:{line}:{column}: {what}") });
     }
@@ -36,7 +36,7 @@ pub fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>)
 
 /// Whether the value of `entry` runs into a secret, as after `echo … >> FILE` if the last line had
 /// no end. Messages would quote that secret as a part of a path.
-fn has_next_entry(entry: &Entry<'_, Setting>) -> bool {
+fn has_next_entry(entry: &Assignment<'_, Setting>) -> bool {
     if dkron::may_be_secret(entry.key) {
         return false;
     }

@@ -68,7 +68,13 @@ fields!(RunLimits { memory, cpu_percent, tasks });
 impl RunLimits {
     /// The key of a limit that only a cgroup can enforce, if one is set.
     pub fn needs_cgroup(self) -> Option<&'static str> {
-        self.cpu_percent.map(|_| "cpu_percent").or(self.tasks.map(|_| "tasks"))
+        if self.cpu_percent.is_some() {
+            Some("cpu_percent")
+        } else if self.tasks.is_some() {
+            Some("tasks")
+        } else {
+            None
+        }
     }
 }
 

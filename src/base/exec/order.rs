@@ -78,7 +78,7 @@ pub struct SpawnOrder {
 impl SpawnOrder {
     /// How long the process may run; `None` means no limit.
     pub fn timeout(&self) -> Option<Duration> {
-        (self.timeout_ms > 0).then(|| Duration::from_millis(self.timeout_ms))
+        if self.timeout_ms == 0 { None } else { Some(Duration::from_millis(self.timeout_ms)) }
     }
 
     /// The value that the order gives the variable `name`. Of several, the last applies.
@@ -120,14 +120,16 @@ impl SpawnExtras {
 
     /// The oldest version of the launcher protocol that has these properties.
     pub fn version(&self) -> u16 {
-        match self {
-            Self { kills_leftovers: true, .. } | Self { uid: Some(_), .. } => 6,
-            Self { unit, .. } if !unit.is_empty() => 6,
-            Self { run_limits, .. } if *run_limits != RunLimits::default() => 5,
-            Self { secrets, .. } if !secrets.is_empty() => 5,
-            Self { user, .. } if !user.is_empty() => 3,
-            extras if !extras.is_empty() => 2,
-            _ => 1,
+        if self.kills_leftovers || self.uid.is_some() || !self.unit.is_empty() {
+            6
+        } else if self.run_limits != RunLimits::default() || !self.secrets.is_empty() {
+            5
+        } else if !self.user.is_empty() {
+            3
+        } else if !self.is_empty() {
+            2
+        } else {
+            1
         }
     }
 
@@ -155,8 +157,11 @@ pub struct Process {
 impl Process {
     /// When it started, to a hundredth of a second. `None` if /proc hides that.
     pub fn started(&self) -> Option<Mono> {
+        if self.start_ticks == 0 {
+            return None;
+        }
         // Linux has 100 of these ticks in a second on all processors that this program supports.
-        (self.start_ticks > 0).then(|| Mono(self.start_ticks.saturating_mul(10_000_000)))
+        Some(Mono(self.start_ticks.saturating_mul(10_000_000)))
     }
 }
 
@@ -368,7 +373,7 @@ pub enum LauncherEvent {
     Run(RunId, ListedRun),
     /// The order named another instance.
     Refused(RunId),
-    /// Whoever may change jobs may let them run as these users. Nobody else if this does not come.
+    /// The users for whose jobs the role `write` is enough. There are none until this comes.
     AnyWriter(Vec<String>),
     /// No process is left of the run of a [`LauncherCommand::KillOrphan`].
     OrphanEnded(RunId),
@@ -388,7 +393,7 @@ fields!(SpawnOrder {
     timeout_ms,
     kill_grace_ms,
     tail_max_bytes,
-    extras: IfAny
+    extras: TrailingExtras
 });
 
 /// Each version appends its fields, and an order has only those that its version needs.
@@ -409,35 +414,46 @@ impl Codec for SpawnExtras {
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
-        let (text, output_limit, limits) = input.get()?;
-        let mut extras = Self { input: text, output_limit, limits, ..Self::default() };
-        let mut version = 1;
+        let mut extras = Self {
+            input: input.get()?,
+            output_limit: input.get()?,
+            limits: input.get()?,
+            ..Self::default()
+        };
+        let mut encoded_version = 1;
         if input.remaining() > 0 {
-            (extras.user, version) = (input.get()?, 3);
+            extras.user = input.get()?;
+            encoded_version = 3;
         }
         if input.remaining() > 0 {
-            (extras.run_limits, version) = (input.get()?, 5);
+            extras.run_limits = input.get()?;
+            encoded_version = 5;
         }
-        let has_secrets = input.remaining() > 0;
-        if has_secrets {
+        let has_secrets_field = input.remaining() > 0;
+        if has_secrets_field {
             extras.secrets = input.get()?;
         }
         if input.remaining() > 0 {
-            (extras.kills_leftovers, extras.uid, extras.unit) = input.get()?;
-            version = 6;
+            extras.kills_leftovers = input.get()?;
+            extras.uid = input.get()?;
+            extras.unit = input.get()?;
+            encoded_version = 6;
         }
-        if extras.version() < version || version < 6 && has_secrets && extras.secrets.is_empty() {
-            Err(DecodeError::Invalid("last extra"))
-        } else {
-            Ok(extras)
+        // Each value has one encoding, so refuse fields that the encoder leaves out.
+        let has_needless_version = extras.version() < encoded_version;
+        let has_needless_secrets =
+            encoded_version < 6 && has_secrets_field && extras.secrets.is_empty();
+        if has_needless_version || has_needless_secrets {
+            return Err(DecodeError::Invalid("last extra"));
         }
+        Ok(extras)
     }
 }
 
 /// Encodes nothing if there are no extras.
-enum IfAny {}
+enum TrailingExtras {}
 
-impl IfAny {
+impl TrailingExtras {
     fn encode(extras: &SpawnExtras, out: &mut Encoder) {
         if !extras.is_empty() {
             out.put(extras);

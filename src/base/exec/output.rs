@@ -75,10 +75,14 @@ fields!(LoggedRun { job, execution, to_log, to_syslog });
 /// Blank lines are left out, and the first line if its beginning is missing.
 pub fn logged_lines(tail: &[u8], total: u64) -> Vec<String> {
     let text = String::from_utf8_lossy(tail);
-    let is_cut = (tail.len() as u64) < total && text.contains('\n');
-    let lines = text.lines().skip(usize::from(is_cut));
-    let lines: Vec<&str> = lines.filter(|line| !line.trim().is_empty()).collect();
-    lines[lines.len().saturating_sub(LINES_MAX)..].iter().map(|&line| line.into()).collect()
+    let mut lines = text.lines();
+    let is_first_line_cut = (tail.len() as u64) < total && text.contains('\n');
+    if is_first_line_cut {
+        lines.next();
+    }
+    let non_blank: Vec<&str> = lines.filter(|line| !line.trim().is_empty()).collect();
+    let surplus = non_blank.len().saturating_sub(LINES_MAX);
+    non_blank[surplus..].iter().map(|&line| line.into()).collect()
 }
 
 #[cfg(test)]

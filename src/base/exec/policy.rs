@@ -73,42 +73,54 @@ impl PolicyStatus {
     /// reason is known.
     pub fn refusal(&self, name: &str) -> Option<String> {
         let Some(path) = &self.path else {
-            let is_own = name.is_empty() || self.users.iter().any(|(own, _)| own == name);
-            return (!is_own).then(|| format!("run_as_user: {NO_POLICY}"));
+            if name.is_empty() || self.state_of(name).is_some() {
+                return None;
+            }
+            return Some(format!("run_as_user: {NO_POLICY}"));
         };
         let user = if name.is_empty() { self.default_user.as_deref() } else { Some(name) };
-        let listed = self.users.iter().find(|(listed, _)| Some(listed.as_str()) == user);
-        match (listed, self.errors.first()) {
-            (Some((user, state)), _) => state.error(user, path),
-            (None, _) if may_be_in_group(name, self.users.iter().map(|(it, _)| it)) => None,
-            (None, Some(error)) if name.is_empty() => {
-                Some(format!("there is no default-user while the policy has an error: {error}"))
+        if let Some(user) = user
+            && let Some(state) = self.state_of(user)
+        {
+            return state.error(user, path);
+        }
+        if may_be_in_group(name, self.users.iter().map(|(listed, _)| listed)) {
+            return None;
+        }
+        Some(match self.errors.first() {
+            Some(error) if name.is_empty() => {
+                format!("there is no default-user while the policy has an error: {error}")
             }
-            (None, Some(error)) => Some(format!(
+            Some(error) => format!(
                 "run_as_user: {name:?} is not allowed while the policy has an error: {error}"
-            )),
-            (None, None) => Some(format!(
+            ),
+            None => format!(
                 "run_as_user: the policy file of this node does not name {name:?}; add it to users \
                  in {path}"
-            )),
-        }
+            ),
+        })
+    }
+
+    /// The state of the user `name`, if the policy names it.
+    fn state_of(&self, name: &str) -> Option<UserState> {
+        let (_, state) = self.users.iter().find(|(listed, _)| listed == name)?;
+        Some(*state)
     }
 
     /// Why a job cannot start `unit`; `None` if it can.
     pub fn unit_refusal(&self, unit: &str) -> Option<String> {
-        let why = match (&self.path, self.errors.first()) {
-            (None, _) => NO_POLICY.to_owned(),
-            _ if is_listed(unit, &self.units.patterns) => return None,
-            (_, Some(error)) => {
-                format!("{unit} is not allowed while the policy has an error: {error}")
+        let Some(path) = &self.path else { return Some(format!("unit: {NO_POLICY}")) };
+        if is_listed(unit, &self.units.patterns) {
+            return None;
+        }
+        Some(match self.errors.first() {
+            Some(error) => {
+                format!("unit: {unit} is not allowed while the policy has an error: {error}")
             }
-            (Some(path), None) => {
-                format!(
-                    "the policy file of this node does not list {unit}; add it to units in {path}"
-                )
-            }
-        };
-        Some(format!("unit: {why}"))
+            None => format!(
+                "unit: the policy file of this node does not list {unit}; add it to units in {path}"
+            ),
+        })
     }
 
     /// Why no job can run as the default user that the policy grants.
@@ -134,10 +146,12 @@ impl PolicyStatus {
 impl UserState {
     /// The state of the existing user `name`, who has the ID `uid`.
     pub fn of_account(name: &str, uid: u32, agent_uid: Option<u32>) -> Self {
-        match uid {
-            _ if Some(uid) == agent_uid => Self::IsAgent,
-            0 if name != "root" => Self::IsRoot,
-            _ => Self::Found,
+        if Some(uid) == agent_uid {
+            Self::IsAgent
+        } else if uid == 0 && name != "root" {
+            Self::IsRoot
+        } else {
+            Self::Found
         }
     }
 
@@ -168,8 +182,12 @@ impl UserState {
     }
 }
 
+/// How a message calls the user or group `name`.
 fn account(name: &str) -> String {
-    name.strip_prefix(GROUP_PREFIX).map_or(format!("user {name:?}"), |it| format!("group {it:?}"))
+    match name.strip_prefix(GROUP_PREFIX) {
+        Some(group) => format!("group {group:?}"),
+        None => format!("user {name:?}"),
+    }
 }
 
 /// The status is always the last part of a message. It ends after the users if it has nothing that
@@ -183,11 +201,16 @@ impl Codec for PolicyStatus {
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
-        let (path, errors, default_user) = input.get()?;
-        let mut status =
-            Self { path, errors, default_user, users: input.get()?, ..Self::default() };
+        let mut status = Self {
+            path: input.get()?,
+            errors: input.get()?,
+            default_user: input.get()?,
+            users: input.get()?,
+            ..Self::default()
+        };
         if input.remaining() > 0 {
-            (status.secrets, status.units) = input.get()?;
+            status.secrets = input.get()?;
+            status.units = input.get()?;
             if status.secrets.is_none() && status.units == UnitGrants::default() {
                 return Err(DecodeError::Invalid("end of a policy"));
             }

@@ -39,7 +39,7 @@ pub fn is_variable(name: &str) -> bool {
         && !["PATH", DIRECTORY_VARIABLE].contains(&name)
 }
 
-fn is_word(text: &str, signs: &[u8]) -> bool {
+fn is_word(text: &str, punctuation: &[u8]) -> bool {
     (1..=NAME_MAX_BYTES).contains(&text.len())
-        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || signs.contains(&byte))
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || punctuation.contains(&byte))
 }

@@ -86,20 +86,28 @@ pub fn check_name(name: &str) -> Result<(), &'static str> {
 /// # Errors
 /// Those of [`check_name`].
 pub fn check_pattern(pattern: &str) -> Result<(), &'static str> {
-    let is_open = pattern.ends_with('*');
-    let example = pattern.replace('*', "x");
-    check_name(&if is_open { example + ".service" } else { example })
+    let mut example = pattern.replace('*', "x");
+    if pattern.ends_with('*') {
+        example.push_str(".service");
+    }
+    check_name(&example)
 }
 
 /// Whether one of `patterns` matches the whole `name`.
 pub fn is_listed(name: &str, patterns: &[String]) -> bool {
-    patterns.iter().any(|pattern| {
-        let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
-        let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-        let inner = name.strip_prefix(first).and_then(|name| name.strip_suffix(last));
-        let skip = |left, part| Some(str::split_once(left, part)?.1);
-        inner.and_then(|inner| middle.split('*').try_fold(inner, skip)).is_some()
-    })
+    patterns.iter().any(|pattern| matches_pattern(name, pattern))
+}
+
+fn matches_pattern(name: &str, pattern: &str) -> bool {
+    let Some((prefix, after_prefix)) = pattern.split_once('*') else { return pattern == name };
+    let (middle, suffix) = after_prefix.rsplit_once('*').unwrap_or(("", after_prefix));
+    let Some(without_prefix) = name.strip_prefix(prefix) else { return false };
+    let Some(mut unmatched) = without_prefix.strip_suffix(suffix) else { return false };
+    for part in middle.split('*') {
+        let Some((_, after_part)) = unmatched.split_once(part) else { return false };
+        unmatched = after_part;
+    }
+    true
 }
 
 /// The warning about a job whose `unit` is also started by the active `timer`.

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use bellwether_base::english::did_you_mean;
 use bellwether_base::exec::policy::GROUP_PREFIX;
 use bellwether_base::exec::unit::check_pattern;
-use bellwether_base::key_value::{self, Entry, Key};
+use bellwether_base::key_value::{self, Assignment, Key};
 use bellwether_base::text::{escape_control, nearest};
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
@@ -196,7 +196,7 @@ pub fn parse_policy(name: &str, bytes: &[u8]) -> ParsedPolicy {
 /// Parses the values of each key. It leaves out an invalid value, and notes the error.
 struct ValueParser<'a> {
     file_name: &'a str,
-    lines: &'a [Entry<'a, PolicyKey>],
+    lines: &'a [Assignment<'a, PolicyKey>],
     errors: Vec<String>,
 }
 
@@ -255,7 +255,7 @@ impl<'a> ValueParser<'a> {
         units
     }
 
-    fn lines_with(&self, key: &str) -> Vec<&'a Entry<'a, PolicyKey>> {
+    fn lines_with(&self, key: &str) -> Vec<&'a Assignment<'a, PolicyKey>> {
         self.lines.iter().filter(|line| line.key.name == key).collect()
     }
 
@@ -263,8 +263,8 @@ impl<'a> ValueParser<'a> {
         self.errors.push(format!("{}: {key}: {why}", self.file_name));
     }
 
-    fn add_line_error(&mut self, line: &Entry<'_, PolicyKey>, why: &str) {
-        let Entry { key, line, column, .. } = line;
+    fn add_line_error(&mut self, line: &Assignment<'_, PolicyKey>, why: &str) {
+        let Assignment { key, line, column, .. } = line;
         self.errors.push(format!("{}:{line}:{column}: {}: {why}", self.file_name, key.name));
     }
 }
