@@ -55,12 +55,12 @@ pub(super) fn output_of<'a>(record: &RawRecord<&'a [u8]>) -> Option<&'a [u8]> {
 /// The part of an output that `question` asks for. Unreadable output is logged and treated as
 /// missing.
 pub(crate) fn spool(storage: &FileStorage, question: &OutputQuestion) -> OutputPart {
-    let OutputQuestion { run, offset, looks_around, .. } = *question;
-    spool::read_output(storage.top(), run, offset, looks_around).unwrap_or_else(|error| {
+    let OutputQuestion { run, offset, wants_ranges, .. } = *question;
+    spool::read_output(storage.top(), run, offset, wants_ranges).unwrap_or_else(|error| {
         warn!(run:%, why:% = error; "the output of a run cannot be read");
         let wanted = offset;
-        let looked_around = looks_around;
-        OutputPart { wanted, start: offset, looked_around, ..OutputPart::default() }
+        let has_ranges = wants_ranges;
+        OutputPart { wanted, start: offset, has_ranges, ..OutputPart::default() }
     })
 }
 

@@ -34,7 +34,7 @@ impl Extent {
 }
 
 /// Reads the output of `run` from `offset` on, at most [`PIECE_BYTES`]. If there is nothing at this
-/// offset, the answer is empty; if `looks_around`, it then has what follows later, and it always
+/// offset, the answer is empty; if `wants_ranges`, it then has what follows later, and it always
 /// has the list of all kept ranges. That takes longer, because the directory is listed.
 ///
 /// # Errors
@@ -43,17 +43,17 @@ pub(crate) fn read_output(
     data: &Dir,
     run: RunId,
     offset: u64,
-    looks_around: bool,
+    wants_ranges: bool,
 ) -> io::Result<OutputPart> {
     let mut part = OutputPart {
         wanted: offset,
         start: offset,
-        looked_around: looks_around,
+        has_ranges: wants_ranges,
         ..OutputPart::default()
     };
     let directories = SpoolDirectories::find(data)?;
     let mut file_offset = offset - offset % FILE_BYTES;
-    if looks_around {
+    if wants_ranges {
         let files = files_of(&directories, run)?;
         if let Some(next) = files.iter().find(|file| file.end() > offset) {
             file_offset = next.offset;
@@ -176,7 +176,7 @@ mod tests {
         write(2, 3 * MIB, MIB);
         std::fs::write(temp.path().join(DIRECTORY).join("notes"), "").unwrap();
         let piece = PIECE_BYTES as u64;
-        for (offset, looks_around, start, length) in [
+        for (offset, wants_ranges, start, length) in [
             (0, true, 0, piece),
             (0, false, 0, piece),
             (MIB - 3, false, MIB - 3, 3),
@@ -189,13 +189,13 @@ mod tests {
             (5 * MIB + 1, true, 5 * MIB + 1, 0),
             (u64::MAX, true, u64::MAX, 0),
         ] {
-            let part = read_output(&data, run(1), offset, looks_around).unwrap();
+            let part = read_output(&data, run(1), offset, wants_ranges).unwrap();
             let found = (part.wanted, part.start, part.bytes.len() as u64);
-            assert_eq!(found, (offset, start, length), "{offset} {looks_around}");
+            assert_eq!(found, (offset, start, length), "{offset} {wants_ranges}");
             let is_right = |(at, byte): (usize, &u8)| (start + at as u64) % 251 == u64::from(*byte);
-            assert!(part.bytes.iter().enumerate().all(is_right), "{offset} {looks_around}");
+            assert!(part.bytes.iter().enumerate().all(is_right), "{offset} {wants_ranges}");
             let all = [(0, MIB + 10), (MIB + 20, 2 * MIB), (5 * MIB, 5 * MIB + 1)];
-            assert_eq!(part.kept, if looks_around { &all[..] } else { &[] });
+            assert_eq!(part.kept, if wants_ranges { &all[..] } else { &[] });
         }
     }
 

@@ -27,7 +27,7 @@ pub struct OutputQuestion {
     pub offset: u64,
     /// Whether the response must have the list of kept ranges, and what comes after a missing part.
     /// This takes longer.
-    pub looks_around: bool,
+    pub wants_ranges: bool,
 }
 
 /// A part of the output of a run.
@@ -43,11 +43,11 @@ pub struct OutputPart {
     /// The kept ranges with their ends, in order; empty if the question did not ask for them.
     pub kept: Vec<(u64, u64)>,
     /// Whether the question asked for them.
-    pub looked_around: bool,
+    pub has_ranges: bool,
 }
 
-fields!(OutputQuestion { number, run, offset, looks_around });
-fields!(OutputPart { wanted, start, bytes, kept, looked_around });
+fields!(OutputQuestion { number, run, offset, wants_ranges });
+fields!(OutputPart { wanted, start, bytes, kept, has_ranges });
 
 /// The largest spool, however large its file system is: as many full files as its table has.
 pub const SPOOL_MAX_BYTES: u64 = 32 << 30;

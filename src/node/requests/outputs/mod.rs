@@ -148,7 +148,7 @@ impl Responder<'_> {
         let is_waiting = |reader: &OutputReader| {
             let ReaderStep::SentRequest { question, .. } = reader.step else { return false };
             (question.number, question.run.node) == (number, from)
-                && (question.offset, question.looks_around) == (part.wanted, part.looked_around)
+                && (question.offset, question.wants_ranges) == (part.wanted, part.has_ranges)
         };
         let reader = self.requests.streams.outputs().find(|(_, reader)| is_waiting(reader));
         if let Some((id, _)) = reader {
@@ -236,11 +236,11 @@ impl Responder<'_> {
                 (Some(_) | None, _) => self.take_part(id, nothing_at(offset)),
             };
         }
-        let looks_around = reader.request.is_some()
+        let wants_ranges = reader.request.is_some()
             || reader.misses > 0 && (reader.is_over() || reader.misses % LOOKS_AROUND_EVERY == 1);
         self.requests.last_question += 1;
         let number = self.requests.last_question;
-        let question = OutputQuestion { number, run, offset, looks_around };
+        let question = OutputQuestion { number, run, offset, wants_ranges };
         let again_at = self.view.now.mono + ASK_AGAIN;
         let late_at = self.view.now.mono + RESPONSE_TIMEOUT;
         reader.step = ReaderStep::SentRequest { question, again_at, late_at };
@@ -297,7 +297,7 @@ impl Responder<'_> {
         reader.step = match reader.read(&part) {
             Some(text) => ReaderStep::Here(text),
             // The next output may be in another file.
-            None if !part.looked_around && (reader.is_over() || reader.misses == 1) => {
+            None if !part.has_ranges && (reader.is_over() || reader.misses == 1) => {
                 return self.ask(id);
             }
             None if reader.is_over() => ReaderStep::Here(reader.finish()),
@@ -371,7 +371,7 @@ impl OutputReader {
 
 /// The response of a node that has no output from `offset` on.
 fn nothing_at(offset: u64) -> OutputPart {
-    OutputPart { wanted: offset, start: offset, looked_around: true, ..OutputPart::default() }
+    OutputPart { wanted: offset, start: offset, has_ranges: true, ..OutputPart::default() }
 }
 
 #[cfg(test)]

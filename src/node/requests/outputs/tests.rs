@@ -26,16 +26,16 @@ struct Left {
 impl Left {
     /// The answer of the node of the run. It has at most three bytes.
     fn answer(&self, question: &OutputQuestion) -> OutputPart {
-        let OutputQuestion { offset, looks_around, .. } = *question;
+        let OutputQuestion { offset, wants_ranges, .. } = *question;
         let mut part = nothing_at(offset);
-        part.looked_around = looks_around;
+        part.has_ranges = wants_ranges;
         let next = self.spool.iter().find(|(_, end)| *end > offset);
-        if let Some(&(start, end)) = next.filter(|(start, _)| looks_around || *start <= offset) {
+        if let Some(&(start, end)) = next.filter(|(start, _)| wants_ranges || *start <= offset) {
             part.start = start.max(offset);
             let end = end.min(part.start + 3);
             part.bytes = WHOLE.as_bytes()[part.start as usize..end as usize].to_vec();
         }
-        part.kept = if looks_around { self.spool.to_vec() } else { Vec::new() };
+        part.kept = if wants_ranges { self.spool.to_vec() } else { Vec::new() };
         part
     }
 }
