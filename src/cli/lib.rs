@@ -5,8 +5,8 @@
 //! separate process.
 //!
 //! `table` has a row for each command, of the types in [`command`]; `parser` and `help` are made
-//! from it. The commands are in [`mod@commands`], [`crontab`] and [`datadir`]. They get a `context`, send requests with the `client`, and print
-//! with `format`.
+//! from it. The commands are in [`mod@commands`], [`crontab`] and [`datadir`]. They get a
+//! `context`, send requests with the `client`, and print with `format`.
 //!
 //! Results go to standard output, and messages to standard error as `bellwether: MESSAGE`. Both
 //! pass through a [`Stream`], which protects a terminal.

@@ -1,9 +1,9 @@
 //! Makes the settings of an agent or a launcher from flags, environment variables and the
 //! configuration file.
 //!
-//! [`args`] parses the flags, [`load`] combines the sources, and `value` parses each value as its row in the table of settings
-//! says. `listen`, `tls`, `peers`, `notify` and `pass_env` check and combine the settings that
-//! depend on each other. `dkron` translates those of Dkron.
+//! [`args`] parses the flags, [`load`] combines the sources, and `value` parses each value as its
+//! row in the table of settings says. `listen`, `tls`, `peers`, `notify` and `pass_env` check and
+//! combine the settings that depend on each other. `dkron` translates those of Dkron.
 #![forbid(unsafe_code)]
 
 pub mod args;

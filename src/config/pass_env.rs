@@ -18,7 +18,7 @@ pub(crate) const PASSED_MAX_BYTES: usize = 256 * 1024;
 /// Always passed: without it, `date` in a job shows another time than the same command in a shell.
 const TIME_ZONE: &str = "TZ";
 
-/// Describe the process of the agent, not its surroundings: `*` leaves them out.
+/// These describe the process of the agent, not its host: `*` leaves them out.
 const OF_THE_AGENT: [&str; 18] = [
     "_",
     "CREDENTIALS_DIRECTORY",

@@ -124,13 +124,13 @@ impl<'a> VisitSource<'a> for LineFields {
     }
 }
 
-/// When [`tell_left_out`] must be called at the latest, in nanoseconds of the monotonic clock.
+/// When [`report_suppressed`] must be called at the latest, in nanoseconds of the monotonic clock.
 static REPORT_AT: AtomicU64 = AtomicU64::new(NEVER.0);
 const NEVER: Mono = Mono(u64::MAX);
 
 /// Logs how many lines were suppressed in the windows that have ended. Returns when to call it
 /// again; `None` if no other line was suppressed.
-pub fn tell_left_out(now: Mono) -> Option<Mono> {
+pub fn report_suppressed(now: Mono) -> Option<Mono> {
     if REPORT_AT.load(Ordering::Relaxed) <= now.0
         && let Some(log) = LOG.get()
     {

@@ -34,7 +34,7 @@ use bellwether_core::metrics::SystemMeasures;
 use bellwether_node::{Effect, Input, LogRecord, Node, Produced};
 use bellwether_sys::clock::{self, Alarm, WallTimer};
 use bellwether_sys::file::Dir;
-use bellwether_sys::logger::{RUN_END, tell_left_out};
+use bellwether_sys::logger::{RUN_END, report_suppressed};
 use bellwether_sys::process::ProcessEnd;
 use bellwether_sys::signal::SignalPipe;
 
@@ -562,7 +562,7 @@ impl Agent<'_> {
             self.manager.poll_timeout(),
             self.stop.by,
             self.exit_by,
-            tell_left_out(self.now.mono),
+            report_suppressed(self.now.mono),
         ];
         let next = deadlines.into_iter().flatten().min()?;
         // `poll` rounds up to the millisecond, so it never returns before the deadline.

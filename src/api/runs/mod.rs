@@ -3,8 +3,8 @@
 //! `all_jobs` lists the runs of all jobs, and `output` serves the output of one. A `query` selects
 //! runs from the `history` of a job. `render` makes an object of each, with its `activity`, the
 //! `holders` of its lock, or the `contact` with its node. `outcomes` shows what has become of each
-//! due time, and `rerun` repeats those that lack a success. `leftovers` lists
-//! and ends the processes of ended runs.
+//! due time, and `rerun` repeats those that lack a success. `leftovers` lists and ends the
+//! processes of ended runs.
 
 pub(super) mod activity;
 pub(super) mod all_jobs;

@@ -1,7 +1,8 @@
 //! `bellwether import crontab`: turns crontabs into a file of jobs, and changes nothing.
 //!
-//! `sources` finds the files, [`bellwether_crontab`] reads them, and `host` compares the jobs with this
-//! system. `migrate` has `bellwether migrate cron`, which moves the lines of crontabs into jobs.
+//! `sources` finds the files, [`bellwether_crontab`] reads them, and `host` compares the jobs with
+//! this system. `migrate` has `bellwether migrate cron`, which moves the lines of crontabs into
+//! jobs.
 
 mod host;
 pub(super) mod migrate;

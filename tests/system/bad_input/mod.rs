@@ -3,11 +3,11 @@
 
 mod connections;
 mod directory;
+mod inherited_state;
 mod ordinary;
 mod programs;
 mod requests;
 mod segments;
-mod surroundings;
 
 use crate::common::{Agent, Client, Reply};
 use serde_json::Value;

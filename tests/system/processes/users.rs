@@ -88,7 +88,7 @@ pub(crate) fn output_as(agent: &Agent, user: &str, command: &str) -> String {
 }
 
 #[test]
-fn each_job_has_exactly_the_rights_and_surroundings_of_its_user() {
+fn each_job_has_exactly_the_rights_and_environment_of_its_user() {
     let Some((_home, agent)) = start(&[]) else { return };
     let show = "id -u; id -g; id -G; pwd; umask; ulimit -n; nice; cat /dev/stdin; echo err > \
                 /dev/stderr; ls /proc/self/fd | xargs; env | grep -v ^BELL | sort; \
