@@ -42,15 +42,20 @@ pub(super) fn works() -> impl Iterator<Item = &'static Setting> + Clone {
 fn options(table: impl Iterator<Item = &'static Setting>) -> String {
     let mut text = String::new();
     for setting in table {
-        let Setting { name, value, .. } = setting;
-        // A flag takes its value only after `=`, so that the value is optional.
-        let _ = match setting.kind {
-            ValueKind::Flag => writeln!(text, "  --{name}[={value}]"),
-            _ => writeln!(text, "  --{name} {value}"),
-        };
+        let _ = writeln!(text, "  {}", synopsis(setting));
         text.push_str(&wrapped(&sentences(setting).join(" "), "      "));
     }
     text
+}
+
+/// A setting as an option with its value, such as `--data-dir DIR`.
+fn synopsis(setting: &Setting) -> String {
+    let Setting { name, value, .. } = setting;
+    match setting.kind {
+        // A flag takes its value only after `=`, so that the value is optional.
+        ValueKind::Flag => format!("--{name}[={value}]"),
+        _ => format!("--{name} {value}"),
+    }
 }
 
 /// The description of a setting: its help, accepted values, whether it repeats, and the default.
@@ -164,13 +169,17 @@ fn names(table: impl Iterator<Item = &'static Setting>) -> String {
     table.map(|setting| format!("--{}", setting.name)).collect::<Vec<_>>().join(" ")
 }
 
-/// The options of `bellwether agent` as a list of mdoc(7), for bellwether(8).
+/// The options of `bellwether agent` in mdoc(7), for bellwether(8). Only `--config` has its
+/// description there; bellwether.conf(5) describes the others.
 #[cfg(test)]
 pub(super) fn man_options() -> String {
-    man_list(works(), |s| match s.kind {
-        ValueKind::Flag => format!("Fl -{} Ns Op Li = Ns Ar {}", s.name, s.value),
-        _ => format!("Fl -{} Ar {}", s.name, s.value),
-    })
+    let mut text = String::from(".Bd -literal -offset indent\n");
+    for setting in works().filter(|setting| setting.name != "config") {
+        let _ = writeln!(text, "{}", synopsis(setting).replace('-', "\\-"));
+    }
+    text.push_str(".Ed\n.Pp\nOne option selects the configuration file:\n");
+    let config = works().filter(|setting| setting.name == "config");
+    text + &man_list(config, |s| format!("Fl -{} Ar {}", s.name, s.value))
 }
 
 /// The options of `bellwether launcher` as a list of mdoc(7), for bellwether(8).
@@ -213,19 +222,19 @@ pub(super) fn man_job_keys() -> String {
     text
 }
 
-/// The names that only Dkron has, for bellwether(8).
+/// The names that only Dkron has, for bellwether(8). Neighbours with one reason share an item.
 #[cfg(test)]
 pub(super) fn man_dkron() -> String {
-    let others = settings::all().filter(|setting| setting.status != Support::Works);
+    let all: Vec<&Setting> = settings::all().collect();
     let mut text = String::from(".Bl -tag -width Ds\n");
-    for setting in others {
-        let _ = writeln!(text, ".It Fl -{}", setting.name);
-        let what = match setting.status {
+    for group in all.chunk_by(|a, b| a.status == b.status) {
+        let what = match group[0].status {
             Support::Ignored(why) => format!("No effect: {why}."),
             Support::Refused(why) => format!("Rejected: {why}."),
-            Support::Works => String::new(),
+            Support::Works => continue,
         };
-        text.push_str(&man_text(&what));
+        let names: Vec<_> = group.iter().map(|setting| format!("Fl -{}", setting.name)).collect();
+        let _ = write!(text, ".It {}\n{}", names.join(" , "), man_text(&what));
     }
     text.push_str(".El\n");
     text

@@ -162,6 +162,9 @@ fn man_command(command: &Command) -> String {
     let args = if command.args.is_empty() { "" } else { " Ar" };
     let synopsis = command.synopsis().replace('|', " | ").replace("--", "\\-\\-");
     let mut text = format!(".It Cm {}{dry_run}{args}{synopsis}\n", command.name);
+    if command.name == "next" {
+        return text + "Shows when a schedule is due.\nSee\n.Xr bellwether-next 1 .\n";
+    }
     for block in blocks(command) {
         text += &match block {
             Block::Text(sentences) => help::man_text(&sentences),
@@ -173,15 +176,31 @@ fn man_command(command: &Command) -> String {
             Block::Break => ".Pp\n".into(),
         };
     }
-    if command.own_options.is_empty() {
+    let (common, specific): (Vec<&Opt>, Vec<&Opt>) =
+        command.own_options.iter().partition(|option| table::COMMON_OPTIONS.contains(option));
+    if !common.is_empty() {
+        let names: Vec<_> = common.into_iter().map(common_option).collect();
+        text.push_str(".Pp\n");
+        text += &help::man_text(&format!("Common options: {}.", names.join(", ")));
+    }
+    if specific.is_empty() {
         return text;
     }
     text.push_str(".Bl -tag -width Ds\n");
-    for option in command.own_options {
+    for option in specific {
         let names: Vec<_> = spellings(option).iter().map(|s| s.replacen('-', "Fl ", 1)).collect();
         let value = option.value.map_or(String::new(), |value| format!(" Ar {value}"));
         let help = help::man_text(&option_help(option));
         let _ = write!(text, ".It {}{value}\n{help}", names.join(" , "));
     }
     text + ".El\n"
+}
+
+/// How a command names an option that bellwether(1) describes once for all commands.
+#[cfg(test)]
+fn common_option(option: &Opt) -> String {
+    match option.kind {
+        Kind::Format(formats) => format!("-o {}", formats.join("|")),
+        _ => format!("--{}", option.name),
+    }
 }

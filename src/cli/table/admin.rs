@@ -25,8 +25,8 @@ pub(super) const CLUSTER: &[Row] = &[
         .args(&[NODE])
         .guesses(&["cordon", "node cordon", "node disable"])
         .help(
-            "Starts no new runs on a node. Its open runs continue, but one whose offset is ahead
-moves or is missed:
+            "Starts no new runs on a node. Its open runs continue, but a run that is waiting for
+its spread offset moves to another node or is missed:
   bellwether node drain db1",
         )
         .remote(cluster::drain),
@@ -45,7 +45,7 @@ moves or is missed:
             "Removes a node from the cluster. It must be unreachable, and must not be a voter:
   bellwether node remove web1
 
-If another node has taken over the name, this removes the one that has left. NODE may be an id.",
+NODE may be an ID. If two nodes have had the name, it means the one that has left.",
         )
         .remote(cluster::remove),
     reads("voters", "list the servers that elect the leader")
@@ -53,7 +53,7 @@ If another node has taken over the name, this removes the one that has left. NOD
         .aliases(&["voters list", "voters ls"])
         .guesses(&["raft", "leader"])
         .help(
-            "Lists the voters, whether each responds, and the loss of how many the cluster survives:
+            "Lists the voters, whether each responds, and how many may fail:
   bellwether voters",
         )
         .remote(voters::list),
@@ -63,8 +63,8 @@ If another node has taken over the name, this removes the one that has left. NOD
             "Makes servers voters as soon as they have the journal:
   bellwether voters add n4
 
-Each change of the voters waits up to a minute until it is complete. After that, the exit code is
-1, and the leader continues the change. The commands are safe to repeat.",
+Each command that changes the voters waits up to a minute. After that it exits with 1, and the
+leader continues the change. These commands are safe to repeat.",
         )
         .remote(voters::add),
     changes("voters remove", "take the vote from servers")
@@ -81,8 +81,7 @@ Each change of the voters waits up to a minute until it is complete. After that,
             "Replaces the voter OLD with the server NEW:
   bellwether voters replace n2 n4
 
-If the new server has taken over the name of the old one, give that name twice. OLD then means the
-server that has left. Both may be ids.",
+Both may be IDs. If the new server has the name of the old one, give that name twice.",
         )
         .remote(voters::replace),
     changes("voters transfer", "let another voter lead")
@@ -117,20 +116,19 @@ you can read FILE. If the backup fails, FILE stays as it was:
             "Stores all jobs of a backup or none, and says what has changed. Jobs of the same name
 are replaced, and keep their history:
   bellwether restore jobs.backup --dry-run
-  bellwether restore jobs.backup
-
-At a terminal, --replace asks before it deletes a job.",
+  bellwether restore jobs.backup",
         )
         .remote(backup::restore),
     reads("journal verify", "check a data directory")
         .args(DIR)
         .guesses(&["fsck", "journal check"])
         .help(
-            "Checks every byte of every file in the data directory DIR, also while an agent uses
-it. Prints one JSON object per file on standard output, and the result on standard error.
+            "Checks every byte of the data directory DIR, also while an agent uses it. For each
+file, prints a JSON object with its name, length, first and last record, and any damage with its
+position.
 
-The exit code is 0 if the directory is intact, else 1. An incomplete last group, which a crash can
-leave behind, does not count as damage.",
+The exit code is 0 if the directory is intact, else 1. A last write that a crash has cut off is
+reported as torn. That is not damage: it was never acknowledged, and the next start removes it.",
         )
         .local(|line| Ok(Invocation::Journal(JournalCommand::Verify(line.arg(0).into())))),
     reads("journal dump", "print the records of a data directory")
@@ -161,10 +159,14 @@ the number and size of its data, also while an agent uses it.",
         )])
         .guesses(&["repair", "journal repair"])
         .help(
-            "Saves everything before the first damage in the data directory DIR, as a new cluster.
-No agent may be running there. Open runs end as lost, and jobs that were due after the last saved
-record do not run. The damaged files are moved into the directory damaged-TIME; no file is
-deleted.",
+            "Keeps everything before the first damage in the data directory DIR, as a new node in
+a new cluster. The agent must be stopped, and an intact snapshot or the first records must be
+left. The damaged files are moved into the directory damaged-TIME; no file is deleted.
+
+Later records and the output of ended runs are gone, and open runs end as lost. If records are
+gone, pending retries and the due times since the last intact record are also recorded as lost,
+because they may have run. After an interruption, repeat the command; until then, no agent starts
+in DIR.",
         )
         .local(|line| Ok(Invocation::Journal(journal::parse_recover(line)))),
     changes("reset", "set the data of a stopped agent aside")
@@ -185,10 +187,9 @@ deleted.",
             ),
         ])
         .help(
-            "Moves the jobs, their history and the identity of the agent in DIR into the directory
-reset-TIME in DIR, so that the next start there begins afresh. The agent must be stopped. Processes
-of running jobs continue, but the new agent does not know them. Root does this as the owner
-of DIR.",
+            "Moves the jobs, their history and the identity of the agent in DIR into
+DIR/reset-TIME, so that the next start begins afresh. The agent must be stopped. Running jobs
+continue, but the new agent does not know them. Root acts as the owner of DIR.",
         )
         .local(|line| Ok(Invocation::Reset(reset::parse(line)))),
 ];
@@ -207,11 +208,10 @@ pub(super) const AGENT: &[Row] = &[
             .help("Prints a configuration file with all settings as comments instead.")])
         .guesses(&["check", "config", "validate"])
         .help(
-            "Checks FILE, which may be a configuration file, a policy file or a token file, and
-prints OK or every error in it. Without FILE, checks bellwether.conf and launcher.conf in
-/etc/bellwether. As root under systemd, checks these two with the user, the sandbox and the options
-of their services; otherwise a warning says what was not checked. The environment variables of the
-caller are ignored. The exit code is 0 or 2.",
+            "Checks a configuration, policy or token file, and prints OK or every error. Without
+FILE, checks bellwether.conf and launcher.conf in /etc/bellwether. Run it as root to check them as
+their systemd services would see them; see bellwether(8). The caller's environment variables are
+ignored. The exit code is 0 or 2.",
         )
         .local(crate::check_config_action),
     changes("reload", "make the agent or launcher read its files again")
@@ -275,13 +275,13 @@ To replace a server-key, give the workers their new keys between steps 2 and 3."
             ),
         ])
         .help(
-            "Generates a token for a client that calls the API over TCP. It shows the token for
-the client, and prints the line for the token-file of the agents, which does not contain the token:
+            "Generates a token for a client that calls the API over TCP. It shows the token, and
+prints a line with its hash for the token-file of the agents:
   bellwether keygen token ann read >> /etc/bellwether/tokens
   bellwether keygen token ci run --jobs 'shop-*' --expires 90d
 
-Then send SIGHUP to the agents. ROLE is read, audit, run, write or admin. Without it, the client may
-only read. For a token with --jobs or --user, other jobs do not exist.
+Then send SIGHUP to the agents. ROLE is read (the default), audit, run, write or admin. A token
+with --jobs or --user cannot see other jobs.
 
 Clients send the token as \"Authorization: Bearer TOKEN\". This program reads it from
 $BELLWETHER_TOKEN_FILE or ~/.config/bellwether/token, which only its owner may read.",
@@ -307,8 +307,8 @@ on a terminal:
     reads("whoami", "show your name and what you may do")
         .takes(&[OUTPUT_JSON])
         .help(
-            "Shows as whom the agent knows you, your roles with the jobs that they apply to, and
-when your token expires:
+            "Shows your name at the agent, your roles and their scopes, and when your token
+expires:
   bellwether whoami",
         )
         .remote(whoami::whoami),
@@ -328,8 +328,8 @@ when your token expires:
   source <(bellwether completion zsh)
   bellwether completion fish | source
 
-It also proposes jobs, runs, versions, nodes, sets and the actions of the audit log, if the agent
-of $BELLWETHER_ADDR or of this host responds within 500 ms.",
+Names of jobs, nodes and the like are completed if the agent of $BELLWETHER_ADDR or of this host
+responds within 500 ms.",
         )
         .local(crate::completion_action),
     reads("version", "print the version")

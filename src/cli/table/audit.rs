@@ -38,8 +38,8 @@ pub(super) const AUDIT: &[Row] = &[
             OUTPUT_JSON.help("json for the lines as they are stored."),
         ])
         .help(
-            "Shows entries of the audit log, oldest first. Entries that are missing are shown as a
-gap, whatever the filters are:
+            "Shows entries of the audit log, oldest first. Missing entries are shown as a gap,
+regardless of the filters:
   bellwether audit backup
   bellwether audit --log refusals --since yesterday
   bellwether audit -o json --cursor-file audit.cursor >> audit.jsonl
@@ -62,9 +62,9 @@ detects a log that was truncated, or written anew:
   bellwether audit verify > audit.head
   bellwether audit verify --head audit.head
 
-The exit code is 1 if an entry is changed or missing. No head is printed then, unless the only
-findings are gaps that the chain itself records, the early removal of the oldest entries, or that
-the node of the head is gone.",
+The exit code is 1 if an entry is changed or missing. A head is then printed only if every finding
+is one of these: a gap that the chain itself records, the early removal of the oldest entries, or
+a head from a node that is gone.",
         )
         .remote(audit::verify),
 ];

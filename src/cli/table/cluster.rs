@@ -8,16 +8,16 @@ use crate::datadir::survivor;
 pub(super) const RECOVER: &[Row] = &[changes("cluster recover", "continue from one server")
     .args(&[Arg::new("DIR", Kind::Directory).optional()])
     .takes(&[Opt::flag("yes").short('y').help(
-        "Recovers without confirmation. Without a terminal, this or --dry-run, the command only \
+        "Recovers without confirmation. Required without a terminal: otherwise the command only \
          shows what would be lost, and exits with 2.",
     )])
     .help(
-        "Continues a cluster whose majority of voters is lost for good. The server with the data
-directory DIR becomes the only voter, and keeps the jobs and their history. DIR defaults to
-/var/lib/bellwether. Root does this as the owner of DIR.
+        "Continues a cluster that has permanently lost the majority of its voters. The server with
+the data directory DIR becomes the only voter, and keeps the jobs and their history. DIR defaults
+to /var/lib/bellwether. Root acts as the owner of DIR.
 
-First stop the agents of all nodes that are left. If several servers are left, use the one for which
---dry-run shows the highest epoch, and then the highest index.
+First stop all remaining agents. If several servers are left, use the one for which --dry-run
+shows the highest epoch, and then the highest index.
 
 Changes that had not reached this server are lost. Open runs, pending retries and all due times
 until now are recorded as lost, because they may have run. The old files are moved into the

@@ -14,10 +14,10 @@ const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::NameOf(&[Values::Jobs, Values:
 const JOB_OR_DELETED: Arg = JOB.kind(Kind::JOB_OR_DELETED);
 /// Jobs that [`SET`] and [`USER`] can select instead.
 const JOBS: &[Arg] = &[JOB.optional().repeated()];
-const SET: Opt = Opt::value("set", "NAME")
+pub(super) const SET: Opt = Opt::value("set", "NAME")
     .kind(Kind::NameOf(&[Values::Sets]))
     .help("Selects all jobs of this set instead of JOB.");
-const USER: Opt = Opt::value("user", "USER")
+pub(super) const USER: Opt = Opt::value("user", "USER")
     .kind(Kind::Name)
     .help("Selects all jobs that run as this user instead of JOB, or only those of the set.");
 const OF_JOB: Opt = Opt::value("job", "JOB").kind(Kind::JOB).help("Only runs of this job.");
@@ -60,18 +60,16 @@ pub(super) const INSPECT: &[Row] = &[
         .guesses(&["ps", "top", "health", "info"])
         .for_one_job("job show")
         .help(
-            "Shows the problems of this node; a pause; the state of the cluster; the jobs that need
-attention; the jobs that are disabled or silenced; the open runs; and what is due next. The jobs of
-a group share one entry. The text is for people, and may change:
+            "Shows the state of this node and the cluster, the jobs that need attention or are
+suspended, the open runs, and what is due next. The text is for people, and may change:
   bellwether status
   watch -n 5 bellwether status
 
-It warns of recipients that get no notifications. A worker shows its own state and the names of the
-servers.
+A worker shows only its own state and the names of the servers.
 
-The exit code is 1 if this node is not ready, if it has found an error in its configuration,
-policy, token, key, certificate or job files, if these jobs are not stored, or if its audit log is
-not complete. It says nothing about runs, and needs no role.",
+The exit code is 1 if this node is not ready, has found an error in one of its files, has not
+stored the jobs of its job files, or has an incomplete audit log. It does not depend on runs, and
+callers without a role get it too.",
         )
         .remote(status::status),
     reads("jobs", "list the jobs with their next run and state")
@@ -79,8 +77,8 @@ not complete. It says nothing about runs, and needs no role.",
         .takes(&[
             Opt::flag("failing").help("Only enabled jobs whose last run has failed on some node."),
             Opt::value("state", "STATE").kind(Kind::TextOf(&[Values::JobStates])).help(
-                "Only jobs in this state, or with attention those that have any problem. See: \
-                 bellwether help states",
+                "Only jobs in this state; attention selects all with a problem. See: bellwether \
+                 help states",
             ),
             Opt::flag("never-ran")
                 .excludes("failing")
@@ -136,8 +134,7 @@ At a terminal and without a filter, problems come first, and a group is one row.
   bellwether runs backup --since 2d
   bellwether runs --state failed,missed,lost
 
-A TIME such as 02:00, yesterday or '2026-12-17 02:00' is in the time zone of this host. See TIMES
-in bellwether(1).",
+TIME is local, such as 02:00 or yesterday. See TIMES in bellwether(1).",
         )
         .remote(lists::runs),
     reads("output", "show what a run has printed")
@@ -150,8 +147,8 @@ in bellwether(1).",
         .aliases(&["logs", "log", "job logs", "job output"])
         .guesses(&["tail"])
         .help(
-            "Shows what a run has printed. RUN is its id. JOB means its newest run, or the failed
-one while its retry waits. Of several nodes, or of a group, it takes one that has failed:
+            "Shows what a run has printed. RUN is its ID. JOB means the newest run, or the failed
+one while its retry waits. Among several nodes or a group, a failed run is preferred:
   bellwether output backup --tail 5
   bellwether output 8123-db1-1 -f",
         )
@@ -165,15 +162,13 @@ one while its retry waits. Of several nodes, or of a group, it takes one that ha
         .aliases(&["job why"])
         .guesses(&["explain"])
         .help(
-            "Says what happened at the newest due time without a success, at TIME, or to the run
-with the id RUN. It also knows jobs that were deleted recently. For a group, the hosts with the same
-cause share one explanation:
+            "Explains what happened at TIME, to the run RUN, or by default at the newest due time
+without a success. JOB may be a group or a recently deleted job:
   bellwether why invoices
   bellwether why invoices '2026-12-17 02:00'
   bellwether why 8123-db1-1
 
-TIME and the times in the explanation are in the time zone of the job. See TIMES in
-bellwether(1).",
+All times are in the time zone of the job. See TIMES in bellwether(1).",
         )
         .remote(why::why),
     reads("upcoming", "list what is due next")
@@ -188,13 +183,9 @@ bellwether(1).",
         ])
         .for_one_job("job show")
         .help(
-            "Lists the coming due times. A group is one row. Jobs that are due more than 12
-times come last, with one row for each of the first five:
+            "Lists the coming due times. Jobs that are due very often come last:
   bellwether upcoming
-  bellwether upcoming --for 2h
-
-In a pipe and with -o wide, each job has one row, and those that are due more than 24 times come
-last.",
+  bellwether upcoming --for 2h",
         )
         .remote(upcoming::upcoming),
     reads("locks", "list the locks that are held")
@@ -213,17 +204,16 @@ last.",
             "Lists the ended runs that still have processes, on all nodes:
   bellwether leftovers
 
-The command kill ends these processes, and the key kill_leftovers of a job ends them with
-each run.",
+To end them, use the command kill or the job key kill_leftovers.",
         )
         .remote(leftovers::leftovers),
     serves("ui", "show the dashboard in a browser on this host")
         .guesses(&["dashboard", "web"])
         .help(
-            "Prints an address for a browser on this host, and serves the dashboard there until
-Ctrl-C. Whoever has the address may do what you may do.
+            "Serves the dashboard at a local address, which it prints, until Ctrl-C. Anyone who
+has the address has your rights.
 
-For a browser elsewhere, forward the port that the address has:
+For a browser on another host, forward the port:
   ssh -L 41327:127.0.0.1:41327 web1",
         )
         .remote(ui::ui),
@@ -250,12 +240,15 @@ pub(super) const CONTROL: &[Row] = &[
   bellwether run migrate -f && deploy
   bellwether run report -p DAY=2030-01-31
 
-With -f, the exit code is that of the job; 128 and the number of the signal that ended it; 124
-after its timeout; 126 or 127 if it could not be started; and 125 if the run was missed or skipped,
-or its outcome is unknown. If the agent refuses the run, as when the job has no node, the exit code
-is that of any failed command. A job may also exit with these codes itself: the last line on
-standard error tells the difference. If the job runs on several nodes, the first code that is not 0
-counts; one of skip_codes only if no node has had work. Ctrl-C ends only the command, not the run.",
+With -f, Ctrl-C ends only the command, not the run. The exit code is that of the job, or else:
+  124       it timed out
+  125       it was missed or skipped, or its outcome is unknown
+  126, 127  it could not be started
+  128+N     signal N ended it
+
+A job may also exit with these codes itself; the last line on standard error says which it was. If
+the agent refuses the run, the exit code is that of any failed command. With several nodes, the
+first nonzero code counts, but one of skip_codes only if no node had work.",
         )
         .remote(follow::run),
     changes("rerun", "repeat a run with its due time")
@@ -268,10 +261,9 @@ counts; one of skip_codes only if no node has had work. Ctrl-C ends only the com
                 .help("Repeats each due time of JOB from TIME on that lacks a success."),
             Opt::value("until", "TIME").sent().requires("since").help("Only up to this due time."),
             Opt::value("at", "TIME").sent().excludes("since").help("Repeats this due time of JOB."),
-            Opt::flag("all").sent().help(
-                "Takes each past due time of the schedule, whatever has become of it, on all its \
-                 nodes.",
-            ),
+            Opt::flag("all")
+                .sent()
+                .help("Takes each past due time, whatever its outcome, on all nodes of the job."),
             Opt::value("timezone", "ZONE")
                 .sent()
                 .help("The time zone of TIME. Default: that of this host"),
@@ -282,19 +274,16 @@ counts; one of skip_codes only if no node has had work. Ctrl-C ends only the com
         .aliases(&["job rerun"])
         .guesses(&["retry", "repeat", "backfill", "replay", "job retry"])
         .help(
-            "Starts a new run with the due time of RUN in BELLWETHER_SCHEDULED_FOR, and with the
-definition that the job has now. JOB alone stands for the run with which it has last failed, unless
-it has succeeded since; or else for the due times that make it missed:
+            "Repeats a run, with its due time in BELLWETHER_SCHEDULED_FOR and the job's current
+definition. JOB alone repeats the last failure if no success has followed, and otherwise the
+missed due times:
   bellwether rerun 8123-db1-1 -f
   bellwether rerun invoices --since 3d --dry-run
 
-It takes several jobs, and selects them as silence does. Those with nothing to repeat are left out.
+Several jobs can be selected as for the command silence.
 
-The reruns of a job run one after another, in the order of their requests. At most 100 may be open;
-if --since finds more due times, it starts the oldest ones and exits with 1. It leaves out due
-times that have succeeded since, were skipped or killed by a user, or are lost and not idempotent.
-With --all, it takes these too, and those while the job was disabled or before it existed. If they
-are too many, it prints the command with which to continue.",
+The reruns of a job run one at a time, in order, and at most 100 may be open. If --since finds
+more, it starts the oldest and exits with 1. See SELECTION OF RERUNS in bellwether(1).",
         )
         .remote(rerun::rerun),
     changes("kill", "end a run, or all runs of a job")
@@ -317,9 +306,7 @@ For an ended run, or a job without an open run, it ends the leftover processes."
             FOR,
             UNTIL,
             EXTEND.help("Keeps an earlier pause that lasts at least as long."),
-            Opt::value("note", "TEXT")
-                .alias("reason")
-                .help("The note, which may then be the name of a job."),
+            Opt::value("note", "TEXT").alias("reason").help("Says why, instead of NOTE."),
         ])
         .guesses(&["stop", "suspend"])
         .help(
@@ -328,9 +315,8 @@ times during the pause are not caught up:
   bellwether pause 'until the migration is done'
   bellwether pause --for 30m 'kernel update'
 
-The name of a job is refused as the first argument. At a terminal, so is a similar word, and any
-other single word needs confirmation; --reason never does. To suspend single jobs, use
-job disable.",
+NOTE must not begin with the name of a job, because job disable was probably meant. --note accepts
+any text.",
         )
         .remote(cluster::pause),
     changes("unpause", "end a pause")
@@ -357,14 +343,14 @@ job disable.",
         .aliases(&["job silence"])
         .guesses(&["mute", "snooze", "ack", "job mute"])
         .help(
-            "Sends no notifications about jobs for some time, at most 366 days. The jobs continue to
-run. With --from, the silence is planned for a later time, beside the others of the job.
-A job that still fails when its silence ends is reported:
+            "Suspends the notifications about jobs for up to 366 days. The jobs continue to run.
+--from plans a later silence, in addition to the others. A job that still fails when its silence
+ends is reported:
   bellwether silence backup --for 2h --reason 'the disk is being replaced'
 
-In place of JOB, KEY=VALUE and tags.KEY=VALUE select jobs as for the command jobs, such as
-file=backup.conf or tags.node=web1. A name beside them is that of a group. This holds for each
-command that takes several jobs.",
+Every command that takes several jobs also accepts the selectors of the command jobs, such as
+file=backup.conf or tags.node=web1. A name beside a selector is a group: \"dump tags.node=web1\"
+is the job of the group dump on web1.",
         )
         .remote(silence::silence),
     changes("unsilence", "end the silence of a job")
@@ -406,7 +392,7 @@ A job with --unit has no command:
         .aliases(&["show", "describe", "job get", "job describe", "job status"])
         .guesses(&["get", "inspect", "cat", "info"])
         .help(
-            "Shows a job as a job file has it, with its state in comments:
+            "Prints a job as a job file, with its state in comments:
   bellwether job show backup",
         )
         .remote(jobs::show),
@@ -430,9 +416,8 @@ stored, the edits are kept in a file:
         .aliases(&["job versions"])
         .guesses(&["versions", "diff", "job diff"])
         .help(
-            "Lists the versions of a job, newest first: when and by whom each was stored, and the
-keys that it has changed. With VERSION, prints that version as a job file. It also knows jobs that
-were deleted recently:
+            "Lists the versions of a job, newest first, with their time, author and changed keys.
+With VERSION, prints that version as a job file. JOB may be a recently deleted job:
   bellwether job history backup",
         )
         .remote(versions::history),
@@ -441,8 +426,8 @@ were deleted recently:
         .aliases(&["rollback"])
         .guesses(&["undo", "revert", "undelete", "job undo", "job revert", "job undelete"])
         .help(
-            "Stores VERSION as a new version of the job, or else the last one that differs. A
-deleted job is created again. An existing job stays enabled or disabled as it is:
+            "Restores VERSION, or by default the last version that differs. A deleted job is
+created again. An existing job stays enabled or disabled:
   bellwether job rollback backup --dry-run
   bellwether job rollback backup",
         )
@@ -451,8 +436,8 @@ deleted job is created again. An existing job stays enabled or disabled as it is
         .args(&[JOB_OR_DELETED])
         .takes(&[YES.help("Deletes the versions without confirmation.")])
         .help(
-            "Deletes the former versions of a job, and all that is kept of deleted jobs of this
-name. Use it if a version has a password:
+            "Deletes the former versions of a job, and those of deleted jobs of this name. Use it
+if a version contains a password:
   bellwether job clear-versions backup",
         )
         .remote(versions::clear),
@@ -484,9 +469,8 @@ name. Use it if a version has a password:
 agent. PATH is a file with any name, a directory, or - for standard input:
   bellwether job check jobs.conf
 
-Other files are checked as job apply reads them. What depends on the cluster is not checked, such
-as the names of other jobs, the nodes and the users: job apply --dry-run shows that. Neither are
-the owners and modes of files.",
+By default, files are checked as job apply reads them. Their owners and modes are not checked. To
+check what depends on the cluster, such as other jobs, nodes and users, use job apply --dry-run.",
         )
         .local(|line| Ok(Invocation::CheckJobs(line.clone()))),
     changes("job apply", "create and replace jobs from files")
@@ -510,7 +494,7 @@ the owners and modes of files.",
             Opt::flag("disabled").help("Stores the jobs disabled."),
             Opt::flag("keep-disabled")
                 .sent()
-                .help("A disabled job stays so, unless its file has the key disabled."),
+                .help("Does not enable a job unless its file has the key disabled."),
             OUTPUT_JSON,
             Opt::flag("exit-code")
                 .requires("dry-run")
@@ -524,9 +508,8 @@ the owners and modes of files.",
   bellwether job apply -f jobs.conf --dry-run
   bellwether job apply -f jobs/ --set shop --prune
 
-A job file has a section [NAME] for each job, with lines key = value. Values have no quotes or
-escapes. At a terminal, --prune asks before it deletes a job. A job that is disabled for some time
-stays so, unless its file has the key disabled.",
+bellwether-job(5) describes job files. A job that is disabled until some time stays disabled,
+unless its file has the key disabled.",
         )
         .remote(apply::apply),
     changes("job disable", "suspend the schedule of a job")
@@ -575,13 +558,12 @@ stays so, unless its file has the key disabled.",
         .aliases(&["job rm", "job remove"])
         .guesses(&["rm", "del", "remove", "job del"])
         .help(
-            "Deletes jobs. A parent job can only be deleted together with its child jobs. At a
-terminal, it asks before it deletes several jobs or a set:
+            "Deletes jobs. A parent job can only be deleted together with its child jobs:
   bellwether job delete --set shop --dry-run
   bellwether job delete old-report
 
-With --user alone, it also deletes the former versions of these jobs and of the user's
-deleted jobs, so that a new account of that name cannot read them. There is no rollback.",
+With --user alone, it also deletes the former versions of all the user's jobs, even deleted ones,
+so that a new account of that name cannot read them. This cannot be undone.",
         )
         .remote(jobs::delete),
     changes("job notify-test", "send a test notification")
@@ -631,10 +613,10 @@ standard input:
 
 Cron continues to run its lines. To move them without a double run, use migrate cron.
 
-Each line is read as cron reads it. A line or file that cron does not run is left out. Debian's
-cron ignores a whole file that has a syntax error or lacks the last newline. Warnings name file
-and line. In a file that may be from another host, an unknown user is only a warning. For @reboot,
-the output has a systemd service in a comment.
+Each line is read as cron reads it, and what cron does not run is left out. For example, Debian's
+cron ignores a whole file that has a syntax error or lacks the last newline. In a file that may be
+from another host, an unknown user is only a warning. @reboot becomes a systemd service in a
+comment.
 
 A job runs as the user in its line, or as the user after whom a file in /var/spool/cron is named.
 Otherwise, if /etc/bellwether/launcher.conf exists, it runs as the owner of FILE, or for standard
@@ -644,13 +626,12 @@ Jobs get the variables of the crontab, cron's PATH, and the variables that PAM g
 this host, such as those in /etc/environment. They have no PAM session, so limits.conf does not
 apply.
 
-MAILTO becomes notify.mail: these people get a mail when the job fails and one when it
-recovers, with the end of its output, but none for other runs. MAILTO=\"\" becomes notify = none.
-Without MAILTO, the settings of the agent decide who is notified.
+MAILTO becomes notify.mail, which sends a mail only when the job fails and when it recovers.
+MAILTO=\"\" becomes notify = none. Without MAILTO, the settings of the agent apply.
 
-A name consists of the program or of NAME from a comment \"# Name: NAME\" above the line, the user,
-the host, and a hash of the line and its variables. Different lines therefore never replace each
-other. To replace the jobs of an earlier import, use job apply with --set and --prune.",
+A job is named after its program, or after a comment \"# Name: NAME\" above the line. The user,
+the host, and a hash of the line and its variables are appended, so different lines never replace
+each other. To replace an earlier import, use job apply with --set and --prune.",
         )
         .local(|line| crontab::parse(line).map(Invocation::Import)),
     changes("migrate cron", "move the lines of crontabs into jobs")
@@ -680,10 +661,10 @@ other. To replace the jobs of an earlier import, use job apply with --set and --
             YES.help("Moves the lines without confirmation."),
         ])
         .help(
-            "Turns the lines of your crontab into jobs, and comments them out. FILE is /etc/crontab
-or a file in /etc/cron.d. The jobs keep the user, the host, the time zone, the environment and the
-mail of cron. No due time runs twice or is left out. Shows the plan and tries a run as each user
-before it moves a line. After an interruption, repeat the command:
+            "Turns the lines of your crontab into jobs, and comments them out. FILE is
+/etc/crontab or a file in /etc/cron.d. The jobs keep cron's user, host, time zone, environment and
+mail. No due time runs twice or is left out. The command first shows its plan and tries a run as
+each user. After an interruption, repeat it:
   sudo bellwether migrate cron --all --dry-run
   sudo bellwether migrate cron --all",
         )

@@ -1,8 +1,8 @@
 //! The table of all commands, grouped by task.
 //!
 //! To add a command, add a row. A row that changes something has `--dry-run`, and needs an example
-//! in `tests/system/commands/dry_run.rs`. `BELLWETHER_TEST_REWRITE=1 cargo test --lib cli::`
-//! updates bellwether(1).
+//! in `tests/system/commands/dry_run.rs`. To update bellwether(1), run
+//! `BELLWETHER_TEST_REWRITE=1 cargo test -p bellwether-cli --lib pages`.
 
 mod admin;
 mod audit;
@@ -67,6 +67,11 @@ const OUTPUT_JSON: Opt =
     OUTPUT.kind(Kind::Format(&["json"])).help("json for the response of the API.");
 const NO_HEADER: Opt = Opt::flag("no-header").help("Omits the names of the columns.");
 const YES: Opt = Opt::flag("yes").short('y').help("Deletes jobs without confirmation.");
+
+/// The options that bellwether(1) describes once, under "Common options".
+#[cfg(test)]
+pub(super) const COMMON_OPTIONS: [Opt; 6] =
+    [jobs::SET, jobs::USER, OUTPUT, OUTPUT_NARROW, OUTPUT_JSON, NO_HEADER];
 
 const fn reads(name: &'static str, summary: &'static str) -> Command {
     Command::new(name, Effect::Reads, summary)
