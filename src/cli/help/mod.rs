@@ -215,7 +215,8 @@ pub(super) fn man_job_keys() -> String {
         let _ = write!(text, ".It Cm {}\n{}", field.key, man_text(&field.manual()));
         if !field.example.is_empty() {
             let example = format!("\"{}\": {}", field.key, field.example);
-            let _ = writeln!(text, ".Dl {}", example.replace('"', "\\(dq").replace('-', "\\-"));
+            let escaped = example.replace('\\', "\\e").replace('"', "\\(dq").replace('-', "\\-");
+            let _ = writeln!(text, ".Dl {escaped}");
         }
     }
     text.push_str(".El\n");
