@@ -30,7 +30,6 @@ pub use auth::authorize::{
     for_older_leader, forwarded, revocation, revoked,
 };
 pub use auth::caller::{Caller, CallerOrigin, SignOnError, TokenError};
-pub use auth::name::{CallerName, Principal};
 pub use auth::refusal::RequestLine;
 pub use auth::role::{Role, SocketRole};
 pub use auth::scope::Scope;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use bellwether_api::Caller;
 use bellwether_api::host::ProblemKind;
-use bellwether_api::{Caller, CallerName};
 use bellwether_base::exec::Tracking;
 use bellwether_base::exec::leftover::{Leftover, LeftoverQuestion};
 use bellwether_base::exec::order::{LauncherCommand, LauncherEvent, OrphanEnd, Process};
@@ -15,7 +15,7 @@ use bellwether_base::ident::{
 use bellwether_consensus::cluster::{Envelope, Promise};
 use bellwether_consensus::journal::LogPosition;
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::audit::{ArchiveEvent, AuditTask, Excerpt, LogName, RefusedRequest};
+use bellwether_core::audit::{Actor, ArchiveEvent, AuditTask, Excerpt, LogName, RefusedRequest};
 use bellwether_core::job::node_files::{FileFault, NodeFiles};
 use bellwether_core::metrics::SystemMeasures;
 use bellwether_core::problems::HostReport;
@@ -45,7 +45,7 @@ pub enum Input {
     /// unless its change is in the journal already.
     Revoked(RequestId, Box<Response>),
     /// A request that the agent has refused by itself, for the audit log.
-    Refused(CallerName, RefusedRequest),
+    Refused(Actor, RefusedRequest),
     /// The piece of a body that [`Effect::ReadBody`] has requested. `None` if the client is gone:
     /// the rest of the body will not arrive, and the request needs no response.
     Body(RequestId, Option<BodyPiece>),

@@ -7,10 +7,11 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use bellwether_api::{
-    self as api, Caller, CallerName, CallerOrigin, CheckedToken, HostRule, ProxyRole, Role,
-    SignOnError, SocketRole, TokenCheck, TokenError,
+    self as api, Caller, CallerOrigin, CheckedToken, HostRule, ProxyRole, Role, SignOnError,
+    SocketRole, TokenCheck, TokenError,
 };
 use bellwether_base::time::{Mono, Now};
+use bellwether_core::audit::Actor;
 use bellwether_http::Request;
 use bellwether_sys::user;
 
@@ -124,7 +125,7 @@ impl ApiAccess {
             Peer::Network(_, Some(local)) => {
                 let principal = self.users.account(local.uid, now.mono)?.principal();
                 let role = if local.is_admin { Some(Role::Admin) } else { self.guests.anonymous };
-                Some(Caller::new(role, CallerName { principal, ..nobody.who }, nobody.origin))
+                Some(Caller::new(role, Actor { principal, ..nobody.who }, nobody.origin))
             }
             Peer::Socket(Some(local)) => self.socket_caller(local, credentials, now.mono),
         }
@@ -153,7 +154,7 @@ impl ApiAccess {
             Some(account) => Some(account?.principal()),
             None => None,
         };
-        let who = CallerName::at_socket(account.principal(), login);
+        let who = Actor::at_socket(account.principal(), login);
         let roles = self.guests.roles_at_socket(local, &account.groups);
         let refusal = match (roles.contains(&SocketRole::Proxy), credentials) {
             (true, Credentials::SignOn(person)) => return Some(Caller::clone(person)),
@@ -174,7 +175,7 @@ impl Peer {
             Self::Network(from, _) => (Some(from), CallerOrigin::Network),
             Self::Socket(_) => (None, CallerOrigin::UnixSocket),
         };
-        Caller::new(None, CallerName::anonymous(address), origin)
+        Caller::new(None, Actor::anonymous(address), origin)
     }
 }
 

@@ -4,10 +4,10 @@ use std::io::ErrorKind;
 
 use mio::{Interest, Registry, Token};
 
-use bellwether_api::{self as api, Caller, CallerName, ForeignPage, RequestLine, Role};
+use bellwether_api::{self as api, Caller, ForeignPage, RequestLine, Role};
 use bellwether_base::ident::{RequestId, StreamId};
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::audit::RefusedRequest;
+use bellwether_core::audit::{Actor, RefusedRequest};
 use bellwether_http::{BodyPiece, Connection, Request, Response};
 
 use super::access::{ApiAccess, Credentials};
@@ -72,7 +72,7 @@ pub(crate) enum ConnRequest {
     /// That this request gets this response, because its caller has lost its rights.
     Revoke(RequestId, Box<Response>),
     /// Nothing. The connection itself has refused this request.
-    Refused(CallerName, RefusedRequest),
+    Refused(Actor, RefusedRequest),
     /// Nothing. The connection delivers the piece of the body that the node waits for, or `None` if
     /// the body was truncated.
     Body(RequestId, Option<BodyPiece>),

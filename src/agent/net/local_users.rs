@@ -15,8 +15,9 @@ use std::{io, thread};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use mio::Waker;
 
-use bellwether_api::{Principal, Scope};
+use bellwether_api::Scope;
 use bellwether_base::time::Mono;
+use bellwether_core::audit::Principal;
 use bellwether_sys::user::{self, LOOKUP_INTERVAL};
 
 use super::dns::STACK_BYTES;
@@ -218,7 +219,8 @@ fn find_user(uid: u32) -> Option<UserRecord> {
 mod tests {
     use mio::{Events, Poll, Token};
 
-    use bellwether_api::{Caller, CallerName, SocketRole};
+    use bellwether_api::{Caller, SocketRole};
+    use bellwether_core::audit::Actor;
 
     use super::*;
 
@@ -242,7 +244,7 @@ mod tests {
     /// The client of a Unix socket that has `own`; `None` if it must wait.
     fn caller_of(users: &mut LocalUsers, uid: u32, now: Mono) -> Option<String> {
         let account = users.account(uid, now)?;
-        let who = CallerName { principal: account.principal(), ..CallerName::anonymous(None) };
+        let who = Actor { principal: account.principal(), ..Actor::anonymous(None) };
         let caller = Caller::at_socket(who, &[SocketRole::Own], account.own.clone());
         Some(match caller.role {
             Some(role) => format!("{}: {} {}", caller.who, role.name(), caller.scope),

@@ -1,8 +1,8 @@
 //! Who sends a request, and with which rights.
 
 use bellwether_base::time::Wall;
+use bellwether_core::audit::Actor;
 
-use super::name::CallerName;
 use super::role::{Role, SocketRole};
 use super::scope::Scope;
 
@@ -17,7 +17,7 @@ pub struct Caller {
     /// [`caller_for`](crate::caller_for) chooses one.
     pub others: Vec<(Role, Scope)>,
     /// Who it is.
-    pub who: CallerName,
+    pub who: Actor,
     /// How the request reached this node.
     pub origin: CallerOrigin,
     /// When the caller's token expires. Only the node that has checked the token knows this.
@@ -69,7 +69,7 @@ pub enum SignOnError {
 
 impl Caller {
     /// A caller that has `role` for all jobs.
-    pub fn new(role: Option<Role>, who: impl Into<CallerName>, origin: CallerOrigin) -> Self {
+    pub fn new(role: Option<Role>, who: impl Into<Actor>, origin: CallerOrigin) -> Self {
         Self {
             role,
             scope: Scope::default(),
@@ -82,7 +82,7 @@ impl Caller {
 
     /// The client of a Unix socket to whom `roles` apply. `own` is the scope of the user's own
     /// jobs; `None` if the name of the user is not known.
-    pub fn at_socket(who: CallerName, roles: &[SocketRole], own: Option<Scope>) -> Self {
+    pub fn at_socket(who: Actor, roles: &[SocketRole], own: Option<Scope>) -> Self {
         let mut all = Vec::new();
         for role in roles {
             match (role, &own) {
@@ -98,7 +98,7 @@ impl Caller {
     }
 
     /// The client of a Unix socket that has all these roles.
-    pub(super) fn with_roles(who: CallerName, mut roles: Vec<(Role, Scope)>) -> Self {
+    pub(super) fn with_roles(who: Actor, mut roles: Vec<(Role, Scope)>) -> Self {
         // A role with a scope serves only the requests that no role for all jobs allows.
         let rank = |role: Role| Role::ALL.iter().rev().position(|other| *other == role);
         roles.sort_by_key(|(role, scope)| (scope.is_limited(), rank(*role)));

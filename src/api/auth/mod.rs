@@ -5,7 +5,6 @@
 
 pub(super) mod authorize;
 pub(super) mod caller;
-pub(crate) mod name;
 pub(super) mod refusal;
 pub(super) mod role;
 pub(super) mod scope;

@@ -4,10 +4,10 @@
 
 use std::str::FromStr;
 
+use bellwether_core::audit::{Actor, Principal};
 use bellwether_http::Request;
 
 use super::caller::{Caller, CallerOrigin, SignOnError};
-use super::name::{CallerName, Principal};
 use super::role::Role;
 use super::scope::Scope;
 use super::tokens::TokenRights;
@@ -44,7 +44,7 @@ pub fn signed_on(request: &Request, rules: &[ProxyRole]) -> Option<Caller> {
         ([], []) => return None,
         ([user], []) if is_name(user) => (*user, ""),
         ([user], [groups]) if is_name(user) => (*user, *groups),
-        _ => return refused(CallerName::anonymous(None), SignOnError::NoUser),
+        _ => return refused(Actor::anonymous(None), SignOnError::NoUser),
     };
     let groups: Vec<&str> = groups.split(',').map(str::trim).collect();
     let mut roles = Vec::new();
@@ -57,7 +57,7 @@ pub fn signed_on(request: &Request, rules: &[ProxyRole]) -> Option<Caller> {
             rule.add_to(&mut roles);
         }
     }
-    let who = CallerName::at_socket(Principal::SignedOn(user.to_owned()), None);
+    let who = Actor::at_socket(Principal::SignedOn(user.to_owned()), None);
     if roles.is_empty() {
         return refused(who, SignOnError::NoRole);
     }

@@ -15,12 +15,11 @@ use ring::digest::{SHA256, digest};
 use bellwether_base::ident;
 use bellwether_base::text::from_base64;
 use bellwether_base::time::{Mono, Wall};
-use bellwether_core::audit::AccessRule;
+use bellwether_core::audit::{AccessRule, Actor, Principal};
 use bellwether_core::cron::civil::{format_utc, parse_rfc3339_strict};
 use bellwether_http::Request;
 
 use super::caller::{Caller, CallerOrigin, TokenError};
-use super::name::{CallerName, Principal};
 use super::role::Role;
 use super::scope::Scope;
 
@@ -370,12 +369,12 @@ impl TokenCheck {
     /// Who has sent `token`, with the rights that it has at `now`.
     pub fn caller(&self, token: &CheckedToken, now: Wall) -> Caller {
         let refused = |who, why| Caller::new(None, who, CallerOrigin::WithoutToken(why));
-        let anonymous = CallerName::anonymous(Some(token.from));
+        let anonymous = Actor::anonymous(Some(token.from));
         let (hash, name) = match &token.found {
             Ok(found) => found,
             Err(why) => return refused(anonymous, *why),
         };
-        let who = CallerName { principal: Principal::Token(name.clone()), ..anonymous };
+        let who = Actor { principal: Principal::Token(name.clone()), ..anonymous };
         let Some(line) = self.tokens.iter().find(|line| line.hash == *hash) else {
             return refused(who, TokenError::Wrong);
         };

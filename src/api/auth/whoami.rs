@@ -10,7 +10,7 @@ use crate::{ApiAction, Call, Caller, Handled, Role, Scope};
 pub(crate) fn show(call: &Call<'_>) -> Handled {
     let Caller { who, expires, .. } = call.peer;
     let roles = call.peer.roles().map(shown).collect();
-    let name = who.short().into();
+    let name = who.name().into();
     let login = who.login.as_ref().map(|login| login.to_string().into());
     let via = who.via().map(Into::into);
     let identity = Identity { name, login, via, roles, expires_at: *expires };

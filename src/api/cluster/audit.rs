@@ -1,6 +1,8 @@
 //! Who changed what: the newest changes from the state, and searches of the audit log.
 
-use bellwether_core::audit::{Actor, AuditFilter, AuditPage, AuditQuery, Bound, LogName};
+use bellwether_core::audit::{
+    Actor, ActorFields, AuditFilter, AuditPage, AuditQuery, Bound, LogName,
+};
 use bellwether_core::cron::moment::Direction;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::store::AuditEntry;
@@ -34,7 +36,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let subject = subject(call)?;
     let action = call.word(&ACTION)?;
     let is_wanted = |entry: &&AuditEntry| {
-        who.is_none_or(|who| Actor::of(&entry.actor).is(who))
+        who.is_none_or(|who| Actor::parse(&entry.actor).is_named(who))
             && subject.is_none_or(|name| entry.subject.split('/').next() == Some(name))
             && action.is_none_or(|action| entry.action.name() == action)
     };
@@ -123,7 +125,7 @@ fn subject<'a>(call: &Call<'a>) -> Result<Option<&'a str>, ApiError> {
 }
 
 fn item(entry: &AuditEntry) -> AuditItem<'_> {
-    let Actor { who, user, from, login, via, .. } = Actor::of(&entry.actor);
+    let ActorFields { who, user, from, login, via, .. } = Actor::parse(&entry.actor);
     AuditItem {
         version: entry.index.0,
         time: entry.wall,

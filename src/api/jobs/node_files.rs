@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::JobId;
-use bellwether_base::text::{quoted, shortened};
+use bellwether_base::text::quoted;
+use bellwether_core::audit::Actor;
 use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::node_files::{
     FileFault, LockDefinitions, NODE_TAG, NodeFile, NodeFiles, Source, check_together,
@@ -14,7 +15,7 @@ use bellwether_core::job::node_files::{
 };
 use bellwether_core::job::{Context, DefinitionError, Draft, Feature, Spec, ValidJob};
 use bellwether_core::schedule::fits;
-use bellwether_core::store::{ACTOR_MAX_BYTES, JOBS_MAX, Job, NewFileJob, Record};
+use bellwether_core::store::{JOBS_MAX, Job, NewFileJob, Record};
 
 use super::definition::context;
 use super::edit::times;
@@ -300,7 +301,7 @@ fn definitions(
             changes.push(FileChange {
                 name: put.name.clone(),
                 stored: old.map(|old| old.job.id),
-                author: author(node, &job.spec().source_file),
+                author: Actor::job_file(node, &job.spec().source_file).to_string(),
                 record: Record::JobPut(put),
             });
         }
@@ -338,7 +339,7 @@ fn deletions(
         let change = |record| FileChange {
             name: job.name.to_string(),
             stored: Some(job.id),
-            author: author(&source.node, &source.path),
+            author: Actor::job_file(&source.node, &source.path).to_string(),
             record,
         };
         let deletion = change(Record::JobDelete { job: job.id, kill: false });
@@ -354,10 +355,4 @@ fn deletions(
         last.push(deletion);
     }
     (first, last)
-}
-
-/// `NODE:PATH`. After a space, a path could pretend to name a user or an address.
-fn author(node: &str, path: &str) -> String {
-    let whole = format!("{node}:{}", path.replace(char::is_whitespace, "_"));
-    shortened(&whole, ACTOR_MAX_BYTES).to_owned()
 }

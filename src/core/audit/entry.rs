@@ -190,17 +190,17 @@ impl AuditedChange {
 impl LogEntry {
     /// An entry without an action.
     pub(super) fn by(actor: &str, log: LogName, number: u64, time: Wall) -> Self {
-        let Actor { who, user, from, login, login_uid, via } = Actor::of(actor);
+        let actor = Actor::parse(actor);
         Self {
             number,
             log: log.name().into(),
             time: Some(time),
-            user: user.to_owned().into(),
-            uid: who.strip_prefix("uid ").and_then(|uid| uid.parse().ok()),
-            login: login.to_owned().into(),
-            login_uid,
-            via: via.to_owned().into(),
-            from: (if user.is_empty() { who } else { from }).to_owned().into(),
+            user: actor.user.to_owned().into(),
+            uid: actor.uid,
+            login: actor.login.to_owned().into(),
+            login_uid: actor.login_uid,
+            via: actor.via.to_owned().into(),
+            from: actor.address().to_owned().into(),
             ..Self::default()
         }
     }

@@ -6,7 +6,7 @@
 //!
 //! `entry` defines a line, and `chain` its hash. `archive`, `files` and `read` write and search the
 //! files. `refusals` limits the entries of refused requests, `node` makes those about one node, and
-//! `verify` checks a chain.
+//! `verify` checks a chain. `actor` writes and reads who has made a request.
 
 mod actor;
 mod archive;
@@ -19,7 +19,7 @@ mod read;
 mod refusals;
 mod verify;
 
-pub use actor::Actor;
+pub use actor::{Actor, ActorFields, Principal};
 pub use archive::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Excerpt, Gap, Reader};
 pub use entry::{AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes, shown_changed_part};
 pub use files::Retention;

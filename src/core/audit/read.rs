@@ -10,7 +10,7 @@ use bellwether_base::time::Wall;
 use bellwether_consensus::journal::storage::{Storage, Stored};
 
 use super::LogName;
-use super::actor::Actor;
+use super::actor::{Actor, ActorFields};
 use super::entry::{DAMAGED, EXPIRED, LogEntry};
 use super::files::{Log, lines, parse};
 use crate::json::object::ToJson;
@@ -83,25 +83,35 @@ struct Item {
 
 impl AuditFilter {
     fn admits(&self, entry: &LogEntry) -> bool {
-        let is_by = |who: &String| {
-            let who = Actor::of(who).who;
-            let uid = who.strip_prefix("uid ").unwrap_or(who).parse().ok();
-            let is_uid = uid.is_some() && (entry.uid == uid || entry.login_uid == uid);
-            let is_login = entry.login_uid.is_some() && entry.login == who;
-            entry.user == who || entry.from == who || is_uid || is_login
-        };
-        let is_about = |name: &String| {
-            let path = entry.request.raw().split_once(" /v1/jobs/");
-            let requested = path.and_then(|(_, path)| path.split('/').next());
-            entry.name.raw().split('/').next() == Some(name)
-                || requested.is_some_and(|job| job == name || job == percent_encoded(name))
-        };
-        self.who.as_ref().is_none_or(is_by)
-            && self.name.as_ref().is_none_or(is_about)
+        self.who.as_ref().is_none_or(|who| is_by(entry, who))
+            && self.name.as_ref().is_none_or(|name| is_about(entry, name))
             && self.action.is_none_or(|action| entry.action == action)
             && self.since.is_none_or(|since| entry.time >= Some(since))
             && self.until.is_none_or(|until| entry.time <= Some(until))
     }
+}
+
+/// Whether the actor of `entry` is `who`: a name, an address, `1000`, or the text of an actor.
+fn is_by(entry: &LogEntry, who: &str) -> bool {
+    let ActorFields { who, uid, .. } = Actor::parse(who);
+    let uid = uid.or(who.parse().ok());
+    let is_uid = uid.is_some() && (entry.uid == uid || entry.login_uid == uid);
+    let is_login = entry.login_uid.is_some() && entry.login == who;
+    entry.user == who || entry.from == who || is_uid || is_login
+}
+
+/// Whether `entry` is about the job or the node `name`.
+fn is_about(entry: &LogEntry, name: &str) -> bool {
+    if first_segment(entry.name.raw()) == name {
+        return true;
+    }
+    let Some((_, path)) = entry.request.raw().split_once(" /v1/jobs/") else { return false };
+    let job = first_segment(path);
+    job == name || job == percent_encoded(name)
+}
+
+fn first_segment(path: &str) -> &str {
+    path.split('/').next().unwrap_or_default()
 }
 
 impl Log {

@@ -1,8 +1,8 @@
 //! Writes the requests that leave no record to the audit log, and lets clients search that log.
 
-use bellwether_api::{self as api, ApiAction, CallerName};
+use bellwether_api::{self as api, ApiAction};
 use bellwether_base::ident::RequestId;
-use bellwether_core::audit::{AuditQuery, AuditTask, NodeEvent, RefusedRequest};
+use bellwether_core::audit::{Actor, AuditQuery, AuditTask, NodeEvent, RefusedRequest};
 use bellwether_http::Response;
 
 use super::table::{Attempt, Origin};
@@ -25,14 +25,14 @@ impl Requests {
 
 impl Responder<'_> {
     /// Logs a refused request.
-    pub(crate) fn audit_refusal(&mut self, who: &CallerName, request: RefusedRequest) {
+    pub(crate) fn audit_refusal(&mut self, who: &Actor, request: RefusedRequest) {
         if let Some(entry) = self.requests.refusals.add(&who.to_string(), request, self.view.now) {
             self.effects.push(Effect::Audit(AuditTask::Refuse(entry)));
         }
     }
 
     /// Logs `action`, which this node is about to carry out, if the journal will not show it.
-    pub(crate) fn audit_action(&mut self, who: &CallerName, action: &ApiAction) {
+    pub(crate) fn audit_action(&mut self, who: &Actor, action: &ApiAction) {
         let mut note = String::new();
         if let ApiAction::Transfer(Some(to)) = action
             && let Some(member) = self.view.state().member(*to)

@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use bellwether_api::{
-    self as api, Caller, CallerName, ErrorCode, IncrementalRead, RequestLine, RunWait, Scope,
+    self as api, Caller, ErrorCode, IncrementalRead, RequestLine, RunWait, Scope,
 };
 use bellwether_base::ident::{Epoch, NodeId, RequestId};
+use bellwether_core::audit::Actor;
 use bellwether_http::{Request, Response};
 
 /// A request with its sender.
@@ -48,7 +49,7 @@ pub(super) enum Origin {
 /// What the audit log says of a request if it is refused.
 #[derive(Debug)]
 pub(super) struct Attempt {
-    pub(super) actor: CallerName,
+    pub(super) actor: Actor,
     pub(super) scope: Scope,
     pub(super) line: RequestLine,
 }

@@ -44,7 +44,7 @@ impl Node {
                 let mut client = ClientRequest { id, caller: peer, request };
                 // Here, so that this node knows the author of the records that the request causes.
                 if self.local.settings.server && !self.state().supports(Feature::Persons) {
-                    client.caller.who.simplify();
+                    client.caller.who.downgrade();
                 }
                 // No other work waits for an immediate response, and what is due has its tick.
                 if self.responder().open(&client) && self.handle_request(client) && is_calm {

@@ -265,7 +265,7 @@ fn an_entry_names_the_user_and_the_source() {
         let json = LogEntry::by(actor, LogName::Runs, 1, Wall(0)).to_json();
         let json = String::from_utf8(json).unwrap();
         assert!(json.contains(&format!("Z\",{wanted},\"action\"")), "{json}");
-        assert_eq!(Actor::of(actor).who, who);
+        assert_eq!(Actor::parse(actor).who, who);
     }
 }
 

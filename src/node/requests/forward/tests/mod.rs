@@ -6,6 +6,7 @@ use bellwether_base::ident::{ClusterId, Epoch};
 use bellwether_consensus::cluster::wire::FRAME_MAX_BYTES;
 use bellwether_consensus::cluster::{Append, Envelope, Message};
 use bellwether_consensus::journal::RawRecord;
+use bellwether_core::audit::{Actor, Principal};
 use bellwether_core::job::Spec;
 use bellwether_core::store::{Member, Record, Servers};
 use bellwether_http::{BodyPiece, Headers, Method};
@@ -513,8 +514,8 @@ fn a_person_is_forwarded_only_if_all_servers_read_that_author_alike() {
         let servers = Servers::of(ClusterId(1), vec![other(), node_id()]);
         replicate(&mut node, 99, vec![Record::Config(servers)]);
         sync(&mut node);
-        let [user, login] = [0, 7].map(|uid| api::Principal::User { uid, name: None });
-        let who = api::CallerName::at_socket(user, Some(login));
+        let [user, login] = [0, 7].map(|uid| Principal::User { uid, name: None });
+        let who = Actor::at_socket(user, Some(login));
         let peer = Caller::new(Some(Role::Admin), who, api::CallerOrigin::UnixSocket);
         let request = Box::new(request("/v1/pause", ""));
         node.handle(Input::Request { id: RequestId(1), peer, request }, at(0));
