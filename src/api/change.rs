@@ -75,7 +75,7 @@ impl Editor {
     /// The caller of a route that needs the role `write`.
     pub(super) fn of(caller: &Caller) -> Self {
         debug_assert!(caller.has(Role::Write), "the route must require the role");
-        let scope = caller.scope.clone();
+        let scope = caller.scope().clone();
         Self { is_admin: caller.has(Role::Admin) && !scope.is_limited(), scope }
     }
 

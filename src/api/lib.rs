@@ -29,7 +29,7 @@ pub use auth::authorize::{
     EPOCH_FIELD, ForeignPage, HostRule, RESPONSE_FIELDS, SENT_FIELDS, check_origin,
     for_older_leader, forwarded, revocation, revoked,
 };
-pub use auth::caller::{Caller, CallerOrigin, SignOnError, TokenError};
+pub use auth::caller::{Caller, CallerOrigin, Grant, SignOnError, TokenError};
 pub use auth::refusal::RequestLine;
 pub use auth::role::{Role, SocketRole};
 pub use auth::scope::Scope;
@@ -350,7 +350,7 @@ impl OnApplied {
 
 /// Handles one request of `peer`.
 pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAction {
-    view.scope = peer.scope.clone();
+    view.scope = peer.scope().clone();
     let bound = view.api_address;
     view.api_address = bound.and_then(|bound| authorize::called_address(bound, request));
     match route(&view, request, peer) {
@@ -364,16 +364,17 @@ pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAct
     }
 }
 
-/// `peer` with the first of its roles that allows `request`. A token has only one.
+/// `peer` with the grant that suits `request` as its active one. A token has only one.
 pub fn caller_for(peer: &Caller, request: &Request) -> Caller {
-    if !peer.others.is_empty()
+    let mut caller = peer.clone();
+    if caller.grants.len() > 1
         && let Ok(found) = table::find(request)
-        && let Some(role) = found.route.role
+        && let Some(needed) = found.route.role
     {
         let job = if found.route.path.contains("{job}") { found.segments.first() } else { None };
-        return peer.acting_as(role, job.map(String::as_str));
+        caller.activate_grant_for(needed, job.map(String::as_str));
     }
-    peer.clone()
+    caller
 }
 
 /// Why the response of this server to a read may differ from the leader's; `None` if it does not.

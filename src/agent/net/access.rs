@@ -121,7 +121,9 @@ impl ApiAccess {
         let nobody = peer.without_rights();
         match peer {
             Peer::NeedsToken(_) | Peer::Socket(None) => Some(nobody),
-            Peer::Network(_, None) => Some(Caller { role: self.guests.anonymous, ..nobody }),
+            Peer::Network(_, None) => {
+                Some(Caller::new(self.guests.anonymous, nobody.who, nobody.origin))
+            }
             Peer::Network(_, Some(local)) => {
                 let principal = self.users.account(local.uid, now.mono)?.principal();
                 let role = if local.is_admin { Some(Role::Admin) } else { self.guests.anonymous };

@@ -110,7 +110,7 @@ impl Conn {
     }
 
     pub(crate) fn group(&self) -> usize {
-        match self.caller.role {
+        match self.caller.role() {
             None => 0,
             Some(Role::Read | Role::Audit | Role::Run | Role::Write) => 1,
             Some(Role::Admin) => 2,
@@ -143,10 +143,10 @@ impl Conn {
         self.page = ForeignPage::of(request, &access.hosts);
         self.caller = api::caller_for(&access.caller(peer, &self.credentials, now)?, request);
         if matches!(admission, Admission::Refused(_)) {
-            self.caller.role = None;
+            self.caller.grants.clear();
         }
         // The response does not depend on the body, which must not take up memory.
-        if self.caller.role.is_none() {
+        if self.caller.role().is_none() {
             self.http.skip_body();
         }
         let request = self.http.poll_request(now)?;

@@ -246,8 +246,8 @@ mod tests {
         let account = users.account(uid, now)?;
         let who = Actor { principal: account.principal(), ..Actor::anonymous(None) };
         let caller = Caller::at_socket(who, &[SocketRole::Own], account.own.clone());
-        Some(match caller.role {
-            Some(role) => format!("{}: {} {}", caller.who, role.name(), caller.scope),
+        Some(match caller.role() {
+            Some(role) => format!("{}: {} {}", caller.who, role.name(), caller.scope()),
             None => format!("{}: {:?}", caller.who, caller.origin),
         })
     }

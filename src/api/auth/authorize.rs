@@ -95,7 +95,7 @@ pub(crate) fn received<'r>(request: &'r Request, peer: &Caller) -> Cow<'r, Reque
 /// Prepares a request and its caller for forwarding to the leader. This node has already authorised
 /// the caller, so the forwarded request has no credentials and no `Host`. It keeps only the header
 /// fields in [`SENT_FIELDS`].
-pub fn forwarded(peer: Caller, request: Request) -> (Caller, Request) {
+pub fn forwarded(mut peer: Caller, request: Request) -> (Caller, Request) {
     let mut headers = Headers::default();
     for (name, value) in request.headers.iter() {
         let known = SENT_FIELDS.iter().find(|known| known.eq_ignore_ascii_case(name));
@@ -107,7 +107,8 @@ pub fn forwarded(peer: Caller, request: Request) -> (Caller, Request) {
     let path =
         if is_limited(&request) { LIMITED_PATH.to_owned() + &request.path } else { request.path };
     let request = Request { path, ..request };
-    (Caller { origin: CallerOrigin::Forwarded, others: Vec::new(), expires: None, ..peer }, request)
+    peer.grants.truncate(1);
+    (Caller { origin: CallerOrigin::Forwarded, expires: None, ..peer }, request)
 }
 
 /// The caller as a leader of a released version can read it. Such a leader knows neither
@@ -115,14 +116,18 @@ pub fn forwarded(peer: Caller, request: Request) -> (Caller, Request) {
 ///
 /// # Errors
 /// 503 for a caller with a scope, which that leader would not apply.
-pub fn for_older_leader(peer: Caller) -> Result<Caller, ApiError> {
-    if peer.scope.is_limited() {
+pub fn for_older_leader(mut peer: Caller) -> Result<Caller, ApiError> {
+    if peer.scope().is_limited() {
         let message = "the leader is of an older version, which cannot limit you to some jobs; \
                         upgrade all servers first";
         return Err(ApiError::new(ErrorCode::NotUpgraded, message));
     }
-    let role = peer.role.map(|role| if role == Role::Audit { Role::Read } else { role });
-    Ok(Caller { role, ..peer })
+    if let Some(grant) = peer.grants.first_mut()
+        && grant.role == Role::Audit
+    {
+        grant.role = Role::Read;
+    }
+    Ok(peer)
 }
 
 /// Checks whether a request may reach the handler of `route`.
@@ -144,11 +149,11 @@ pub(crate) fn admit(
         check_origin(view.hosts, request)?;
     }
     let Some(needed) = route.role else { return Ok(()) };
-    let has = peer.role.ok_or_else(|| unknown_caller(peer.origin))?;
+    let has = peer.role().ok_or_else(|| unknown_caller(peer.origin))?;
     let message = if !has.includes(needed) {
         format!("this needs the role {}; you have {}", needed.name(), has.name())
-    } else if peer.scope.is_limited() && route.scoping == Scoping::Refused {
-        format!("this concerns all jobs; your role {} is for {}", has.name(), peer.scope)
+    } else if peer.scope().is_limited() && route.scoping == Scoping::Refused {
+        format!("this concerns all jobs; your role {} is for {}", has.name(), peer.scope())
     } else {
         return Ok(());
     };
@@ -158,10 +163,10 @@ pub(crate) fn admit(
 /// The response to a request that was admitted for `admitted`, if that caller has lost any of
 /// these rights. `current` is the same caller now.
 pub fn revocation(admitted: &Caller, current: &Caller) -> Option<Response> {
-    if current.covers(admitted.role?, &admitted.scope) {
+    if current.covers(admitted.active_grant()?) {
         return None;
     }
-    Some(if current.role.is_some() { revoked() } else { unknown_caller(current.origin).into() })
+    Some(if current.role().is_some() { revoked() } else { unknown_caller(current.origin).into() })
 }
 
 /// The response to a request whose caller has fewer rights than at its beginning.

@@ -1,5 +1,7 @@
 //! Who sends a request, and with which rights.
 
+use std::cmp::Reverse;
+
 use bellwether_base::time::Wall;
 use bellwether_core::audit::Actor;
 
@@ -9,19 +11,24 @@ use super::scope::Scope;
 /// The client that sent a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caller {
-    /// The role of the caller; `None` if it has no rights.
-    pub role: Option<Role>,
-    /// The jobs for which it has this role.
-    pub scope: Scope,
-    /// The other roles of a user who has several. They count only when
-    /// [`caller_for`](crate::caller_for) chooses one.
-    pub others: Vec<(Role, Scope)>,
+    /// Its rights; empty if it has none. A request is handled with the first grant alone, which
+    /// [`caller_for`](crate::caller_for) chooses. Only a client of a Unix socket can have several.
+    pub grants: Vec<Grant>,
     /// Who it is.
     pub who: Actor,
     /// How the request reached this node.
     pub origin: CallerOrigin,
     /// When the caller's token expires. Only the node that has checked the token knows this.
     pub expires: Option<Wall>,
+}
+
+/// A role for a set of jobs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Grant {
+    /// What the caller may do.
+    pub role: Role,
+    /// With which jobs.
+    pub scope: Scope,
 }
 
 /// How a request reached this node.
@@ -35,9 +42,10 @@ pub enum CallerOrigin {
     WithoutToken(TokenError),
     /// Over the Unix socket, which browsers can't use.
     UnixSocket,
-    /// The same from a user with `own` whose name is not known, so that no job is theirs.
+    /// Over the Unix socket, from a user with the `socket-role` `own` whose name is not known, so
+    /// that no job is theirs.
     Nameless,
-    /// The same from the sign-on proxy, or with its header fields, and without a role.
+    /// Over the Unix socket, from the sign-on proxy or with its header fields, and without a role.
     NotSignedOn(SignOnError),
     /// From another node, which has already checked the request.
     Forwarded,
@@ -68,93 +76,144 @@ pub enum SignOnError {
 }
 
 impl Caller {
-    /// A caller that has `role` for all jobs.
+    /// A caller that has `role` for all jobs, or no rights.
     pub fn new(role: Option<Role>, who: impl Into<Actor>, origin: CallerOrigin) -> Self {
-        Self {
-            role,
-            scope: Scope::default(),
-            others: Vec::new(),
-            who: who.into(),
-            origin,
-            expires: None,
-        }
+        let grants = match role {
+            Some(role) => vec![Grant::for_all_jobs(role)],
+            None => Vec::new(),
+        };
+        Self { grants, who: who.into(), origin, expires: None }
     }
 
-    /// The client of a Unix socket to whom `roles` apply. `own` is the scope of the user's own
-    /// jobs; `None` if the name of the user is not known.
-    pub fn at_socket(who: Actor, roles: &[SocketRole], own: Option<Scope>) -> Self {
-        let mut all = Vec::new();
+    /// The client of a Unix socket to whom `roles` apply. `own_jobs` is `None` if the name of the
+    /// user is not known.
+    pub fn at_socket(who: Actor, roles: &[SocketRole], own_jobs: Option<Scope>) -> Self {
+        let mut grants = Vec::new();
         for role in roles {
-            match (role, &own) {
-                (SocketRole::All(role), _) => all.push((*role, Scope::default())),
-                (SocketRole::Own, Some(scope)) => all.push((Role::Write, scope.clone())),
-                (SocketRole::Own, None) | (SocketRole::Proxy, _) => {}
+            match role {
+                SocketRole::All(role) => grants.push(Grant::for_all_jobs(*role)),
+                SocketRole::Own => {
+                    if let Some(scope) = &own_jobs {
+                        grants.push(Grant { role: Role::Write, scope: scope.clone() });
+                    }
+                }
+                SocketRole::Proxy => {}
             }
         }
-        if all.is_empty() && roles.contains(&SocketRole::Own) {
+        if grants.is_empty() && roles.contains(&SocketRole::Own) {
             return Self::new(None, who, CallerOrigin::Nameless);
         }
-        Self::with_roles(who, all)
+        Self::with_grants(who, grants)
     }
 
-    /// The client of a Unix socket that has all these roles.
-    pub(super) fn with_roles(who: Actor, mut roles: Vec<(Role, Scope)>) -> Self {
-        // A role with a scope serves only the requests that no role for all jobs allows.
-        let rank = |role: Role| Role::ALL.iter().rev().position(|other| *other == role);
-        roles.sort_by_key(|(role, scope)| (scope.is_limited(), rank(*role)));
+    /// The client of a Unix socket that has all these grants, in the order of preference: those for
+    /// all jobs before those with a scope, and of each kind the highest role first.
+    pub(super) fn with_grants(who: Actor, mut grants: Vec<Grant>) -> Self {
+        grants.sort_by_key(|grant| (grant.scope.is_limited(), Reverse(grant.role.rank())));
         let mut caller = Self::new(None, who, CallerOrigin::UnixSocket);
-        for (role, scope) in roles {
-            if caller.role.is_none() {
-                caller.role = Some(role);
-                caller.scope = scope;
-            } else if scope.is_limited() || !caller.covers(role, &scope) {
-                caller.others.push((role, scope));
+        for grant in grants {
+            let is_redundant = !grant.scope.is_limited() && caller.covers(&grant);
+            if !is_redundant {
+                caller.grants.push(grant);
             }
         }
         caller
     }
 
-    /// The caller with the first of its roles that includes `needed`, if possible for the `job`
-    /// that the request names.
-    pub(crate) fn acting_as(&self, needed: Role, job: Option<&str>) -> Self {
-        let is_for_job = |scope: &Scope| job.is_none_or(|job| scope.allows_name(job));
-        let chosen =
-            self.roles().position(|(role, scope)| role.includes(needed) && is_for_job(scope));
-        let chosen = chosen.or_else(|| self.roles().position(|(role, _)| role.includes(needed)));
-        let mut caller = self.clone();
-        let other = chosen.and_then(|at| caller.others.get_mut(at.checked_sub(1)?));
-        if let Some(((role, scope), first)) = other.zip(caller.role.as_mut()) {
-            std::mem::swap(role, first);
-            std::mem::swap(scope, &mut caller.scope);
+    /// The same caller with `scope` in its active grant. One without rights gets none.
+    pub fn with_scope(mut self, scope: Scope) -> Self {
+        self.set_scope(scope);
+        self
+    }
+
+    /// Replaces the scope of the active grant, if there is one.
+    pub fn set_scope(&mut self, scope: Scope) {
+        if let Some(grant) = self.grants.first_mut() {
+            grant.scope = scope;
         }
-        caller
     }
 
-    /// Each role of the caller with its scope.
-    pub(crate) fn roles(&self) -> impl Iterator<Item = (Role, &Scope)> {
-        let others = self.others.iter().map(|(role, scope)| (*role, scope));
-        self.role.map(|role| (role, &self.scope)).into_iter().chain(others)
+    /// The grant with which the request is handled; `None` if the caller has no rights.
+    pub fn active_grant(&self) -> Option<&Grant> {
+        self.grants.first()
     }
 
-    /// Whether the caller may do all that `role` allows within `scope`.
-    pub(crate) fn covers(&self, role: Role, scope: &Scope) -> bool {
-        // Outside a scope with their user, only `admin` may change the jobs of that user.
-        let for_all =
-            if role == Role::Write && scope.user().is_some() { Role::Admin } else { role };
-        self.roles().any(|(own, own_scope)| {
-            (own.includes(role) && own_scope == scope)
-                || (own.includes(for_all) && !own_scope.is_limited())
-        })
+    /// The role of the active grant.
+    pub fn role(&self) -> Option<Role> {
+        self.active_grant().map(|grant| grant.role)
     }
 
-    /// Whether the caller's role includes `role`.
-    pub fn has(&self, role: Role) -> bool {
-        self.role.is_some_and(|own| own.includes(role))
+    /// The scope of the active grant. A caller without rights has no limit here: it reaches only
+    /// the routes that need no role.
+    pub fn scope(&self) -> &Scope {
+        match self.active_grant() {
+            Some(grant) => &grant.scope,
+            None => &Scope::ALL_JOBS,
+        }
+    }
+
+    /// Whether the role of the active grant includes `needed`.
+    pub fn has(&self, needed: Role) -> bool {
+        self.role().is_some_and(|role| role.includes(needed))
     }
 
     /// Whether the caller may see secrets in definitions. Whoever may change jobs can read them
     /// anyway.
     pub(crate) fn sees_secrets(&self) -> bool {
         self.has(Role::Write)
+    }
+
+    /// Makes the best grant for a request the active one. The request needs the role `needed`, and
+    /// may name a `job`. If no grant has that role, nothing changes.
+    pub(crate) fn activate_grant_for(&mut self, needed: Role, job: Option<&str>) {
+        if let Some(position) = self.grant_for(needed, job) {
+            self.grants.swap(0, position);
+        }
+    }
+
+    /// The position of the first grant with the role `needed` whose scope allows the name `job`.
+    /// Failing that, of the first with this role, so that the job is not found instead of refused.
+    fn grant_for(&self, needed: Role, job: Option<&str>) -> Option<usize> {
+        let mut first_with_role = None;
+        for (position, grant) in self.grants.iter().enumerate() {
+            if !grant.role.includes(needed) {
+                continue;
+            }
+            if job.is_none_or(|name| grant.scope.allows_name(name)) {
+                return Some(position);
+            }
+            if first_with_role.is_none() {
+                first_with_role = Some(position);
+            }
+        }
+        first_with_role
+    }
+
+    /// Whether one of the caller's grants allows all that `other` does.
+    pub(super) fn covers(&self, other: &Grant) -> bool {
+        self.grants.iter().any(|grant| grant.covers(other))
+    }
+}
+
+impl Grant {
+    /// `role` without a limit on the jobs.
+    pub fn for_all_jobs(role: Role) -> Self {
+        Self { role, scope: Scope::ALL_JOBS }
+    }
+
+    /// Whether this grant allows all that `other` does. Different scopes are not compared: only
+    /// a grant for all jobs covers one with another scope.
+    fn covers(&self, other: &Self) -> bool {
+        if self.scope == other.scope {
+            return self.role.includes(other.role);
+        }
+        if self.scope.is_limited() {
+            return false;
+        }
+        // Outside a scope with their user, only `admin` may change the jobs of that user.
+        if other.role == Role::Write && other.scope.user().is_some() {
+            return self.role.includes(Role::Admin);
+        }
+        self.role.includes(other.role)
     }
 }

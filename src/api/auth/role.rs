@@ -1,5 +1,7 @@
 //! What a caller may do.
 
+use super::scope::Scope;
+
 /// The rights of a caller. Roles have no order, because neither of `run` and `audit` includes the
 /// other: compare them with [`Role::includes`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,10 +47,33 @@ impl Role {
         }
     }
 
-    /// The role with the rights that both roles have.
+    /// The highest role that both roles include.
     pub fn shared_with(self, other: Self) -> Self {
-        let is_shared = |role: &Self| self.includes(*role) && other.includes(*role);
-        Self::ALL.into_iter().rfind(is_shared).unwrap_or(Self::Read)
+        for role in Self::ALL.into_iter().rev() {
+            if self.includes(role) && other.includes(role) {
+                return role;
+            }
+        }
+        Self::Read
+    }
+
+    /// Checks that this role can be limited to `scope`.
+    ///
+    /// # Errors
+    /// A message, if the role concerns all jobs and the scope does not.
+    pub(super) fn check_scope(self, scope: &Scope) -> Result<(), String> {
+        if scope.is_limited() && matches!(self, Self::Audit | Self::Admin) {
+            let role = self.name();
+            return Err(format!(
+                "the role {role} cannot be limited to some jobs; use read, run or write"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The position in [`Role::ALL`]. It serves to sort roles, and says nothing about rights.
+    pub(super) fn rank(self) -> Option<usize> {
+        Self::ALL.iter().position(|role| *role == self)
     }
 }
 

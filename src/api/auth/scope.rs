@@ -44,6 +44,9 @@ struct Limits {
 }
 
 impl Scope {
+    /// The scope without a limit.
+    pub const ALL_JOBS: Self = Self(None);
+
     /// Limits the scope to names that match one of `patterns`, which are separated by commas. `*`
     /// stands for any characters.
     ///

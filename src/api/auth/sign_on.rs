@@ -7,10 +7,9 @@ use std::str::FromStr;
 use bellwether_core::audit::{Actor, Principal};
 use bellwether_http::Request;
 
-use super::caller::{Caller, CallerOrigin, SignOnError};
+use super::caller::{Caller, CallerOrigin, Grant, SignOnError};
 use super::role::Role;
 use super::scope::Scope;
-use super::tokens::TokenRights;
 
 /// The field with the name of the person.
 const USER_FIELD: &str = "X-Remote-User";
@@ -23,64 +22,77 @@ const NAME_MAX_BYTES: usize = 100;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProxyRole {
     holder: Holder,
-    role: Role,
-    scope: Scope,
+    grant: Grant,
 }
 
+/// To whom a [`ProxyRole`] applies.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Holder {
     User(String),
     Group(String),
 }
 
-/// The person whom `request` names, with the roles that `rules` give; `None` if it has none of the
+/// The person whom `request` names, with the grants that `rules` give; `None` if it has none of the
 /// fields of a proxy.
 pub fn signed_on(request: &Request, rules: &[ProxyRole]) -> Option<Caller> {
-    let users: Vec<&str> = request.headers.all(USER_FIELD).collect();
-    let groups: Vec<&str> = request.headers.all(GROUPS_FIELD).collect();
-    let refused = |who, why| Some(Caller::new(None, who, CallerOrigin::NotSignedOn(why)));
+    let user_fields: Vec<&str> = request.headers.all(USER_FIELD).collect();
+    let group_fields: Vec<&str> = request.headers.all(GROUPS_FIELD).collect();
+    if user_fields.is_empty() && group_fields.is_empty() {
+        return None;
+    }
     // A second field may be the client's, which the proxy has failed to remove.
-    let (user, groups) = match (&users[..], &groups[..]) {
-        ([], []) => return None,
-        ([user], []) if is_name(user) => (*user, ""),
-        ([user], [groups]) if is_name(user) => (*user, *groups),
-        _ => return refused(Actor::anonymous(None), SignOnError::NoUser),
+    let user = match user_fields[..] {
+        [user] if is_name(user) && group_fields.len() <= 1 => user,
+        _ => return Some(refused(Actor::anonymous(None), SignOnError::NoUser)),
     };
-    let groups: Vec<&str> = groups.split(',').map(str::trim).collect();
-    let mut roles = Vec::new();
+    let group_field = group_fields.first().unwrap_or(&"");
+    let groups: Vec<&str> = group_field.split(',').map(str::trim).collect();
+
+    let mut grants = Vec::new();
     for rule in rules {
         let applies = match &rule.holder {
             Holder::User(name) => name == user,
             Holder::Group(name) => groups.contains(&name.as_str()),
         };
         if applies {
-            rule.add_to(&mut roles);
+            add_grant(&mut grants, &rule.grant);
         }
     }
     let who = Actor::at_socket(Principal::SignedOn(user.to_owned()), None);
-    if roles.is_empty() {
-        return refused(who, SignOnError::NoRole);
+    if grants.is_empty() {
+        return Some(refused(who, SignOnError::NoRole));
     }
-    Some(Caller::with_roles(who, roles))
+    Some(Caller::with_grants(who, grants))
 }
 
-impl ProxyRole {
-    /// Adds this role to `roles`. A request has one scope, so those that differ only in their
-    /// patterns become one: a list then has the jobs of both.
-    fn add_to(&self, roles: &mut Vec<(Role, Scope)>) {
-        for (role, scope) in roles.iter_mut() {
-            let patterns = [scope.patterns(), self.scope.patterns()];
-            if *role == self.role
-                && scope.user() == self.scope.user()
-                && patterns.iter().all(|patterns| !patterns.is_empty())
-                && let Ok(both) = scope.clone().with_jobs(&patterns.concat().join(","))
-            {
-                *scope = both;
-                return;
-            }
+fn refused(who: Actor, why: SignOnError) -> Caller {
+    Caller::new(None, who, CallerOrigin::NotSignedOn(why))
+}
+
+/// Adds `new` to `grants`. A request has one scope, so grants that differ only in their patterns
+/// become one: a list then has the jobs of both.
+fn add_grant(grants: &mut Vec<Grant>, new: &Grant) {
+    for grant in grants.iter_mut() {
+        if let Some(scope) = merged_scope(grant, new) {
+            grant.scope = scope;
+            return;
         }
-        roles.push((self.role, self.scope.clone()));
     }
+    grants.push(new.clone());
+}
+
+/// The scope with the patterns of both grants; `None` if they differ in more than their patterns,
+/// or have too many.
+fn merged_scope(first: &Grant, second: &Grant) -> Option<Scope> {
+    if first.role != second.role || first.scope.user() != second.scope.user() {
+        return None;
+    }
+    // A scope without patterns has all names, and would lose some.
+    if first.scope.patterns().is_empty() || second.scope.patterns().is_empty() {
+        return None;
+    }
+    let patterns = [first.scope.patterns(), second.scope.patterns()].concat();
+    first.scope.clone().with_jobs(&patterns.join(",")).ok()
 }
 
 impl FromStr for ProxyRole {
@@ -91,8 +103,8 @@ impl FromStr for ProxyRole {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut rest = text.trim();
         let mut patterns = Vec::new();
-        let mut scope = Scope::default();
-        let role = loop {
+        let mut scope = Scope::ALL_JOBS;
+        let role_name = loop {
             let Some((before, word)) = rest.rsplit_once(char::is_whitespace) else {
                 return Err(
                     "is not WHO ROLE, as in group:shop run jobs=shop-* jobs=cart".to_owned()
@@ -113,15 +125,27 @@ impl FromStr for ProxyRole {
         if !patterns.is_empty() {
             scope = scope.with_jobs(&patterns.join(",")).map_err(|why| format!("jobs {why}"))?;
         }
-        let unknown = "the role must be one of read, audit, run, write, admin";
-        let role = Role::from_name(role).ok_or(unknown)?;
-        TokenRights { scope: scope.clone(), ..role.into() }.check()?;
-        let holder = match rest.split_once(':').map(|(kind, name)| (kind, name.trim())) {
-            Some(("user", name)) if is_name(name) => Holder::User(name.into()),
-            Some(("group", name)) if !name.is_empty() => Holder::Group(name.into()),
-            _ => return Err("begins with neither user:NAME nor group:NAME".into()),
+        let Some(role) = Role::from_name(role_name) else {
+            return Err("the role must be one of read, audit, run, write, admin".into());
         };
-        Ok(Self { holder, role, scope })
+        role.check_scope(&scope)?;
+        let Some(holder) = Holder::parse(rest) else {
+            return Err("begins with neither user:NAME nor group:NAME".into());
+        };
+        Ok(Self { holder, grant: Grant { role, scope } })
+    }
+}
+
+impl Holder {
+    /// Reads `user:NAME` or `group:NAME`.
+    fn parse(text: &str) -> Option<Self> {
+        let (kind, name) = text.split_once(':')?;
+        let name = name.trim();
+        match kind {
+            "user" if is_name(name) => Some(Self::User(name.into())),
+            "group" if !name.is_empty() => Some(Self::Group(name.into())),
+            _ => None,
+        }
     }
 }
 

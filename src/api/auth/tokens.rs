@@ -19,7 +19,7 @@ use bellwether_core::audit::{AccessRule, Actor, Principal};
 use bellwether_core::cron::civil::{format_utc, parse_rfc3339_strict};
 use bellwether_http::Request;
 
-use super::caller::{Caller, CallerOrigin, TokenError};
+use super::caller::{Caller, CallerOrigin, Grant, TokenError};
 use super::role::Role;
 use super::scope::Scope;
 
@@ -74,15 +74,9 @@ impl TokenRights {
     /// Checks that the role and the scope go together.
     ///
     /// # Errors
-    /// A message, if the role is for what no scope contains.
+    /// A message, if the role concerns all jobs and the scope does not.
     pub fn check(&self) -> Result<(), String> {
-        if self.scope.is_limited() && matches!(self.role, Role::Audit | Role::Admin) {
-            let role = self.role.name();
-            return Err(format!(
-                "the role {role} cannot be limited to some jobs; use read, run or write"
-            ));
-        }
-        Ok(())
+        self.role.check_scope(&self.scope)
     }
 
     /// What follows the name in a line of a token file.
@@ -384,7 +378,12 @@ impl TokenCheck {
         {
             return refused(who, TokenError::Expired(at));
         }
-        Caller { scope, expires, ..Caller::new(Some(role), who, CallerOrigin::WithToken) }
+        Caller {
+            grants: vec![Grant { role, scope }],
+            who,
+            origin: CallerOrigin::WithToken,
+            expires,
+        }
     }
 
     /// The line of a token. Takes equally long for all tokens, so that the time tells nothing about

@@ -44,7 +44,7 @@ const NAMESAKES_SHOWN_MAX: usize = 16;
 
 pub(super) fn status(call: &Call<'_>) -> Handled {
     let view = call.view;
-    let role = call.peer.role;
+    let role = call.peer.role();
     if !view.scope.is_limited() {
         return Ok(ApiAction::Now(Response::json(200, node_status(view, role).to_json())));
     }
@@ -200,8 +200,8 @@ pub(super) fn health(call: &Call<'_>) -> Handled {
 /// paths.
 pub(super) fn ready(call: &Call<'_>) -> Handled {
     // `Host` is not checked here, so without a token the caller may be a foreign web page.
-    let is_trusted = call.peer.origin != CallerOrigin::Network && !call.peer.scope.is_limited();
-    let role = if is_trusted { call.peer.role } else { None };
+    let is_trusted = call.peer.origin != CallerOrigin::Network && !call.peer.scope().is_limited();
+    let role = if is_trusted { call.peer.role() } else { None };
     let view = call.view;
     // Waiting does not end the start of a server that gets no journal.
     let is_cause = |code: &&str| *code != STARTING || view.host.exclusion().is_none();

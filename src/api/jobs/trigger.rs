@@ -81,7 +81,7 @@ pub(crate) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError> {
         return Err(bad_query("wait must be at most 1h"));
     }
     let job = call.segment(0).to_owned();
-    let scope = call.peer.scope.clone();
+    let scope = call.peer.scope().clone();
     Ok(Some(RunWait { job, time, is_pretty: false, scope }))
 }
 

@@ -283,7 +283,7 @@ impl<'a> Call<'a> {
             record: change.into(),
             instead: None,
             actor: self.peer.who.to_string(),
-            scope: self.peer.scope.clone(),
+            scope: self.peer.scope().clone(),
             key: None,
             then,
         }))

@@ -161,7 +161,7 @@ fn notices_that_wait_for_long_are_shown_with_their_recipient() {
         ("GET /v1/jobs/b", r#"200 | ~ "to":"a webhook" | ! example.org"#),
         ("GET /v1/summary", r#"200 | ~ "to":"ops@example.org" | ! https://example.org"#),
     ]);
-    world.peer.scope = Scope::default().with_jobs("a").unwrap();
+    world.peer.set_scope(Scope::default().with_jobs("a").unwrap());
     world.talk(&[("GET /v1/jobs/a", r#"200 | ~ "to":"a recipient of the agent" | ! ops@"#)]);
 }
 
@@ -187,7 +187,7 @@ fn a_test_names_only_the_recipients_that_the_caller_may_know() {
         (Role::Write, limited.clone(), ["ann", "/bin/tell", "https://h", of_agent]),
         (Role::Run, limited, ["ann", "a program", "a webhook", of_agent]),
     ] {
-        let caller = Caller { scope, ..peer(Some(role)) };
+        let caller = peer(Some(role)).with_scope(scope);
         let action = handle(world.view(), &request("POST /v1/jobs/a/notify-test"), &caller);
         let ApiAction::TestNotifications(test) = action else { panic!("{role:?} may test") };
         let Body::Bytes(body) = test.response(&results).body else { panic!("it is short") };

@@ -210,11 +210,11 @@ fn a_refusal_names_the_job_and_the_reason() {
         let mut world = world();
         world.peer = peer(role);
         if !jobs.is_empty() {
-            world.peer.scope = Scope::default().with_jobs(jobs).unwrap();
+            world.peer.set_scope(Scope::default().with_jobs(jobs).unwrap());
         }
         let response = world.ask(text);
         let line = RequestLine::of(&request(text));
-        let found = line.refusal(&response, &world.peer.scope, &world.state);
+        let found = line.refusal(&response, world.peer.scope(), &world.state);
         let RefusedRequest { line, .. } = found.clone().unwrap_or_default();
         assert!(line.len() <= 210 && text.starts_with(&line), "{text}: {line}");
         let found = found.unwrap_or_default();

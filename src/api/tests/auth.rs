@@ -22,9 +22,9 @@ fn ask(check: &mut TokenCheck, Sent(ms, from, field): Sent<'_>) -> String {
     let request = request(&format!("GET /v1\nX: y\n{field}"));
     let token = check.check(&request, from.parse().unwrap(), now.mono);
     let caller = check.caller(&token, now.wall);
-    match (caller.role, caller.origin) {
-        (Some(role), CallerOrigin::WithToken) if caller.scope.is_limited() => {
-            format!("{} for {}", role.name(), caller.scope)
+    match (caller.role(), caller.origin) {
+        (Some(role), CallerOrigin::WithToken) if caller.scope().is_limited() => {
+            format!("{} for {}", role.name(), caller.scope())
         }
         (Some(role), CallerOrigin::WithToken) => format!("{} {}", role.name(), caller.who),
         (None, CallerOrigin::WithoutToken(TokenError::Expired(_))) => {
@@ -253,8 +253,8 @@ fn a_request_is_revoked_unless_its_caller_keeps_all_rights_that_it_had() {
         ((Role::Read, &jobs), (Some(Role::Read), &user), Some(403)),
         ((Role::Read, &all), (None, &all), Some(401)),
     ] {
-        let admitted = Caller { scope: before.1.clone(), ..peer(Some(before.0)) };
-        let current = Caller { scope: after.1.clone(), ..peer(after.0) };
+        let admitted = peer(Some(before.0)).with_scope(before.1.clone());
+        let current = peer(after.0).with_scope(after.1.clone());
         let refusal = revocation(&admitted, &current);
         assert_eq!(refusal.map(|refusal| refusal.status), status, "{before:?} {after:?}");
     }
@@ -298,8 +298,10 @@ fn the_fields_of_a_proxy_give_a_person_the_roles_of_its_name_and_its_groups() {
     ] {
         let request = request(&format!("{line}\n{fields}"));
         let shown = match signed_on(&request, &rules).map(|caller| caller_for(&caller, &request)) {
-            Some(Caller { role: Some(role), scope, .. }) => format!("{} {scope}", role.name()),
-            Some(caller) => format!("{:?}", caller.origin),
+            Some(caller) => match caller.active_grant() {
+                Some(Grant { role, scope }) => format!("{} {scope}", role.name()),
+                None => format!("{:?}", caller.origin),
+            },
             None => "None".into(),
         };
         assert_eq!(shown, wanted, "{line} {fields}");

@@ -48,7 +48,7 @@ fn a_start_names_the_jobs_that_will_follow() {
         ],
     );
     let admin = world.peer.clone();
-    world.peer.scope = Scope::default().with_jobs("a,b").unwrap();
+    world.peer.set_scope(Scope::default().with_jobs("a,b").unwrap());
     check(
         &mut world,
         &[("POST /v1/jobs/a/run", &["its success also starts b and a job that is not yours"])],

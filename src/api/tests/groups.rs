@@ -170,7 +170,7 @@ fn the_same_section_in_another_file_is_another_group() {
 fn a_group_has_only_the_jobs_in_the_scope() {
     let mut world = with_troubled_backup();
     let scope = Scope::default().with_jobs("backup.w4,backup.w7").unwrap();
-    world.peer = Caller { scope, ..peer(Some(Role::Read)) };
+    world.peer = peer(Some(Role::Read)).with_scope(scope);
     let hidden = "! w2 | ! w3 | ! w5 | ! w8 | ! \":12";
     for (path, shown) in [
         ("summary", "1 of 2 hosts fine, 1 failing"),
@@ -183,7 +183,7 @@ fn a_group_has_only_the_jobs_in_the_scope() {
         world.talk(&[(&format!("GET /v1/{path}"), &format!("200 | ~ {shown} | {hidden}"))]);
     }
     let scope = Scope::default().with_jobs("other").unwrap();
-    world.peer = Caller { scope, ..peer(Some(Role::Read)) };
+    world.peer = peer(Some(Role::Read)).with_scope(scope);
     world.talk(&[("GET /v1/executions?job=backup", "404")]);
 }
 

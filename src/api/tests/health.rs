@@ -221,7 +221,7 @@ fn a_job_is_blocked_if_all_holders_of_its_lock_are_on_a_dead_node() {
         claim(&mut world, "a", nodes);
         claim(&mut world, "b", &[1]);
         assert_eq!(blocked(&mut world, &["a", "b"]), wanted, "{nodes:?}");
-        world.peer.scope = Scope::default().with_jobs("b").unwrap();
+        world.peer.set_scope(Scope::default().with_jobs("b").unwrap());
         world.talk(&[("GET /v1/jobs/b/why", "200 | ! 7-w1-1")]);
     }
 }

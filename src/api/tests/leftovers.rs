@@ -71,7 +71,7 @@ fn a_new_job_gives_no_right_to_what_an_earlier_job_of_its_name_has_left() {
     world.talk(&[("DELETE /v1/jobs/a", "200"), (&put("a", r#""run_as_user":"ann""#), "201")]);
     for (user, listed, killed) in [("ann", "200 | ! 5-n1", "404"), ("bob", "200 | ~ 5-n1", "200")] {
         let scope = Scope::default().with_user(user).unwrap();
-        world.peer = Caller { scope, ..peer(Some(Role::Run)) };
+        world.peer = peer(Some(Role::Run)).with_scope(scope);
         world.talk(&[
             ("GET /v1/leftovers", listed),
             ("POST /v1/jobs/a/leftovers/5-n1-1/kill", killed),

@@ -129,7 +129,7 @@ fn a_caller_with_a_scope_neither_joins_nor_sees_the_lock_of_another_job() {
         (&put("a", lock), "201"),
         ("POST /v1/jobs/hidden", "200"),
     ]);
-    world.peer.scope = Scope::default().with_jobs("a,b").unwrap();
+    world.peer.set_scope(Scope::default().with_jobs("a,b").unwrap());
     let refused = "~ is used by a job that is not yours | ! hidden";
     world.talk(&[
         (&put("b", lock), &format!("403 | {refused}")),

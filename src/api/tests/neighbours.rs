@@ -7,7 +7,7 @@ use super::*;
 const PG: &str = r#""run_as_user":"pg""#;
 
 fn ann() -> Caller {
-    Caller { scope: Scope::default().with_user("ann").unwrap(), ..peer(Some(Role::Write)) }
+    peer(Some(Role::Write)).with_scope(Scope::default().with_user("ann").unwrap())
 }
 
 fn admin() -> Caller {

@@ -97,7 +97,7 @@ fn pair() -> [World; 2] {
 }
 
 fn as_scoped(mut world: World, role: Role, scope: Scope) -> World {
-    world.peer = Caller { scope, ..peer(Some(role)) };
+    world.peer = peer(Some(role)).with_scope(scope);
     world
 }
 
@@ -112,7 +112,7 @@ fn ask_both(worlds: &mut [World; 2], caller: &Caller, text: &str) -> [String; 2]
         let response = world.ask(text);
         format!("{} {:?} {}", response.status, response.headers, body_text(&response))
     });
-    assert!(!caller.scope.is_limited() || hidden(&worlds[0]) == hidden_before, "{text}");
+    assert!(!caller.scope().is_limited() || hidden(&worlds[0]) == hidden_before, "{text}");
     if worlds.iter().any(|world| world.state.applied() > before) {
         *worlds = pair();
     }
@@ -145,7 +145,7 @@ fn no_response_depends_on_a_job_outside_the_scope() {
         for (role, scope) in Role::ALL.iter().flat_map(|role| scopes().map(|it| (*role, it))) {
             let what = format!("{text} as {} for {scope}", role.name());
             let has_user = scope.user().is_some();
-            let caller = Caller { scope, ..peer(Some(role)) };
+            let caller = peer(Some(role)).with_scope(scope);
             let [with, without] = ask_both(&mut worlds, &caller, &text);
             let shown = if text.contains("hidden") { "hidden output" } else { "hidden" };
             assert!(!with.contains(shown) || route.path.ends_with(".json"), "{what}: {with}");
@@ -472,7 +472,7 @@ fn each_list_of_several_jobs_selects_by_user_within_the_scope() {
     assert_eq!(paths.len(), 13, "{paths:?}");
     let mut world = planted();
     let mut body = |scope: &Scope, text: String| {
-        world.peer.scope = scope.clone();
+        world.peer.set_scope(scope.clone());
         let response = world.ask(&text);
         assert_eq!(response.status, 200, "{text}");
         body_text(&response)

@@ -100,7 +100,7 @@ fn a_rollback_needs_the_rights_for_the_earlier_definition() {
     ]);
     world.peer = peer(Some(Role::Write));
     world.talk(&[(&rollback("4"), "403 | ~ needs the role admin")]);
-    world.peer.scope = Scope::default().with_user("ann").unwrap();
+    world.peer.set_scope(Scope::default().with_user("ann").unwrap());
     world.talk(&[
         ("GET /v1/jobs/a/versions", "200 | X-Total-Count: 1 | ! root"),
         (&rollback("4"), "404"),
@@ -156,7 +156,7 @@ fn a_caller_deletes_only_versions_that_it_can_see() {
     let of_ann = r#""run_as_user":"ann""#;
     world.talk(&[(&put("a", r#""run_as_user":"pg""#), "201"), (&put("a", of_ann), "201")]);
     world.talk(&[(&put("b", ""), "201"), ("DELETE /v1/jobs/b", "200"), (&put("b", of_ann), "201")]);
-    world.peer.scope = Scope::default().with_user("ann").unwrap();
+    world.peer.set_scope(Scope::default().with_user("ann").unwrap());
     world.talk(&[
         ("DELETE /v1/jobs/a/versions", "403 | ~ from before it was yours"),
         ("DELETE /v1/jobs/a", "200"),
@@ -164,7 +164,7 @@ fn a_caller_deletes_only_versions_that_it_can_see() {
         ("PATCH /v1/jobs/b\n\n{\"note\":\"x\"}", "201"),
         ("DELETE /v1/jobs/b/versions", "200"),
     ]);
-    world.peer.scope = Scope::default();
+    world.peer.set_scope(Scope::default());
     world.talk(&[
         ("GET /v1/jobs/a/versions", "200 | X-Total-Count: 3 | ~ \"pg\""),
         ("GET /v1/jobs/b/versions", "200 | X-Total-Count: 3 | ~ \"deleted\":true"),

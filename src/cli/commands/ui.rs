@@ -192,7 +192,7 @@ impl<'a> Gate<'a> {
         let mut tokens = self.tokens.lock().unwrap_or_else(PoisonError::into_inner);
         let now = clock::now();
         let token = tokens.check(request, from, now.mono);
-        match tokens.caller(&token, now.wall).role {
+        match tokens.caller(&token, now.wall).role() {
             Some(_) => Ok(()),
             None => {
                 let message = "open the whole address that bellwether ui has printed";

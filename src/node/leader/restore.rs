@@ -1076,7 +1076,7 @@ mod tests {
     }
 
     fn scoped(user: &str) -> Caller {
-        Caller { scope: Scope::default().with_user(user).unwrap(), ..writer(user) }
+        writer(user).with_scope(Scope::default().with_user(user).unwrap())
     }
 
     #[track_caller]

@@ -111,7 +111,7 @@ pub(super) enum Wait {
 impl ClientRequest {
     /// The idempotency key of the request, as the state keeps it.
     pub(crate) fn key(&self) -> Option<Cow<'_, str>> {
-        api::key_text(&self.request, &self.caller.scope)
+        api::key_text(&self.request, self.caller.scope())
     }
 }
 
@@ -124,7 +124,7 @@ impl Default for Origin {
 impl Attempt {
     pub(super) fn new(caller: &Caller, request: &Request) -> Self {
         let line = RequestLine::of(request);
-        Self { actor: caller.who.clone(), scope: caller.scope.clone(), line }
+        Self { actor: caller.who.clone(), scope: caller.scope().clone(), line }
     }
 }
 

@@ -82,8 +82,8 @@ impl Node {
             ApiAction::Output(wanted) => self.responder().begin_output(id, wanted),
             ApiAction::Leftovers(query) => self.responder().ask_leftovers(Some(id), query),
             ApiAction::Audit(query) => self.responder().search_audit(id, query),
-            ApiAction::Metrics if client.caller.scope.is_limited() => {
-                self.responder().begin_scoped_scrape(id, client.caller.scope);
+            ApiAction::Metrics if client.caller.scope().is_limited() => {
+                self.responder().begin_scoped_scrape(id, client.caller.scope().clone());
             }
             ApiAction::Metrics => self.effects.push(Effect::Measure(id)),
             ApiAction::LeaderMetrics => self.responder().forward_streamed(client),

@@ -5,7 +5,7 @@
 
 use bellwether_api::types::ErrorBody;
 use bellwether_api::{
-    Caller, CallerOrigin, EPOCH_FIELD, ErrorCode, RESPONSE_FIELDS, Role, SENT_FIELDS, Scope,
+    Caller, CallerOrigin, EPOCH_FIELD, ErrorCode, Grant, RESPONSE_FIELDS, Role, SENT_FIELDS, Scope,
 };
 use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::Epoch;
@@ -38,44 +38,44 @@ const WITH_UID: u8 = 0x40;
 /// Forwarded requests are decoded with the origin `Forwarded`.
 pub(super) mod sent_caller {
     use super::{
-        Caller, CallerOrigin, Decoded, Decoder, Encoder, ROLES, SCOPED, WITH_UID, decode_role,
-        position_of,
+        Caller, CallerOrigin, Decoded, Decoder, Encoder, Grant, ROLES, SCOPED, WITH_UID,
+        decode_grant, position_of,
     };
 
     pub(crate) fn encode(caller: &Caller, out: &mut Encoder) {
-        out.option(caller.role, |out, role| {
-            if let Some(uid) = caller.scope.uid() {
-                out.u8(position_of(&ROLES, &role) | SCOPED | WITH_UID).put(&caller.scope).put(&uid);
-            } else if caller.scope.is_limited() {
-                out.u8(position_of(&ROLES, &role) | SCOPED).put(&caller.scope);
+        out.option(caller.active_grant(), |out, Grant { role, scope }| {
+            if let Some(uid) = scope.uid() {
+                out.u8(position_of(&ROLES, role) | SCOPED | WITH_UID).put(scope).put(&uid);
+            } else if scope.is_limited() {
+                out.u8(position_of(&ROLES, role) | SCOPED).put(scope);
             } else {
-                out.u8(position_of(&ROLES, &role));
+                out.u8(position_of(&ROLES, role));
             }
         });
         out.put(&caller.who.to_string()).bool(caller.origin != CallerOrigin::Network);
     }
 
     pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Caller> {
-        let (role, scope) = input.option(decode_role)?.unzip();
+        let grant = input.option(decode_grant)?;
         let who: String = input.get()?;
         let origin = if input.bool()? { CallerOrigin::Forwarded } else { CallerOrigin::Network };
-        Ok(Caller { scope: scope.unwrap_or_default(), ..Caller::new(role, who, origin) })
+        Ok(Caller { grants: Vec::from_iter(grant), who: who.into(), origin, expires: None })
     }
 }
 
-fn decode_role(input: &mut Decoder<'_>) -> Decoded<(Role, Scope)> {
+fn decode_grant(input: &mut Decoder<'_>) -> Decoded<Grant> {
     let number = input.u8()?;
     let flags = if number & SCOPED == 0 { 0 } else { SCOPED | WITH_UID };
     let role = *ROLES.get(usize::from(number & !flags)).ok_or(DecodeError::Invalid("role"))?;
     if number & SCOPED == 0 {
-        return Ok((role, Scope::default()));
+        return Ok(Grant::for_all_jobs(role));
     }
     let scope: Scope = input.get()?;
     let uid = if number & WITH_UID == 0 { None } else { Some(input.get()?) };
     if !scope.is_limited() || uid.is_some() && scope.user().is_none() {
         return Err(DecodeError::Invalid("scope"));
     }
-    Ok((role, scope.with_uid(uid)))
+    Ok(Grant { role, scope: scope.with_uid(uid) })
 }
 
 /// What makes a request unfit for another node.

@@ -905,7 +905,8 @@ fn a_caller_with_a_scope_has_a_role_that_no_released_version_knows() {
         bellwether_api::Scope::default().with_jobs("a*,b").and_then(|it| it.with_user("ann"));
     let scope = scope.and_then(|it| it.with_node("n1")).unwrap();
     for (role, uid) in Role::ALL.into_iter().flat_map(|it| [(it, None), (it, Some(1_000))]) {
-        let caller = Caller { role: Some(role), scope: scope.clone().with_uid(uid), ..peer() };
+        let grant = bellwether_api::Grant { role, scope: scope.clone().with_uid(uid) };
+        let caller = Caller { grants: vec![grant], ..peer() };
         let mut out = Encoder::new();
         sent_caller::encode(&caller, &mut out);
         let bytes = out.into_bytes();

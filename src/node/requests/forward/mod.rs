@@ -191,7 +191,7 @@ impl Responder<'_> {
             api::forwarded(client.caller.clone(), (*client.request).clone());
         // No job has `run_as_uid` while such a leader is in the cluster.
         if !self.view.state().member(leader.0).is_some_and(|it| it.supports(Feature::Accounts)) {
-            caller.scope = caller.scope.with_uid(None);
+            caller.set_scope(caller.scope().clone().with_uid(None));
         }
         let forwarded = if self.checks_epoch(leader.0) {
             ForwardedRequest { caller, request, epoch: Some(leader.1) }

@@ -89,5 +89,5 @@ fn role(check: &mut TokenCheck, authorization: &str) -> Option<Role> {
     };
     let now = Now::default();
     let token = check.check(&request, Ipv4Addr::LOCALHOST.into(), now.mono);
-    check.caller(&token, now.wall).role
+    check.caller(&token, now.wall).role()
 }

@@ -200,7 +200,7 @@ fn a_request_is_forwarded_without_credentials_and_accepted_with_any_host() {
     let fields: Vec<_> = sent.headers.iter().map(|(name, _)| name).collect();
     assert_eq!(fields, ["Content-Type", "If-None-Match", "Idempotency-Key"]);
     assert_eq!((sent.host.as_deref(), sent.version_10), (None, false));
-    assert_eq!((peer.role, peer.who.to_string().as_str()), (Some(Role::Admin), "10.0.0.9:5"));
+    assert_eq!((peer.role(), peer.who.to_string().as_str()), (Some(Role::Admin), "10.0.0.9:5"));
     let message = wired(&leader, forward(1, peer, sent));
     let done = answered(&mut leader, message.clone());
     assert_eq!(done.status, 201);
@@ -483,7 +483,7 @@ fn a_scope_reaches_the_leader_or_the_request_does_not() {
     let new = Feature::Forward.schema();
     let scope = api::Scope::default().with_jobs("b*").unwrap();
     let scoped =
-        Caller { scope, ..Caller::new(Some(Role::Write), "ci", api::CallerOrigin::WithToken) };
+        Caller::new(Some(Role::Write), "ci", api::CallerOrigin::WithToken).with_scope(scope);
     let query = vec![("cluster".to_owned(), String::new())];
     let metrics = Request { method: Method::Get, query, ..request("/metrics", "") };
     for request in [request("/v1/jobs/a/run", ""), request("/v1/restore", ""), metrics.clone()] {
@@ -493,7 +493,7 @@ fn a_scope_reaches_the_leader_or_the_request_does_not() {
     sync(&mut leader);
     let message = forwarded_for(scoped.clone(), new, request("/v1/jobs/a/run", ""));
     let Ok(PeerMessage::Forward(number, sent)) = message else { panic!("{message:?}") };
-    assert_eq!(sent.caller.scope, scoped.scope);
+    assert_eq!(sent.caller.scope(), scoped.scope());
     let (received, sent) = api::forwarded(sent.caller, sent.request);
     let answer = answered(&mut leader, forward(number, received, sent));
     assert_eq!(answer.status, 404);
@@ -501,7 +501,7 @@ fn a_scope_reaches_the_leader_or_the_request_does_not() {
         let auditor = Caller::new(Some(Role::Audit), "x", api::CallerOrigin::WithToken);
         let message = forwarded_for(auditor, schema, metrics.clone());
         assert!(
-            matches!(message, Ok(PeerMessage::Forward(_, sent)) if sent.caller.role == Some(role))
+            matches!(message, Ok(PeerMessage::Forward(_, sent)) if sent.caller.role() == Some(role))
         );
     }
 }
