@@ -25,18 +25,17 @@ mod router;
 mod runs;
 mod status;
 
-pub use auth::authorize::{
-    EPOCH_FIELD, ForeignPage, HostRule, RESPONSE_FIELDS, SENT_FIELDS, check_origin,
-    for_older_leader, forwarded, revocation, revoked,
-};
+pub use auth::authorize::{revocation, revoked};
 pub use auth::caller::{Caller, CallerOrigin, Grant, SignOnError, TokenError};
+pub use auth::cross_site::{ForeignPage, check_origin};
+pub use auth::forward::{EPOCH_FIELD, RESPONSE_FIELDS, SENT_FIELDS, for_older_leader, forwarded};
+pub use auth::host_header::HostRule;
 pub use auth::refusal::RequestLine;
 pub use auth::role::{Role, SocketRole};
 pub use auth::scope::Scope;
 pub use auth::sign_on::{ProxyRole, signed_on};
-pub use auth::tokens::{
-    ApiToken, CheckedToken, TokenCheck, TokenFileError, TokenRights, read_tokens, token_line,
-};
+pub use auth::token_check::{CheckedToken, TokenCheck};
+pub use auth::tokens::{ApiToken, TokenFileError, TokenRights, read_tokens, token_line};
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, Uploader, streamed};
@@ -92,7 +91,7 @@ use bellwether_core::settings::Settings;
 use bellwether_core::store::{Feature, Job, KeyedRecord, Record, RequestKey, State, Unapplied};
 use bellwether_http::{Request, Response};
 
-use auth::authorize;
+use auth::{authorize, forward, host_header};
 use cluster::voters;
 use jobs::{dry_run, render as job_object, trigger};
 use response::group::with_group;
@@ -352,7 +351,7 @@ impl OnApplied {
 pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAction {
     view.scope = peer.scope().clone();
     let bound = view.api_address;
-    view.api_address = bound.and_then(|bound| authorize::called_address(bound, request));
+    view.api_address = bound.and_then(|bound| host_header::called_address(bound, request));
     match route(&view, request, peer) {
         Ok(action) => action,
         Err(mut refused) => {
@@ -463,13 +462,13 @@ pub fn outcome_unknown() -> Response {
 
 fn route(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Result<ApiAction, Response> {
     if let Some(page) = dashboard_page(request) {
-        authorize::check_host(view, request, peer)?;
+        host_header::check_host(view, request, peer)?;
         return Ok(ApiAction::Now(page));
     }
-    let request = &*authorize::received(request, peer);
+    let request = &*forward::with_original_path(request, peer);
     let found = &table::find(request)?;
 
-    let is_dry = found.route.changes && authorize::is_dry_run(request);
+    let is_dry = found.route.changes && wants_dry_run(request);
     let mut action = dispatch(view, request, peer, found, is_dry)?;
     if is_dry {
         dry_run::withhold(view, request, &mut action);
@@ -597,6 +596,10 @@ fn attach_key(action: &mut ApiAction, key: Option<RequestKey>) {
         | ApiAction::Forward
         | ApiAction::ForwardOnce => {}
     }
+}
+
+fn wants_dry_run(request: &Request) -> bool {
+    request.query.iter().any(|(key, _)| key == params::DRY_RUN.key)
 }
 
 fn wants_pretty(request: &Request) -> bool {

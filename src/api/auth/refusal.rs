@@ -27,28 +27,16 @@ impl RequestLine {
     /// The method and the path of `request`.
     pub fn of(request: &Request) -> Self {
         let line = [request.method.name(), " ", shortened(&request.path, PATH_MAX_BYTES)].concat();
-        let names_job =
-            ["/v1/jobs/", "/v1/executions/"].iter().any(|it| request.path.starts_with(it));
-        let segments = if names_job { request.segments().ok() } else { None };
-        let job = segments.and_then(|segments| segments.into_iter().nth(2));
-        let in_query = request.query.iter().find(|(key, _)| key == "job");
-        let job = job.or_else(|| in_query.map(|(_, name)| name.clone()));
-        Self { line, job: job.map(|job| shortened(&job, JOB_MAX_BYTES).to_owned()) }
+        let job = job_of(request).map(|job| shortened(&job, JOB_MAX_BYTES).to_owned());
+        Self { line, job }
     }
 
     /// The entry for this request, which `response` refuses.
     pub fn refused_by(&self, response: &Response) -> RefusedRequest {
-        // The leader may have made the response, so only its body has the reason.
-        let error = match &response.body {
-            Body::Bytes(bytes) => serde_json::from_slice(bytes).ok().and_then(ApiError::from_body),
-            Body::Empty | Body::Stream(_) => None,
-        };
-        let Some(mut error) = error else { return self.refused(response.status, None, "") };
-        if !error.errors.is_empty() {
-            let cause = error.errors.iter().position(|it| it.code == error.code);
-            error = error.errors.swap_remove(cause.unwrap_or(0));
+        match error_in(response) {
+            Some(error) => self.refused(response.status, error.job.as_deref(), &error.message),
+            None => self.refused(response.status, None, ""),
         }
-        self.refused(response.status, error.job.as_deref(), &error.message)
     }
 
     /// The entry for this request of a caller with `scope`; `None` unless `response` refuses the
@@ -66,8 +54,11 @@ impl RequestLine {
             return None;
         }
         let name = self.job.as_deref()?;
-        let deleted = || state.deleted_jobs().filter(|job| *job.name == *name).last();
-        if scope.contains(state.job_named(name).or_else(deleted)?) {
+        let job = match state.job_named(name) {
+            Some(job) => job,
+            None => state.deleted_jobs().filter(|job| *job.name == *name).last()?,
+        };
+        if scope.contains(job) {
             return None;
         }
         Some(self.refused(404, None, &format!("the job is not among the {scope}")))
@@ -82,4 +73,29 @@ impl RequestLine {
             reason: shortened(reason, REASON_MAX_BYTES).to_owned(),
         }
     }
+}
+
+/// The job that the path of `request` names, or else its query.
+fn job_of(request: &Request) -> Option<String> {
+    let path = &request.path;
+    if (path.starts_with("/v1/jobs/") || path.starts_with("/v1/executions/"))
+        && let Ok(segments) = request.segments()
+        && let Some(job) = segments.into_iter().nth(2)
+    {
+        return Some(job);
+    }
+    let (_, job) = request.query.iter().find(|(key, _)| key == "job")?;
+    Some(job.clone())
+}
+
+/// The error in the body of `response`. Of a list of errors, it is the one that has decided the
+/// status. The leader may have made the response, so only its body has the reason.
+fn error_in(response: &Response) -> Option<ApiError> {
+    let Body::Bytes(bytes) = &response.body else { return None };
+    let mut error = ApiError::from_body(serde_json::from_slice(bytes).ok()?)?;
+    if error.errors.is_empty() {
+        return Some(error);
+    }
+    let cause = error.errors.iter().position(|listed| listed.code == error.code);
+    Some(error.errors.swap_remove(cause.unwrap_or(0)))
 }

@@ -1,30 +1,24 @@
 //! Which jobs a caller may see and use. All other jobs do not exist for it.
 //!
-//! A handler gets the scope with its [`ApiView`], and looks up jobs through the methods that this
-//! module adds to the view. Lists, searches and streams apply the scope by themselves. The table of
-//! routes says which routes accept a caller with a scope at all.
+//! A handler gets the scope with its view, and looks up jobs through the methods in `scoped_view`.
+//! Lists, searches and streams apply the scope by themselves. The table of routes says which routes
+//! accept a caller with a scope at all.
 
 use std::fmt;
 use std::sync::Arc;
 
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
-use bellwether_base::ident::{JobId, check_job_name, check_name};
-use bellwether_core::job::Spec;
-use bellwether_core::job::SpecReader;
+use bellwether_base::ident::{check_job_name, check_name};
 use bellwether_core::job::fields::process::check_user;
 use bellwether_core::job::fields::value::Texts;
-use bellwether_core::run::blocked::{Blockage, HasFailed};
+use bellwether_core::job::{Spec, SpecReader};
 use bellwether_core::schedule::{Budget, NODE_TAG};
 use bellwether_core::store::Job;
-
-use crate::ApiView;
 
 /// Most patterns of a scope.
 const PATTERNS_MAX: usize = 16;
 /// Longest name of a user, in bytes. With a number and an address it must fit into the journal.
 const USER_MAX_BYTES: usize = 64;
-/// How many parent jobs above a job may block it.
-const ANCESTORS_MAX: usize = 16;
 
 /// A set of jobs: those that meet all of its limits. The default has no limit.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -56,11 +50,11 @@ impl Scope {
         if patterns.split(',').count() > PATTERNS_MAX {
             return Err(format!("must have at most {PATTERNS_MAX} patterns"));
         }
-        if !patterns.split(',').all(|pattern| check_job_name(&pattern.replace('*', "x")).is_ok()) {
+        if !patterns.split(',').all(is_valid_pattern) {
             return Err("must be names of jobs, separated by commas; * stands for any text".into());
         }
         let patterns = patterns.split(',').map(str::to_owned).collect();
-        Ok(Self(Some(Arc::new(Limits { patterns, ..self.into_limits() }))))
+        Ok(Self::limited_to(Limits { patterns, ..self.into_limits() }))
     }
 
     /// Limits the scope to jobs whose `run_as_user` is `user`.
@@ -71,16 +65,16 @@ impl Scope {
         if user.len() > USER_MAX_BYTES || user.is_empty() || check_user(user).is_err() {
             return Err(format!("must be the name of a user, of at most {USER_MAX_BYTES} bytes"));
         }
-        Ok(Self(Some(Arc::new(Limits { user: Some(user.into()), ..self.into_limits() }))))
+        Ok(Self::limited_to(Limits { user: Some(user.into()), ..self.into_limits() }))
     }
 
-    /// Ties a scope with a user to the account `uid`: jobs of another account with that name are
-    /// outside of it. `None` unties it.
+    /// Limits a scope with a user to the account `uid`: jobs of another account with that name are
+    /// outside of it. `None` removes this limit.
     pub fn with_uid(self, uid: Option<u32>) -> Self {
         if self.user().is_none() {
             return self;
         }
-        Self(Some(Arc::new(Limits { uid, ..self.into_limits() })))
+        Self::limited_to(Limits { uid, ..self.into_limits() })
     }
 
     /// Limits the scope to jobs whose tag `node` is `node`, so that they run only there.
@@ -89,7 +83,7 @@ impl Scope {
     /// A clause, if no node can have this name.
     pub fn with_node(self, node: &str) -> Result<Self, String> {
         check_name(node)?;
-        Ok(Self(Some(Arc::new(Limits { node: Some(node.into()), ..self.into_limits() }))))
+        Ok(Self::limited_to(Limits { node: Some(node.into()), ..self.into_limits() }))
     }
 
     /// The jobs of the scope that run as `user`.
@@ -102,7 +96,7 @@ impl Scope {
             // No job has an empty name.
             limits.patterns = vec![String::new()];
         }
-        Ok(Self(Some(Arc::new(limits))))
+        Ok(Self::limited_to(limits))
     }
 
     /// Whether the scope has any limit.
@@ -112,7 +106,10 @@ impl Scope {
 
     /// The patterns for names; empty if any name is in the scope.
     pub fn patterns(&self) -> &[String] {
-        self.0.as_ref().map_or(&[], |limits| &limits.patterns)
+        match &self.0 {
+            Some(limits) => &limits.patterns,
+            None => &[],
+        }
     }
 
     /// The user that the jobs run as, if that is limited.
@@ -120,7 +117,7 @@ impl Scope {
         self.0.as_ref()?.user.as_deref()
     }
 
-    /// The ID of that user, if the scope is tied to one account.
+    /// The ID of that user, if the scope is limited to one account.
     pub fn uid(&self) -> Option<u32> {
         self.0.as_ref()?.uid
     }
@@ -143,15 +140,18 @@ impl Scope {
         let mut spec = SpecReader::new(spec);
         let user = spec.run_as_user();
         let tags = spec.tags();
-        let is_user = |own| user.try_get().is_some_and(|user| user == own);
-        let is_pinned = || tags.try_get().is_some_and(|tags| self.allows_tags(&tags));
-        let is_account = |own: u32| {
-            let uid = spec.run_as_uid();
-            uid.is_default() || serde_json::from_slice(uid.json()).ok() == Some(own)
-        };
-        self.user().is_none_or(is_user)
-            && (self.node().is_none() || is_pinned())
-            && self.uid().is_none_or(is_account)
+        // A key that cannot be read is outside the scope.
+        if let Some(own_user) = self.user()
+            && user.try_get().as_deref() != Some(own_user)
+        {
+            return false;
+        }
+        if self.node().is_some() && !tags.try_get().is_some_and(|tags| self.allows_tags(&tags)) {
+            return false;
+        }
+        let Some(own_uid) = self.uid() else { return true };
+        let uid = spec.run_as_uid();
+        uid.is_default() || serde_json::from_slice(uid.json()).ok() == Some(own_uid)
     }
 
     /// Like [`Scope::contains`], for a scan that works in steps.
@@ -166,7 +166,7 @@ impl Scope {
     /// Whether a job of this name can be in the scope.
     pub(crate) fn allows_name(&self, name: &str) -> bool {
         let patterns = self.patterns();
-        patterns.is_empty() || patterns.iter().any(|pattern| matches(pattern, name))
+        patterns.is_empty() || patterns.iter().any(|pattern| glob_matches(pattern, name))
     }
 
     /// The key of `spec` that puts the job outside the scope, apart from its name.
@@ -174,11 +174,19 @@ impl Scope {
         if self.user().is_some_and(|user| user != spec.run_as_user) {
             return Some("run_as_user");
         }
-        (!self.allows_tags(&spec.tags)).then_some("tags.node")
+        if !self.allows_tags(&spec.tags) {
+            return Some("tags.node");
+        }
+        None
     }
 
     fn allows_tags(&self, tags: &Texts) -> bool {
-        self.node().is_none_or(|node| tags.get(NODE_TAG).is_some_and(|tag| tag == node))
+        let Some(node) = self.node() else { return true };
+        tags.get(NODE_TAG).is_some_and(|tag| tag == node)
+    }
+
+    fn limited_to(limits: Limits) -> Self {
+        Self(Some(Arc::new(limits)))
     }
 
     fn into_limits(self) -> Limits {
@@ -205,8 +213,9 @@ impl fmt::Display for Scope {
 /// The form that released versions know, which does not have [`Scope::uid`].
 impl Codec for Scope {
     fn encode(&self, out: &mut Encoder) {
-        let patterns = Some(self.patterns().join(",")).filter(|text| !text.is_empty());
-        for limit in [patterns.as_deref(), self.user(), self.node()] {
+        let patterns = self.patterns().join(",");
+        let patterns = if patterns.is_empty() { None } else { Some(patterns.as_str()) };
+        for limit in [patterns, self.user(), self.node()] {
             out.option(limit, |out, text| {
                 out.str(text);
             });
@@ -214,77 +223,37 @@ impl Codec for Scope {
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
-        let mut scope = Self::default();
-        for limit in [Self::with_jobs, Self::with_user, Self::with_node] {
-            if let Some(text) = input.option(Decoder::str)? {
-                scope = limit(scope, text).map_err(|_| DecodeError::Invalid("scope"))?;
-            }
+        let invalid = |_| DecodeError::Invalid("scope");
+        let mut scope = Self::ALL_JOBS;
+        if let Some(patterns) = input.option(Decoder::str)? {
+            scope = scope.with_jobs(patterns).map_err(invalid)?;
+        }
+        if let Some(user) = input.option(Decoder::str)? {
+            scope = scope.with_user(user).map_err(invalid)?;
+        }
+        if let Some(node) = input.option(Decoder::str)? {
+            scope = scope.with_node(node).map_err(invalid)?;
         }
         Ok(scope)
     }
 }
 
-impl<'a> ApiView<'a> {
-    /// The same view for a caller with `scope`.
-    pub fn within(&self, scope: &Scope) -> Self {
-        Self { scope: scope.clone(), ..self.clone() }
-    }
-
-    /// The job `name`, if it is in the scope.
-    pub(crate) fn job_named(&self, name: &str) -> Option<&'a Job> {
-        self.state.job_named(name).filter(|job| self.scope.contains(job))
-    }
-
-    /// The job `id`, if it is in the scope.
-    pub(crate) fn job(&self, id: JobId) -> Option<&'a Job> {
-        self.state.job(id).filter(|job| self.scope.contains(job))
-    }
-
-    /// The same for a job that may be deleted.
-    pub(crate) fn job_or_deleted(&self, id: JobId) -> Option<&'a Job> {
-        self.state.job_or_deleted(id).filter(|job| self.scope.contains(job))
-    }
-
-    /// The deleted jobs in the scope that had this name, oldest first.
-    pub(crate) fn deleted_named(&self, name: &str) -> impl Iterator<Item = &'a Job> {
-        self.state.deleted_jobs().filter(move |job| *job.name == *name && self.scope.contains(job))
-    }
-
-    /// The child jobs of the job `parent` that are in the scope.
-    pub(crate) fn children(&self, parent: &str) -> impl Iterator<Item = &'a Job> {
-        self.state.children(parent).filter(|job| self.scope.contains(job))
-    }
-
-    /// Whether the job `parent` has a child job outside the scope.
-    pub(crate) fn has_hidden_child(&self, parent: &str) -> bool {
-        self.scope.is_limited() && self.state.children(parent).any(|job| !self.scope.contains(job))
-    }
-
-    /// What blocks `job`. `None` also if a job above it is outside the scope, because the reason
-    /// might tell of that job.
-    pub(crate) fn blockage(&self, job: &Job, failed: HasFailed<'_>) -> Option<Blockage> {
-        let mut blockage = Blockage::of(self.state, job, failed)?;
-        if self.job_or_deleted(blockage.holder).is_none() {
-            blockage.advice = "Ask the owner of the job that holds the lock".into();
-        }
-        if !self.can_judge_nodes() {
-            blockage.advice.clear();
-        }
-        let parent = |job: &&Job| self.state.job_named(&job.timing.parent);
-        let mut chain = std::iter::successors(Some(job), parent).take(1 + ANCESTORS_MAX);
-        chain.all(|job| self.scope.contains(job)).then_some(blockage)
-    }
+/// Whether the name of a job can match `pattern`.
+fn is_valid_pattern(pattern: &str) -> bool {
+    check_job_name(&pattern.replace('*', "x")).is_ok()
 }
 
 /// Whether `name` matches `pattern`, in which `*` stands for any characters. Takes linear time.
-fn matches(pattern: &str, name: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = name.strip_prefix(first).and_then(|name| name.strip_suffix(last));
-    let mut parts = middle.split('*');
-    inner
-        .and_then(|inner| parts.try_fold(inner, |left, part| Some(left.split_once(part)?.1)))
-        .is_some()
+fn glob_matches(pattern: &str, name: &str) -> bool {
+    let Some((prefix, after_star)) = pattern.split_once('*') else { return pattern == name };
+    let (middle, suffix) = after_star.rsplit_once('*').unwrap_or(("", after_star));
+    let Some(rest) = name.strip_prefix(prefix) else { return false };
+    let Some(mut rest) = rest.strip_suffix(suffix) else { return false };
+    for literal in middle.split('*') {
+        let Some((_, after_literal)) = rest.split_once(literal) else { return false };
+        rest = after_literal;
+    }
+    true
 }
 
 #[cfg(test)]

@@ -142,7 +142,7 @@ fn a_token_is_reported_in_its_last_week_unless_it_has_a_successor() {
 }
 
 #[test]
-fn ten_wrong_tokens_a_second_are_looked_at_and_known_clients_are_not_locked_out() {
+fn ten_wrong_tokens_a_second_are_checked_and_known_clients_are_not_locked_out() {
     let mut check = check(&[("ann", Role::Read, "bw_1"), ("ci", Role::Run, "bw_2")]);
     let ann = "Authorization: Bearer bw_1";
     let ci = "Authorization: Bearer bw_2";

@@ -1,0 +1,107 @@
+//! What a node passes on of a request and its caller when the leader must handle the request, and
+//! what it passes back of the response.
+
+use std::borrow::Cow;
+
+use bellwether_http::{Headers, Request};
+
+use super::caller::{Caller, CallerOrigin};
+use super::role::Role;
+use crate::error::{ApiError, ErrorCode};
+use crate::router::params::{DRY_RUN, Param, SET};
+
+/// The request header fields that are forwarded to the leader. Nodes identify a field by its
+/// position in this list, so new fields must be added at the end.
+pub const SENT_FIELDS: [&str; 5] =
+    ["Content-Type", "Idempotency-Key", "If-Match", "If-None-Match", EPOCH_FIELD];
+
+/// The field in which a node names the only epoch that may handle a forwarded request.
+pub const EPOCH_FIELD: &str = "X-Epoch";
+
+/// The header fields of a response that the leader returns to the forwarding node. Nodes identify a
+/// field by its position in this list, so new fields must be added at the end.
+pub const RESPONSE_FIELDS: [&str; 12] = [
+    "Allow",
+    "Content-Type",
+    "ETag",
+    "Idempotent-Replayed",
+    "Location",
+    "Retry-After",
+    "WWW-Authenticate",
+    "X-Execution-Group",
+    "X-Ignored-Keys",
+    "X-Total-Count",
+    "X-Unchanged",
+    crate::ROLLBACK_FIELD,
+];
+
+/// What the path of a forwarded request begins with if its query has one of [`LIMITING`]. A server
+/// of an older version does not know these parameters and would do more than the client wants, but
+/// it refuses this path.
+const LIMITED_PATH: &str = "/limited";
+/// Parameters that limit what a change does.
+const LIMITING: [Param; 2] = [DRY_RUN, SET];
+
+/// Prepares a request and its caller for forwarding to the leader. This node has already authorised
+/// the caller, so the forwarded request has no credentials and no `Host`. It keeps only the header
+/// fields in [`SENT_FIELDS`], and the caller only its active grant.
+pub fn forwarded(mut caller: Caller, mut request: Request) -> (Caller, Request) {
+    caller.grants.truncate(1);
+    caller.origin = CallerOrigin::Forwarded;
+    caller.expires = None;
+
+    request.headers = sent_fields(&request.headers);
+    request.host = None;
+    request.version_10 = false;
+    if has_limiting_param(&request) {
+        request.path.insert_str(0, LIMITED_PATH);
+    }
+    (caller, request)
+}
+
+/// The caller as a leader of a released version can read it. Such a leader knows neither
+/// scopes nor the role `audit`.
+///
+/// # Errors
+/// 503 for a caller with a scope, which that leader would not apply.
+pub fn for_older_leader(mut caller: Caller) -> Result<Caller, ApiError> {
+    if caller.scope().is_limited() {
+        let message = "the leader is of an older version, which cannot limit you to some jobs; \
+                        upgrade all servers first";
+        return Err(ApiError::new(ErrorCode::NotUpgraded, message));
+    }
+    if let Some(grant) = caller.grants.first_mut()
+        && grant.role == Role::Audit
+    {
+        grant.role = Role::Read;
+    }
+    Ok(caller)
+}
+
+/// The request with the path that the client has sent, which [`forwarded`] may have changed.
+pub(crate) fn with_original_path<'r>(request: &'r Request, caller: &Caller) -> Cow<'r, Request> {
+    if caller.origin == CallerOrigin::Forwarded
+        && has_limiting_param(request)
+        && let Some(path) = request.path.strip_prefix(LIMITED_PATH)
+    {
+        return Cow::Owned(Request { path: path.to_owned(), ..request.clone() });
+    }
+    Cow::Borrowed(request)
+}
+
+/// The fields among `headers` that are forwarded. A client must not name the epoch.
+fn sent_fields(headers: &Headers) -> Headers {
+    let mut sent = Headers::default();
+    for (name, value) in headers.iter() {
+        if let Some(&field) = SENT_FIELDS.iter().find(|field| field.eq_ignore_ascii_case(name))
+            && field != EPOCH_FIELD
+        {
+            sent.push(field, value);
+        }
+    }
+    sent
+}
+
+fn has_limiting_param(request: &Request) -> bool {
+    request.query.iter().any(|(key, _)| LIMITING.iter().any(|param| param.key == key))
+}

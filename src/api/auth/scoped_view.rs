@@ -1,0 +1,77 @@
+//! The methods with which a handler finds jobs. They hide the jobs outside the caller's scope.
+
+use bellwether_base::ident::JobId;
+use bellwether_core::run::blocked::{Blockage, HasFailed};
+use bellwether_core::store::Job;
+
+use super::scope::Scope;
+use crate::ApiView;
+
+/// How many parent jobs above a job may block it.
+const ANCESTORS_MAX: usize = 16;
+
+impl<'a> ApiView<'a> {
+    /// The same view for a caller with `scope`.
+    pub fn within(&self, scope: &Scope) -> Self {
+        Self { scope: scope.clone(), ..self.clone() }
+    }
+
+    /// The job `name`, if it is in the scope.
+    pub(crate) fn job_named(&self, name: &str) -> Option<&'a Job> {
+        self.state.job_named(name).filter(|job| self.scope.contains(job))
+    }
+
+    /// The job `id`, if it is in the scope.
+    pub(crate) fn job(&self, id: JobId) -> Option<&'a Job> {
+        self.state.job(id).filter(|job| self.scope.contains(job))
+    }
+
+    /// The same for a job that may be deleted.
+    pub(crate) fn job_or_deleted(&self, id: JobId) -> Option<&'a Job> {
+        self.state.job_or_deleted(id).filter(|job| self.scope.contains(job))
+    }
+
+    /// The deleted jobs in the scope that had this name, oldest first.
+    pub(crate) fn deleted_named(&self, name: &str) -> impl Iterator<Item = &'a Job> {
+        self.state.deleted_jobs().filter(move |job| *job.name == *name && self.scope.contains(job))
+    }
+
+    /// The child jobs of the job `parent` that are in the scope.
+    pub(crate) fn children(&self, parent: &str) -> impl Iterator<Item = &'a Job> {
+        self.state.children(parent).filter(|job| self.scope.contains(job))
+    }
+
+    /// Whether the job `parent` has a child job outside the scope.
+    pub(crate) fn has_hidden_child(&self, parent: &str) -> bool {
+        self.scope.is_limited() && self.state.children(parent).any(|job| !self.scope.contains(job))
+    }
+
+    /// What blocks `job`. `None` also if a job above it is outside the scope, because the reason
+    /// might tell of that job.
+    pub(crate) fn blockage(&self, job: &Job, failed: HasFailed<'_>) -> Option<Blockage> {
+        let mut blockage = Blockage::of(self.state, job, failed)?;
+        if self.job_or_deleted(blockage.holder).is_none() {
+            blockage.advice = "Ask the owner of the job that holds the lock".into();
+        }
+        if !self.can_judge_nodes() {
+            blockage.advice.clear();
+        }
+        if self.has_hidden_ancestor(job) {
+            return None;
+        }
+        Some(blockage)
+    }
+
+    /// Whether `job` or one of the parent jobs above it is outside the scope.
+    fn has_hidden_ancestor(&self, job: &Job) -> bool {
+        let mut job = job;
+        for _ in 0..=ANCESTORS_MAX {
+            if !self.scope.contains(job) {
+                return true;
+            }
+            let Some(parent) = self.state.job_named(&job.timing.parent) else { break };
+            job = parent;
+        }
+        false
+    }
+}
