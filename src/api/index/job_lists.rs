@@ -112,8 +112,8 @@ impl SortedJobs {
 
     /// The first job that was due between getting its place and `until`.
     fn overdue(&self, until: Second) -> Option<JobId> {
-        let (due, id) = self.order.first()?;
-        (self.query.follows_clock() && due <= until.0).then_some(id)
+        let first = self.order.first()?;
+        (self.query.follows_clock() && first.number <= until.0).then_some(first.id)
     }
 
     /// Gives a job the place that it has now.

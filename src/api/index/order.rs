@@ -28,8 +28,13 @@ impl Rank {
     pub(crate) const LAST: i64 = i64::MAX;
 }
 
-/// The number of a job's rank, and the job.
-pub(crate) type Entry = (i64, JobId);
+/// A job in a list.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct RankedJob {
+    /// The number of its [`Rank`]. What that means depends on the list.
+    pub(crate) number: i64,
+    pub(crate) id: JobId,
+}
 
 /// A set of jobs, sorted by rank and id.
 #[derive(Debug, Default)]
@@ -41,9 +46,16 @@ pub(crate) struct Order {
 
 #[derive(Debug, Default)]
 struct Chunk {
-    entries: Rc<Vec<Entry>>,
+    entries: Rc<Vec<RankedJob>>,
     /// Snapshots do not share these, so dropping one frees no strings.
     texts: Vec<Rc<str>>,
+}
+
+/// A position in an [`Order`].
+struct Location {
+    chunk_index: usize,
+    /// The position in that chunk.
+    at: usize,
 }
 
 impl Order {
@@ -51,15 +63,15 @@ impl Order {
         self.len
     }
 
-    pub(crate) fn first(&self) -> Option<Entry> {
+    pub(crate) fn first(&self) -> Option<RankedJob> {
         self.chunks.first().map(|chunk| chunk.entries[0])
     }
 
     /// How many jobs have a rank with a smaller number.
     pub(crate) fn count_before(&self, number: i64) -> usize {
-        let begun = self.chunks.partition_point(|chunk| chunk.entries[0].0 < number);
+        let begun = self.chunks.partition_point(|chunk| chunk.entries[0].number < number);
         let Some((last, whole)) = self.chunks[..begun].split_last() else { return 0 };
-        let rest = last.entries.partition_point(|entry| entry.0 < number);
+        let rest = last.entries.partition_point(|entry| entry.number < number);
         whole.iter().map(Chunk::len).sum::<usize>() + rest
     }
 
@@ -68,8 +80,9 @@ impl Order {
         let mut parts = VecDeque::new();
         let mut first = 0;
         for chunk in &self.chunks {
-            let within = |position: usize| position.saturating_sub(first).min(chunk.len());
-            let range = within(positions.start)..within(positions.end);
+            let start = positions.start.saturating_sub(first).min(chunk.len());
+            let end = positions.end.saturating_sub(first).min(chunk.len());
+            let range = start..end;
             if !range.is_empty() {
                 let entries = Rc::clone(&chunk.entries);
                 parts.push_back(Part { entries, range, is_reversed: false });
@@ -84,26 +97,26 @@ impl Order {
         if self.chunks.is_empty() {
             self.chunks.push(Chunk::default());
         }
-        let (number, at) = self.locate(&rank, id);
-        let chunk = &mut self.chunks[number];
-        Rc::make_mut(&mut chunk.entries).insert(at, (rank.number, id));
+        let Location { chunk_index, at } = self.locate(&rank, id);
+        let chunk = &mut self.chunks[chunk_index];
+        Rc::make_mut(&mut chunk.entries).insert(at, RankedJob { number: rank.number, id });
         chunk.texts.insert(at, rank.text);
         self.len += 1;
-        self.split_if_full(number);
+        self.split_if_full(chunk_index);
     }
 
     /// Removes a job that was inserted with `rank`.
     pub(crate) fn remove(&mut self, rank: &Rank, id: JobId) {
-        let (number, at) = self.locate(rank, id);
-        let chunk = &mut self.chunks[number];
-        let (_, removed) = Rc::make_mut(&mut chunk.entries).remove(at);
-        assert_eq!(removed, id, "the job has this rank");
+        let Location { chunk_index, at } = self.locate(rank, id);
+        let chunk = &mut self.chunks[chunk_index];
+        let removed = Rc::make_mut(&mut chunk.entries).remove(at);
+        assert_eq!(removed.id, id, "the job has this rank");
         chunk.texts.remove(at);
         self.len -= 1;
         if self.len == 0 {
             self.chunks.clear();
         } else if chunk.len() < CHUNK_MIN && self.chunks.len() > 1 {
-            let left = number.saturating_sub(1);
+            let left = chunk_index.saturating_sub(1);
             let Chunk { entries, texts } = self.chunks.remove(left + 1);
             Rc::make_mut(&mut self.chunks[left].entries).extend_from_slice(&entries);
             self.chunks[left].texts.extend(texts);
@@ -121,27 +134,31 @@ impl Order {
         Some(count)
     }
 
-    /// The chunk to which a job belongs, and its position there.
-    fn locate(&self, rank: &Rank, id: JobId) -> (usize, usize) {
+    /// Where a job is, or belongs.
+    fn locate(&self, rank: &Rank, id: JobId) -> Location {
         let key = (rank.number, &*rank.text, id);
-        let number = self.chunks[1..].partition_point(|chunk| chunk.key(0) <= key);
-        let chunk = &self.chunks[number];
+        let chunk_index = self.chunks[1..].partition_point(|chunk| chunk.key(0) <= key);
+        let chunk = &self.chunks[chunk_index];
         let mut low = 0;
         let mut high = chunk.len();
         while low < high {
             let middle = low.midpoint(high);
-            if chunk.key(middle) < key { low = middle + 1 } else { high = middle }
+            if chunk.key(middle) < key {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
         }
-        (number, low)
+        Location { chunk_index, at: low }
     }
 
-    fn split_if_full(&mut self, number: usize) {
-        let chunk = &mut self.chunks[number];
+    fn split_if_full(&mut self, chunk_index: usize) {
+        let chunk = &mut self.chunks[chunk_index];
         if chunk.len() >= CHUNK_MAX {
             let half = chunk.len() / 2;
             let entries = Rc::new(Rc::make_mut(&mut chunk.entries).split_off(half));
             let texts = chunk.texts.split_off(half);
-            self.chunks.insert(number + 1, Chunk { entries, texts });
+            self.chunks.insert(chunk_index + 1, Chunk { entries, texts });
         }
     }
 }
@@ -151,8 +168,9 @@ impl Chunk {
         self.texts.len()
     }
 
+    /// What the job at this position is sorted by.
     fn key(&self, at: usize) -> (i64, &str, JobId) {
-        let (number, id) = self.entries[at];
+        let RankedJob { number, id } = self.entries[at];
         (number, &self.texts[at], id)
     }
 }
@@ -163,7 +181,7 @@ pub(crate) struct Snapshot(VecDeque<Part>);
 
 #[derive(Clone, Debug)]
 struct Part {
-    entries: Rc<Vec<Entry>>,
+    entries: Rc<Vec<RankedJob>>,
     range: Range<usize>,
     is_reversed: bool,
 }
@@ -184,17 +202,17 @@ impl Snapshot {
     }
 }
 
-impl From<Vec<Entry>> for Snapshot {
-    fn from(entries: Vec<Entry>) -> Self {
+impl From<Vec<RankedJob>> for Snapshot {
+    fn from(entries: Vec<RankedJob>) -> Self {
         let range = 0..entries.len();
         Self([Part { entries: Rc::new(entries), range, is_reversed: false }].into())
     }
 }
 
 impl Iterator for Snapshot {
-    type Item = Entry;
+    type Item = RankedJob;
 
-    fn next(&mut self) -> Option<Entry> {
+    fn next(&mut self) -> Option<RankedJob> {
         loop {
             let Part { entries, range, is_reversed } = self.0.front_mut()?;
             let next = if *is_reversed { range.next_back() } else { range.next() };
@@ -234,10 +252,13 @@ mod tests {
             assert!(order.chunks.len() <= 1 + order.len() / CHUNK_MIN);
             assert!(order.chunks.iter().all(|chunk| chunk.len() < CHUNK_MAX));
             if rng.chance(1, 50) {
-                let all = model.iter().map(|(rank, id)| (rank.number, *id));
-                assert_eq!(order.count_before(3), all.clone().filter(|entry| entry.0 < 3).count());
+                let all = model.iter().map(|(rank, id)| RankedJob { number: rank.number, id: *id });
+                assert_eq!(
+                    order.count_before(3),
+                    all.clone().filter(|entry| entry.number < 3).count()
+                );
                 let start = rng.below(2_000) as usize;
-                let wanted: Vec<Entry> = all.skip(start).take(900).collect();
+                let wanted: Vec<RankedJob> = all.skip(start).take(900).collect();
                 snapshots.push((order.snapshot(start..start + 900), wanted));
             }
         }

@@ -7,7 +7,7 @@ use bellwether_core::schedule::Budget;
 
 use crate::ApiView;
 use crate::index::Pending;
-use crate::index::order::{Entry, Snapshot};
+use crate::index::order::{RankedJob, Snapshot};
 use crate::response::incremental::{next_within, once};
 use crate::response::paging::Page;
 use crate::status::blocked::BlockedJobs;
@@ -24,7 +24,7 @@ pub(super) struct GroupedPage {
     rows: Rows,
     items: Items,
     /// The page, and the number of all items.
-    page: Option<(Vec<Entry>, usize)>,
+    page: Option<(Vec<RankedJob>, usize)>,
     /// Each with the position of its group on the page.
     tallies: VecDeque<(usize, GroupTally)>,
     /// The groups on the page, by the job that stands for each.
@@ -36,8 +36,8 @@ pub(super) struct GroupedPage {
 struct Items {
     /// How many rows were read.
     read: usize,
-    troubled: Vec<Entry>,
-    others: Vec<Entry>,
+    troubled: Vec<RankedJob>,
+    others: Vec<RankedJob>,
     /// The jobs that stand for their group.
     groups: BTreeSet<JobId>,
 }
@@ -76,7 +76,7 @@ impl GroupedPage {
         let (entries, total) = once(&mut self.page, || {
             let Items { troubled, others, groups, .. } = &self.items;
             let entries = Vec::from(page.cut(troubled.iter().chain(others).copied()));
-            for (position, (_, id)) in entries.iter().enumerate() {
+            for (position, RankedJob { id, .. }) in entries.iter().enumerate() {
                 if let Some(group) = view.state.group_of(*id).filter(|_| groups.contains(id)) {
                     self.tallies.push_back((position, GroupTally::new(view.state, group)));
                 }
@@ -85,7 +85,7 @@ impl GroupedPage {
         })?;
         while let Some((position, tally)) = self.tallies.front_mut() {
             let group = tally.step(view, budget)?;
-            let (_, id) = &mut entries[*position];
+            let id = &mut entries[*position].id;
             *id = due_first(view, *id, budget).unwrap_or(*id);
             self.groups.insert(*id, group);
             self.tallies.pop_front();
@@ -98,7 +98,7 @@ impl GroupedPage {
         self.troubled.extend(self.blocked.affected.drain(..));
         let lists = self.candidates.lists(view)?;
         for list in [lists.of_health, lists.of_misses] {
-            while let Some((_, id)) = next_within(budget, list)? {
+            while let Some(RankedJob { id, .. }) = next_within(budget, list)? {
                 budget.scan_entries(2);
                 self.troubled.insert(id);
             }
@@ -119,16 +119,16 @@ impl Items {
         budget.scan_entries(1 + 4 * row.others.len());
         let entries = || [&row.first].into_iter().chain(&row.others);
         if is_whole_group(view, row) {
-            self.groups.insert(row.first.1);
-            self.push(row.first, entries().any(|(_, id)| troubled.contains(id)));
+            self.groups.insert(row.first.id);
+            self.push(row.first, entries().any(|entry| troubled.contains(&entry.id)));
         } else {
             for entry in entries() {
-                self.push(*entry, troubled.contains(&entry.1));
+                self.push(*entry, troubled.contains(&entry.id));
             }
         }
     }
 
-    fn push(&mut self, entry: Entry, is_troubled: bool) {
+    fn push(&mut self, entry: RankedJob, is_troubled: bool) {
         if is_troubled {
             self.troubled.push(entry);
         } else {
@@ -152,7 +152,7 @@ fn is_whole_group(view: &ApiView<'_>, row: &Row) -> bool {
     if row.others.is_empty() {
         return false;
     }
-    let Some(group) = view.state.group_of(row.first.1) else { return false };
+    let Some(group) = view.state.group_of(row.first.id) else { return false };
     let visible = view.state.jobs_of_group(group).filter(|id| view.job(*id).is_some());
     visible.count() == 1 + row.others.len()
 }

@@ -36,7 +36,7 @@ use std::rc::Rc;
 
 use super::index::Pending;
 use super::index::job_lists::ListQuery;
-use super::index::order::Snapshot;
+use super::index::order::{RankedJob, Snapshot};
 use super::response::etag::{Responder, job_hash, job_tag, tagged};
 use super::response::fields::Fields;
 use super::response::fingerprint::Print;
@@ -48,7 +48,6 @@ use super::router::params::{GROUPED, JOB_STATE};
 use super::router::source::leader_knows_states;
 use super::types::JobStateName;
 use super::{ApiAction, ApiView, Call, Handled};
-use bellwether_base::ident::JobId;
 use bellwether_base::rng::stable_hash;
 use bellwether_core::job::fields::value::Word;
 use bellwether_core::job::{RunTotals, known_keys};
@@ -146,7 +145,7 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
 struct PageByState {
     /// The jobs that are still to be read, in the order of the page.
     unread: Option<Snapshot>,
-    found: Vec<(i64, JobId)>,
+    found: Vec<RankedJob>,
 }
 
 impl PageByState {
@@ -160,11 +159,11 @@ impl PageByState {
         budget: &mut Budget,
     ) -> Result<(Snapshot, usize), Pending> {
         let unread = once(&mut self.unread, || whole_list(view, query, page))?;
-        while let Some((number, id)) = next_within(budget, unread)? {
-            let Some(job) = view.job(id) else { continue };
+        while let Some(ranked) = next_within(budget, unread)? {
+            let Some(job) = view.job(ranked.id) else { continue };
             budget.read_state(view.scheduler, job);
             if wanted.takes(view, job) {
-                self.found.push((number, id));
+                self.found.push(ranked);
             }
         }
         Ok((Vec::from(page.cut(self.found.iter().copied())).into(), self.found.len()))
@@ -198,7 +197,7 @@ impl PageByName {
             let next = if page.descending { names.next_back() } else { names.next() };
             let Some((name, id)) = next else { break };
             if self.read >= positions.start {
-                shown.push((0, *id));
+                shown.push(RankedJob { number: 0, id: *id });
             }
             self.read += 1;
             budget.scan_entries(1);

@@ -12,7 +12,7 @@ use super::incremental::next_within;
 use super::stream::{ExecutionItem, spend_on_run};
 use crate::ApiView;
 use crate::index::Pending;
-use crate::index::order::Snapshot;
+use crate::index::order::{RankedJob, Snapshot};
 use crate::jobs::render::{JobStyle, OPEN_RUNS, has_many_children};
 use crate::jobs::state;
 use crate::runs::history::outcomes;
@@ -56,7 +56,7 @@ pub(crate) fn of_jobs(
     budget: &mut Budget,
 ) -> Result<Option<u64>, Pending> {
     let Print { unread: Some(unread), out } = print else { return Ok(None) };
-    while let Some((_, id)) = next_within(budget, unread)? {
+    while let Some(RankedJob { id, .. }) = next_within(budget, unread)? {
         let Some(job) = view.job(id) else { continue };
         budget.read_job(view.scheduler, job);
         let counts = job.counts();

@@ -291,8 +291,8 @@ impl ResponseStream {
                 reply.write(self.outputs.get(record).and_then(Option::as_deref), piece);
             }),
             Items::Restored(results) => results.next(view, has_node, piece),
-            Items::Jobs(jobs, style) => jobs.next().map(|(_, id)| {
-                if let Some(job) = view.job(id) {
+            Items::Jobs(jobs, style) => jobs.next().map(|ranked| {
+                if let Some(job) = view.job(ranked.id) {
                     let totals = render::totals_to_read(view, job, has_node);
                     if render::has_many_children(view, job) {
                         parent = Some(job);
@@ -304,7 +304,7 @@ impl ResponseStream {
                     budget.spend(totals.dependent_jobs.len());
                     render(&style.definition(job), &totals, piece);
                     render::add_named(view, job, |key| self.fields.names(key), piece);
-                    render::add_group(self.groups.remove(&id), piece);
+                    render::add_group(self.groups.remove(&ranked.id), piece);
                 }
             }),
             Items::Executions(items, style) => items.pop_front().map(|(job, item)| {

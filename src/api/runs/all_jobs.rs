@@ -14,7 +14,7 @@ use super::query::{RunQuery, group};
 use super::{RunList, existing_job};
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
-use crate::index::order::{Rank, Snapshot};
+use crate::index::order::{Rank, RankedJob, Snapshot};
 use crate::response::incremental;
 use crate::response::incremental::{next_within, once};
 use crate::response::paging::{Page, Window};
@@ -31,7 +31,10 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, RUNS_DEFAULT, RUNS_MAX)?;
     let mut newest = NewestRuns::new(RunQuery::of(call)?, page);
     if let Some(name) = call.text(&JOB) {
-        let jobs: Vec<_> = jobs_named(call, name)?.into_iter().map(|id| (Rank::LAST, id)).collect();
+        let jobs: Vec<_> = jobs_named(call, name)?
+            .into_iter()
+            .map(|id| RankedJob { number: Rank::LAST, id })
+            .collect();
         newest.jobs = Some(jobs.into());
     }
     let list = RunList::of(call, false)?;
@@ -80,8 +83,8 @@ impl NewestRuns {
                 let jobs = view.overview.list(view, ListQuery::Runs(self.wanted.for_jobs()))?;
                 Ok(jobs.snapshot(0..jobs.len()).reversed())
             })?;
-            let next = next_within(budget, jobs)?.filter(|&(newest, _)| self.has_room(newest));
-            let Some((newest, id)) = next else {
+            let next = next_within(budget, jobs)?.filter(|job| self.has_room(job.number));
+            let Some(RankedJob { number: newest, id }) = next else {
                 return Ok(self.page.window(self.found.values().copied()));
             };
             budget.spend(1);

@@ -14,7 +14,7 @@ use bellwether_core::store::{FinalState, GroupName, Job, Reason, State};
 
 use crate::ApiView;
 use crate::index::Pending;
-use crate::index::order::Entry;
+use crate::index::order::RankedJob;
 use crate::jobs::state::problems_of;
 use crate::response::incremental::next_within;
 use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName};
@@ -225,8 +225,8 @@ pub(crate) struct Rows {
 
 /// One job of a list, with the later ones of its group.
 pub(crate) struct Row {
-    pub(crate) first: Entry,
-    pub(crate) others: Vec<Entry>,
+    pub(crate) first: RankedJob,
+    pub(crate) others: Vec<RankedJob>,
 }
 
 impl Rows {
@@ -234,13 +234,13 @@ impl Rows {
     pub(crate) fn add(
         &mut self,
         state: &State,
-        list: &mut impl Iterator<Item = Entry>,
+        list: &mut impl Iterator<Item = RankedJob>,
         budget: &mut Budget,
     ) -> Result<(), Pending> {
         while let Some(entry) = next_within(budget, list)? {
             budget.scan_entries(2);
             let end = self.rows.len();
-            let group = state.group_of(entry.1);
+            let group = state.group_of(entry.id);
             let place = group.map_or(end, |it| *self.places.entry(Rc::clone(it)).or_insert(end));
             match self.rows.get_mut(place) {
                 Some(row) => row.others.push(entry),

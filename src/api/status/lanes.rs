@@ -51,7 +51,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
                 Some(group) if is_grouped => seen.insert(Err(group)),
                 Some(_) | None => seen.insert(Ok(*id)),
             };
-            let ids = alerting.chain(all.snapshot(0..all.len())).map(|(_, id)| id);
+            let ids = alerting.chain(all.snapshot(0..all.len())).map(|job| job.id);
             Ok((page.cut(ids.filter(is_first)), all.len()))
         })?;
         loop {

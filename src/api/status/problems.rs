@@ -12,7 +12,7 @@ use super::groups::GroupTally;
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
-use crate::index::order::Snapshot;
+use crate::index::order::{RankedJob, Snapshot};
 use crate::jobs::state::{problems_of, unaccounted_since};
 use crate::response::incremental::{next_within, once};
 use crate::runs::query::RunQuery;
@@ -104,10 +104,14 @@ impl ProblemList {
         {
             self.examine(view, Source::FailedNode, id, budget);
         }
-        while let Some((_, id)) = next_within(budget, self.candidates.lists(view)?.of_health)? {
+        while let Some(RankedJob { id, .. }) =
+            next_within(budget, self.candidates.lists(view)?.of_health)?
+        {
             self.examine(view, Source::Health, id, budget);
         }
-        while let Some((_, id)) = next_within(budget, self.candidates.lists(view)?.of_misses)? {
+        while let Some(RankedJob { id, .. }) =
+            next_within(budget, self.candidates.lists(view)?.of_misses)?
+        {
             self.examine(view, Source::Misses, id, budget);
         }
         while let Some(tally) = self.tallies.front_mut() {

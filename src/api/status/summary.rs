@@ -70,8 +70,9 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
                 first = by_next.first();
             }
         }
-        let next = first.filter(|&(at, _)| at < Rank::LAST).and_then(|(at, id)| {
-            Some(NextJob { job_name: (&*view.job(id)?.name).into(), next: Second(at).wall() })
+        let next = first.filter(|first| first.number < Rank::LAST).and_then(|first| {
+            let job_name = (&*view.job(first.id)?.name).into();
+            Some(NextJob { job_name, next: Second(first.number).wall() })
         });
         let (open, open_runs) = open_runs(view);
         let open = open.take(SHOWN_MAX).map(|(run, job)| (job, ExecutionItem::Run(run)));

@@ -41,7 +41,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         let of_silenced = silenced[wanted.start.min(first)..wanted.end.min(first)].iter();
         let of_silenced = of_silenced.filter_map(|&(id, at)| silence(view, view.job(id)?, at, now));
         let rest = wanted.start.saturating_sub(first)..wanted.end.saturating_sub(first);
-        let of_disabled = disabled.snapshot(rest).filter_map(|(_, id)| view.job(id));
+        let of_disabled = disabled.snapshot(rest).filter_map(|job| view.job(job.id));
         let shown = of_silenced.chain(of_disabled.map(|job| disabling(view, job)));
         Ok(responder.json(shown.take(SHOWN_MAX).collect::<Vec<_>>().to_json(), Some(total)))
     }))

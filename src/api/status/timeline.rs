@@ -14,7 +14,7 @@ use crate::index::due_counter::{DueCounter, TooMuchWork, add};
 use crate::index::due_times::{DueCounts, Steps};
 use crate::index::ended_runs::{EndedRuns, RETRIED};
 use crate::index::job_lists::ListQuery;
-use crate::index::order::Snapshot;
+use crate::index::order::{RankedJob, Snapshot};
 use crate::index::{Need, Pending};
 use crate::jobs::offsets;
 use crate::response::etag::Responder;
@@ -153,7 +153,7 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
             Ok((page.cut(rows.rows.drain(..)), total))
         })?;
         while let Some(row) = shown.front() {
-            if let Some(job) = view.job(row.first.1) {
+            if let Some(job) = view.job(row.first.id) {
                 let Ok(counts) = counter.count(view, job, budget) else {
                     return Ok(too_much_work());
                 };
@@ -185,14 +185,14 @@ fn upcoming_item<'a>(
     row: &Row,
     budget: &mut Budget,
 ) -> UpcomingJob<'a> {
-    let next = Second(row.first.0).wall();
+    let next = Second(row.first.number).wall();
     let mut item = UpcomingJob { job_name: (&*job.name).into(), next, ..UpcomingJob::default() };
-    if let Some(&(last, _)) = row.others.last()
+    if let Some(last) = row.others.last()
         && let Some(group) = view.state.group_of(job.id)
     {
         item.job_name = (&*group.section).into();
         item.jobs = 1 + row.others.len();
-        item.last = Some(Second(last).wall()).filter(|last| *last > next);
+        item.last = Some(Second(last.number).wall()).filter(|last| *last > next);
     } else {
         item.offsets = offsets::of(view, job, bellwether_report::NAMED_MAX);
         budget.spend(item.offsets.as_ref().map_or(0, |offsets| offsets.count));
@@ -237,7 +237,7 @@ impl AlertList {
             Ok(jobs.snapshot(0..jobs.count_before(now.0.saturating_add(1))).reversed())
         })?;
         while self.found.len() < self.page.items_needed() {
-            let Some((_, id)) = next_within(budget, jobs)? else { break };
+            let Some(RankedJob { id, .. }) = next_within(budget, jobs)? else { break };
             budget.spend(1);
             let Some(job) = view.job(id) else { continue };
             self.found.extend(JobAlerts::of(view, job, budget));
