@@ -67,7 +67,7 @@ pub use response::stream::{ResponseStream, StreamProgress};
 pub use router::idempotency::{add_key, key_text};
 pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::leftovers::{LeftoverQuery, NodeLeftovers};
-pub use runs::output::{OutputRequest, output_head};
+pub use runs::output::{OutputHead, OutputRequest, output_head};
 pub use status::groups::group_status;
 pub use status::standing::problems_by_kind;
 

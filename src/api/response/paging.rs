@@ -14,13 +14,17 @@ use bellwether_core::store::Job;
 use crate::error::ApiError;
 use crate::index::order::{Order, Rank, Snapshot};
 use crate::router::params::{
-    DISABLED, END, GROUP, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT, USER,
+    DISABLED, END, GROUP, JOB_SORT, METADATA, ORDER, Param, START, STATUS, TAGS, TEXT, USER,
 };
 use crate::types::JobStateName;
 use crate::{ApiView, Call};
 
-/// The items of a page, and the number of all items if the list ends on it.
-pub(crate) type Window<T> = (VecDeque<T>, Option<usize>);
+/// A page of a list that is not read to its end.
+pub(crate) struct Window<T> {
+    pub(crate) items: VecDeque<T>,
+    /// The number of all items, if the list ends on this page.
+    pub(crate) total: Option<usize>,
+}
 
 /// The values of `_start`, `_end` and `_order` in a query.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,14 +35,17 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// Reads the page from the query. `descending` is the order if the query has no `_order`.
+    /// Reads the page and its order from the query.
     ///
     /// # Errors
     /// 400 for an invalid number, an unknown order, or an end before the start.
-    pub(crate) fn of(call: &Call<'_>, descending: bool) -> Result<Self, ApiError> {
-        let (start, end) = range(call)?;
-        let descending = call.word(&ORDER)?.map_or(descending, |order| order == "DESC");
-        Ok(Self { start, end, descending })
+    pub(crate) fn of(call: &Call<'_>, descending_by_default: bool) -> Result<Self, ApiError> {
+        let mut page = Self::ascending(call)?;
+        page.descending = match call.word(&ORDER)? {
+            Some(order) => order == "DESC",
+            None => descending_by_default,
+        };
+        Ok(page)
     }
 
     /// Reads the page of a list that has always the same order, and at most `max` items. The page
@@ -47,13 +54,23 @@ impl Page {
     /// # Errors
     /// 400 for an invalid number, an end before the start, or an end that is greater than `max`.
     pub(crate) fn limited(call: &Call<'_>, default: usize, max: usize) -> Result<Self, ApiError> {
-        let (start, end) = range(call)?;
+        let Self { start, end, .. } = Self::ascending(call)?;
         let end = end.unwrap_or(start.saturating_add(default).min(max));
         if start.max(end) > max {
             let param = if start > max { START } else { END };
             return Err(param.invalid(format!("must be at most {max}")));
         }
         Ok(Self { start, end: Some(end), descending: false })
+    }
+
+    /// Reads `_start` and `_end`.
+    fn ascending(call: &Call<'_>) -> Result<Self, ApiError> {
+        let start = call.number(&START)?.unwrap_or(0);
+        let end = call.number(&END)?;
+        if end.is_some_and(|end| end < start) {
+            return Err(END.invalid("must not be less than _start"));
+        }
+        Ok(Self { start, end, descending: false })
     }
 
     /// The first `count` items of a list.
@@ -68,22 +85,23 @@ impl Page {
 
     /// The positions of this page in a list of `total` items.
     pub(crate) fn positions(&self, total: usize) -> Range<usize> {
-        self.start.min(total)..self.end.map_or(total, |end| end.min(total))
+        let end = self.end.unwrap_or(total);
+        self.start.min(total)..end.min(total)
     }
 
     /// How many items [`Page::window`] reads: one beyond the page tells whether the list continues.
     pub(crate) fn items_needed(&self) -> usize {
-        self.end.map_or(usize::MAX, |end| end.saturating_add(1))
+        self.end.unwrap_or(usize::MAX).saturating_add(1)
     }
 
-    /// The items of this page, and the number of all items if the list ends on this page.
+    /// This page of `items`, of which it reads only as many as it needs.
     pub(crate) fn window<T>(&self, items: impl Iterator<Item = T>) -> Window<T> {
         let end = self.end.unwrap_or(usize::MAX);
         let mut found: VecDeque<T> = items.take(self.items_needed()).collect();
-        let total = (found.len() <= end).then_some(found.len());
+        let total = if found.len() <= end { Some(found.len()) } else { None };
         found.truncate(end);
         found.drain(..self.start.min(found.len()));
-        (found, total)
+        Window { items: found, total }
     }
 
     /// This page of a sorted list. Jobs with the number [`Rank::LAST`] come last in both
@@ -102,19 +120,11 @@ impl Page {
 
     /// The items of this page.
     pub(crate) fn cut<T>(&self, items: impl IntoIterator<Item = T>) -> VecDeque<T> {
-        let count = self.end.map_or(usize::MAX, |end| end - self.start);
+        let count = match self.end {
+            Some(end) => end - self.start,
+            None => usize::MAX,
+        };
         items.into_iter().skip(self.start).take(count).collect()
-    }
-}
-
-/// The values of `_start` and `_end`.
-fn range(call: &Call<'_>) -> Result<(usize, Option<usize>), ApiError> {
-    let start = call.number(&START)?.unwrap_or(0);
-    let end = call.number(&END)?;
-    if end.is_some_and(|end| end < start) {
-        Err(END.invalid("must not be less than _start"))
-    } else {
-        Ok((start, end))
     }
 }
 
@@ -129,7 +139,7 @@ pub(crate) struct JobQuery {
     status: Option<Status>,
     /// Only jobs with an open run.
     running: bool,
-    /// Only enabled jobs of whose last fire some run has failed.
+    /// Only enabled jobs of whose last due time some run has failed.
     failing: bool,
     disabled: Option<bool>,
     sort: Option<SortKey>,
@@ -163,21 +173,24 @@ const SORT_KEYS: [(&str, SortKey); 9] = [
     ("next", SortKey::Next),
 ];
 
+impl SortKey {
+    fn from_word(word: &str) -> Option<Self> {
+        let (_, key) = SORT_KEYS.iter().find(|(name, _)| *name == word)?;
+        Some(*key)
+    }
+}
+
 impl JobQuery {
     /// Reads the filters and the order from the query of a request.
     ///
     /// # Errors
     /// 400 for an unknown value.
     pub(crate) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
-        let texts = |param| {
-            let texts = call.texts(param).into_iter();
-            texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-        };
         let status = call.word(&STATUS)?;
         let sort = call.word(&JOB_SORT)?;
         Ok(Self {
-            metadata: texts(&METADATA),
-            tags: texts(&TAGS),
+            metadata: wanted_pairs(call, &METADATA),
+            tags: wanted_pairs(call, &TAGS),
             text: call.text(&TEXT).map(str::to_lowercase),
             user: call.text(&USER).map(str::to_owned),
             group: call.text(&GROUP).map(str::to_owned),
@@ -188,7 +201,7 @@ impl JobQuery {
             running: status == Some("running"),
             failing: status == Some("failing"),
             disabled: call.word(&DISABLED)?.map(|word| word == "true"),
-            sort: sort.and_then(|word| SORT_KEYS.iter().find(|(key, _)| *key == word)?.1.into()),
+            sort: sort.and_then(SortKey::from_word),
         })
     }
 
@@ -222,44 +235,50 @@ impl JobQuery {
     pub(crate) fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
         budget.scan_bytes(job.spec.len());
         budget.scan_entries(self.metadata.len() + self.tags.len());
-        let time = |at: Option<Wall>| at.map_or(i64::MIN, |at| at.0);
-        let count = |count| i64::try_from(count).unwrap_or(Rank::LAST - 1);
-        // Two texts may differ only in their case.
-        let lower = |text: &str| format!("{}\0{}", text.to_lowercase(), job.name).into();
-        let name = || Rc::clone(&job.name);
+        if !self.matches(view, job) {
+            return None;
+        }
         let counts = job.counts();
-        let (number, text) = match self.sort {
-            _ if !self.takes(view, job) => return None,
-            None => (0, name()),
-            Some(SortKey::Name) => (0, lower(&job.name)),
+        let rank = match self.sort {
+            None => by_number(0, job),
+            Some(SortKey::Name) => by_text(&job.name, job),
             Some(SortKey::DisplayName) => {
-                (0, lower(&SpecReader::new(&job.spec).displayname().get()))
+                by_text(&SpecReader::new(&job.spec).displayname().get(), job)
             }
-            Some(SortKey::Schedule) => (0, lower(&SpecReader::new(&job.spec).schedule().get())),
-            Some(SortKey::Successes) => (count(counts.success_count), name()),
-            Some(SortKey::Errors) => (count(counts.error_count), name()),
-            Some(SortKey::LastSuccess) => (time(counts.last_success), name()),
-            Some(SortKey::LastError) => (time(counts.last_error), name()),
+            Some(SortKey::Schedule) => by_text(&SpecReader::new(&job.spec).schedule().get(), job),
+            Some(SortKey::Successes) => by_count(counts.success_count, job),
+            Some(SortKey::Errors) => by_count(counts.error_count, job),
+            Some(SortKey::LastSuccess) => by_time(counts.last_success, job),
+            Some(SortKey::LastError) => by_time(counts.last_error, job),
             Some(SortKey::Next) => {
                 budget.spend(view.scheduler.search_cost(job));
-                let next = view.scheduler.next_run(view.state, job, view.now);
-                (next.map_or(Rank::LAST, |next| next.0), name())
+                match view.scheduler.next_run(view.state, job, view.now) {
+                    Some(next) => by_number(next.0, job),
+                    None => by_number(Rank::LAST, job),
+                }
             }
         };
-        Some(Rank { number, text })
+        Some(rank)
     }
 
-    fn takes(&self, view: &ApiView<'_>, job: &Job) -> bool {
-        let is_in =
-            |name: &String| view.state.group_of(job.id).is_some_and(|it| it.section == *name);
-        let cheap = self.group.as_ref().is_none_or(is_in)
-            && self.disabled.is_none_or(|wanted| wanted == job.facts.disabled)
-            && self.status.is_none_or(|wanted| wanted == job.status())
-            && (!self.running || job.has_open_fire())
-            && (!self.failing || job.is_failing());
-        if !cheap {
+    /// Whether `job` passes the filters. Reading its definition is slow, so that comes last.
+    fn matches(&self, view: &ApiView<'_>, job: &Job) -> bool {
+        self.matches_state(view, job) && self.matches_definition(job)
+    }
+
+    fn matches_state(&self, view: &ApiView<'_>, job: &Job) -> bool {
+        if let Some(wanted) = &self.group
+            && view.state.group_of(job.id).is_none_or(|group| group.section != *wanted)
+        {
             return false;
         }
+        self.disabled.is_none_or(|wanted| wanted == job.facts.disabled)
+            && self.status.is_none_or(|wanted| wanted == job.status())
+            && (!self.running || job.has_open_fire())
+            && (!self.failing || job.is_failing())
+    }
+
+    fn matches_definition(&self, job: &Job) -> bool {
         let mut spec = SpecReader::new(&job.spec);
         if let Some(text) = &self.text
             && !job.name.to_lowercase().contains(text)
@@ -271,6 +290,32 @@ impl JobQuery {
             && (self.tags.is_empty() || has_all(&spec.tags().get(), &self.tags))
             && (self.metadata.is_empty() || has_all(&spec.metadata().get(), &self.metadata))
     }
+}
+
+fn by_number(number: i64, job: &Job) -> Rank {
+    Rank { number, text: Rc::clone(&job.name) }
+}
+
+fn by_count(count: u64, job: &Job) -> Rank {
+    by_number(i64::try_from(count).unwrap_or(Rank::LAST - 1), job)
+}
+
+fn by_time(time: Option<Wall>, job: &Job) -> Rank {
+    match time {
+        Some(time) => by_number(time.0, job),
+        None => by_number(i64::MIN, job),
+    }
+}
+
+fn by_text(text: &str, job: &Job) -> Rank {
+    // Two texts may differ only in their case.
+    Rank { number: 0, text: format!("{}\0{}", text.to_lowercase(), job.name).into() }
+}
+
+/// The keys and values that the query gives for `param`.
+fn wanted_pairs(call: &Call<'_>, param: &Param) -> Vec<(String, String)> {
+    let pairs = call.texts(param).into_iter();
+    pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 fn has_all(own: &Texts, wanted: &[(String, String)]) -> bool {

@@ -39,7 +39,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     }
     let list = RunList::of(call, false)?;
     Ok(incremental::start(call.view, move |view, budget| {
-        let (items, total) = newest.step(view, budget)?;
+        let Window { items, total } = newest.step(view, budget)?;
         Ok(list.respond(items, total))
     }))
 }

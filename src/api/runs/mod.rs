@@ -78,8 +78,9 @@ pub(super) fn list_outcomes(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
     let page = Page::limited(call, OUTCOMES_DEFAULT, OUTCOMES_MAX)?;
     let fields = Fields::of(call, types::DueTimeOutcome::keys())?;
-    let (found, total) = page.window(job.due_times());
-    let shown = found.iter().filter_map(|due| outcomes::object(call.view, job, due));
+    let window = page.window(job.due_times());
+    let total = window.total;
+    let shown = window.items.iter().filter_map(|due| outcomes::object(call.view, job, due));
     let mut body = Vec::new();
     fields.put_array(shown.map(|object| object.to_json()), &mut body);
     let responder = Responder::of(call);

@@ -3,6 +3,8 @@
 //! A range counts the bytes that the run has printed (RFC 9110, section 14). The node reads the
 //! output, which may be on another node, and then calls [`output_head`].
 
+use std::ops::Range;
+
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_http::{Body, Headers, Response};
 
@@ -38,8 +40,8 @@ enum ByteRange {
 
 /// Responds with the output of an execution.
 pub(crate) fn show(call: &Call<'_>) -> Handled {
-    let (job, HistoryEntry::Run(execution)) = find_named(call, call.segment(0), call.segment(1))?
-    else {
+    let (job, entry) = find_named(call, call.segment(0), call.segment(1))?;
+    let HistoryEntry::Run(execution) = entry else {
         // Nothing was run, so nothing was printed.
         return Ok(ApiAction::Now(as_text(Response::new(200, Body::Empty))));
     };
@@ -55,9 +57,18 @@ impl OutputRequest {
     }
 }
 
-/// The head of the response, and the offsets of the first byte and of the end of its body. `kept`
-/// are the ranges of the output that can be read, in order. `total` is the length of the whole
-/// output, if the run has ended.
+/// How a response with output begins.
+#[derive(Debug)]
+pub struct OutputHead {
+    /// The response without its body.
+    pub response: Response,
+    /// The bytes of the output that the body has.
+    pub body: Range<u64>,
+}
+
+/// The head of the response to `request`. `kept` are the start and the end of each range of the
+/// output that can be read, in order. `total` is the length of the whole output, if the run has
+/// ended.
 ///
 /// # Errors
 /// The response 416 if no byte of the requested range is kept.
@@ -65,29 +76,45 @@ pub fn output_head(
     request: &OutputRequest,
     kept: &[(u64, u64)],
     total: Option<u64>,
-) -> Result<(Response, (u64, u64)), Response> {
-    let end = total.unwrap_or_else(|| kept.last().map_or(0, |last| last.1));
+) -> Result<OutputHead, Response> {
+    let length = match (total, kept.last()) {
+        (Some(total), _) => total,
+        (None, Some(&(_, end))) => end,
+        (None, None) => 0,
+    };
     // An empty output has no ranges. All of it is a valid response, too.
-    let range = if end > 0 { request.range } else { None };
-    let Some(range) = range else {
-        let all = if request.follows && total.is_none() { u64::MAX } else { end };
-        return Ok((as_text(Response::new(200, Body::Empty)), (0, all)));
+    let range = if length > 0 { request.range } else { None };
+    let wanted = match range {
+        Some(ByteRange::Between(start, end)) => start..end,
+        Some(ByteRange::Last(count)) => length.saturating_sub(count)..length,
+        None => {
+            let end = if request.follows && total.is_none() { u64::MAX } else { length };
+            let response = as_text(Response::new(200, Body::Empty));
+            return Ok(OutputHead { response, body: 0..end });
+        }
     };
-    let (from, to) = match range {
-        ByteRange::Between(from, to) => (from, to),
-        ByteRange::Last(count) => (end.saturating_sub(count), end),
+    let shown_total = match total {
+        Some(total) => total.to_string(),
+        None => "*".to_owned(),
     };
-    let shared = |&(start, end): &(u64, u64)| (start.max(from), end.min(to));
-    let found = kept.iter().map(shared).find(|(start, end)| start < end);
-    let total = total.map_or("*".to_owned(), |total| total.to_string());
-    let Some((start, end)) = found else {
+    let Some(body) = first_kept_part(kept, &wanted) else {
         let message = format!("no byte of this range is kept; {}", name_ranges(kept));
         let refused = ApiError::new(ErrorCode::RangeNotKept, message);
-        return Err(refused.header("Content-Range", format!("bytes */{total}")).into());
+        return Err(refused.header("Content-Range", format!("bytes */{shown_total}")).into());
     };
-    let field = format!("bytes {start}-{}/{total}", end - 1);
-    let head = as_text(Response::new(206, Body::Empty)).header("Content-Range", field);
-    Ok((head, (start, end)))
+    let field = format!("bytes {}-{}/{shown_total}", body.start, body.end - 1);
+    let response = as_text(Response::new(206, Body::Empty)).header("Content-Range", field);
+    Ok(OutputHead { response, body })
+}
+
+fn first_kept_part(kept: &[(u64, u64)], wanted: &Range<u64>) -> Option<Range<u64>> {
+    for &(start, end) in kept {
+        let overlap = start.max(wanted.start)..end.min(wanted.end);
+        if !overlap.is_empty() {
+            return Some(overlap);
+        }
+    }
+    None
 }
 
 fn name_ranges(kept: &[(u64, u64)]) -> String {
@@ -117,16 +144,22 @@ fn range_of(headers: &Headers) -> Option<ByteRange> {
         return None;
     }
     let (unit, range) = headers.get("range")?.split_once('=')?;
+    if !unit.trim().eq_ignore_ascii_case("bytes") {
+        return None;
+    }
     let (first, last) = range.trim().split_once('-')?;
-    let number = |text: &str| {
-        let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        is_number.then(|| text.parse().unwrap_or(u64::MAX))
-    };
-    let range = match (first, last) {
-        ("", last) => ByteRange::Last(number(last)?),
-        (first, "") => ByteRange::Between(number(first)?, u64::MAX),
-        (first, last) => ByteRange::Between(number(first)?, number(last)?.saturating_add(1)),
-    };
-    let is_valid = !matches!(range, ByteRange::Between(from, to) if from >= to);
-    (unit.trim().eq_ignore_ascii_case("bytes") && is_valid).then_some(range)
+    if first.is_empty() {
+        return Some(ByteRange::Last(parse_offset(last)?));
+    }
+    let start = parse_offset(first)?;
+    let end = if last.is_empty() { u64::MAX } else { parse_offset(last)?.saturating_add(1) };
+    if start < end { Some(ByteRange::Between(start, end)) } else { None }
+}
+
+/// Reads decimal digits. A number that is too large is beyond any output.
+fn parse_offset(text: &str) -> Option<u64> {
+    if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    Some(text.parse().unwrap_or(u64::MAX))
 }

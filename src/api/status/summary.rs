@@ -54,8 +54,8 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         let disabled_jobs = *once(&mut disabled, || {
             Ok(view.overview.list(view, ListQuery::Jobs(JobQuery::disabled()))?.len())
         })?;
-        let attention = once(&mut attention, || Ok(Vec::from(alerts.step(view, budget)?.0)))?;
-        let unstarted = once(&mut unstarted, || Ok(Vec::from(runs.step(view, budget)?.0)))?;
+        let attention = once(&mut attention, || Ok(Vec::from(alerts.step(view, budget)?.items)))?;
+        let unstarted = once(&mut unstarted, || Ok(Vec::from(runs.step(view, budget)?.items)))?;
         blocked.step(view, budget, SHOWN_MAX)?;
         let problems = once(&mut problems, || examined.step(view, &mut blocked.affected, budget))?;
         let silenced_jobs = silenced.step(view, budget)?;

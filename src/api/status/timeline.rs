@@ -205,7 +205,7 @@ pub(crate) fn attention(call: &Call<'_>) -> Handled {
     let mut alerts = AlertList::new(Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?);
     let responder = Responder::of(call);
     Ok(incremental::start(call.view, move |view, budget| {
-        let (found, total) = alerts.step(view, budget)?;
+        let Window { items: found, total } = alerts.step(view, budget)?;
         let items: Vec<_> = found.iter().map(JobAlerts::object).collect();
         Ok(responder.json(items.to_json(), total))
     }))

@@ -306,9 +306,9 @@ impl World {
         let total = tail.len() as u64;
         let kept = [(0, total)].into_iter().filter(|(start, end)| start < end);
         match output_head(wanted, &kept.collect::<Vec<_>>(), Some(total)) {
-            Ok((mut head, (start, end))) => {
-                head.body = Body::Bytes(tail[start as usize..end as usize].to_vec());
-                head
+            Ok(OutputHead { mut response, body }) => {
+                response.body = Body::Bytes(tail[body.start as usize..body.end as usize].to_vec());
+                response
             }
             Err(refused) => refused,
         }

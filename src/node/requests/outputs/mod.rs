@@ -329,9 +329,9 @@ impl OutputReader {
             // The end of a run whose launcher was killed is unknown.
             total = Some(last.max(*whole));
         }
-        let (head, (start, end)) = api::output_head(&self.wanted, &kept, total)?;
-        self.text = OutputText::new(start, end);
-        Ok(head)
+        let head = api::output_head(&self.wanted, &kept, total)?;
+        self.text = OutputText::new(head.body.start, head.body.end);
+        Ok(head.response)
     }
 
     /// The text of a part; `None` if it has no output. The inner value is `None` if output is
