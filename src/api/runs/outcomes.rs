@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, RunId};
+use bellwether_base::time::Wall;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{DueTime, Execution, FinalState, Job, Role};
 
@@ -15,14 +16,35 @@ use crate::ApiView;
 use crate::types::DueTimeOutcome;
 use bellwether_report::reason::{self, Cause};
 
+/// How well a pending run shows the state of its due time. The fields count in their order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Relevance {
+    is_open: bool,
+    is_past_offset: bool,
+    /// Of the runs that wait for their offset, the next one says most.
+    next_start: Option<Reverse<Wall>>,
+    lacks_success: bool,
+}
+
+impl Relevance {
+    fn of(execution: &Execution) -> Self {
+        let awaits_offset = execution.run.awaits_offset();
+        Self {
+            is_open: execution.run.is_open(),
+            is_past_offset: !awaits_offset,
+            next_start: if awaits_offset {
+                Some(Reverse(execution.recorded_start()))
+            } else {
+                None
+            },
+            lacks_success: !has_succeeded(execution),
+        }
+    }
+}
+
 /// The execution that shows what has become of `due`: an open one, or else the worst result.
 pub(crate) fn decisive<'a>(due: &DueTime<'a>) -> Option<HistoryEntry<'a>> {
-    let pending = runs_in(due, Role::Pending);
-    // Of the runs that wait for their offset, the next one says most.
-    let offset = |run: &Execution| run.run.awaits_offset().then(|| Reverse(run.recorded_start()));
-    let pending = pending.max_by_key(|run| {
-        (run.run.is_open(), offset(run).is_none(), offset(run), !has_succeeded(run))
-    });
+    let pending = runs_in(due, Role::Pending).max_by_key(|execution| Relevance::of(execution));
     let run = pending.or(due.worst().map(|(run, _)| run));
     let skip = due.skip.map(|(index, wall, skip)| HistoryEntry::Skip(*index, *wall, skip));
     run.copied().map(HistoryEntry::Run).or(skip)
@@ -47,21 +69,22 @@ pub(crate) fn object(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option
     let outcome = if due.is_open() { None } else { due.outcome() };
     let measured = if outcome.is_some_and(FinalState::is_measured) { due.worst() } else { None };
     // An open rerun leaves the results of the other nodes.
-    let pending: BTreeSet<_> = runs_in(due, Role::Pending).map(|run| run.run.node).collect();
-    let others = runs_in(due, Role::Result).filter(|run| !pending.contains(&run.run.node));
-    let counted = runs_in(due, Role::Pending).chain(others);
+    let pending_nodes: BTreeSet<_> = runs_in(due, Role::Pending).map(|run| run.run.node).collect();
+    let other_results =
+        runs_in(due, Role::Result).filter(|run| !pending_nodes.contains(&run.run.node));
+    let counted = runs_in(due, Role::Pending).chain(other_results);
     Some(DueTimeOutcome {
         scheduled_for: view.past().last_due_time(job, due).wall(),
         trigger: due.trigger().name().into(),
         outcome: outcome.map_or("open", |end| end.name()).into(),
         count: due.count,
         skipped_from: due.range().map(|skip| skip.first.wall()),
-        finished_at: outcome.and(due.finished()),
+        finished_at: if outcome.is_some() { due.finished() } else { None },
         duration_ms: measured.map(|(_, ending)| ending.duration_ms),
         execution_id: id_of(view, &shown).into(),
         node_name: node_of(view, &shown).into(),
         attempt: shown.attempt(),
-        nodes: pending.len().max(due.results().count()),
+        nodes: pending_nodes.len().max(due.results().count()),
         succeeded_nodes: counted.filter(|run| has_succeeded(run)).count(),
         reruns: due.reruns(),
         reason: reason_of(view, job, &shown).into(),
@@ -89,11 +112,13 @@ pub(crate) fn reason_of(view: &ApiView<'_>, job: &Job, shown: &HistoryEntry<'_>)
 
 /// The exit code that a node has reported for a run that was given up, as a further clause.
 fn late_report(execution: &Execution) -> String {
-    let lost = execution.run.outcome().filter(|ending| ending.end == FinalState::Lost);
-    match lost.and_then(|ending| ending.exit_code) {
-        Some(code) => format!("; its node has later reported that it exited with status {code}"),
-        None => String::new(),
+    if let Some(ending) = execution.run.outcome()
+        && ending.end == FinalState::Lost
+        && let Some(code) = ending.exit_code
+    {
+        return format!("; its node has later reported that it exited with status {code}");
     }
+    String::new()
 }
 
 /// The executions of `due` that were missed or lost, unless something has taken their place or is
@@ -121,7 +146,7 @@ pub(crate) fn unaccounted<'a>(due: &DueTime<'a>) -> Vec<(FinalState, HistoryEntr
 pub(crate) struct Selection<'a> {
     job: &'a Job,
     select: fn(&DueTime<'a>) -> Vec<HistoryEntry<'a>>,
-    found: OnceCell<BTreeSet<(Index, Option<RunId>)>>,
+    found: OnceCell<BTreeSet<ExecutionKey>>,
 }
 
 impl<'a> Selection<'a> {
@@ -137,12 +162,13 @@ impl<'a> Selection<'a> {
     }
 
     pub(crate) fn contains(&self, shown: &HistoryEntry<'_>, budget: &mut Budget) -> bool {
-        let read = || {
-            budget.read_outcomes(self.job);
-            let selected = self.job.due_times().flat_map(|due| (self.select)(&due));
-            selected.map(|shown| key(&shown)).collect()
-        };
-        self.found.get_or_init(read).contains(&key(shown))
+        self.found.get_or_init(|| self.read(budget)).contains(&ExecutionKey::of(shown))
+    }
+
+    fn read(&self, budget: &mut Budget) -> BTreeSet<ExecutionKey> {
+        budget.read_outcomes(self.job);
+        let selected = self.job.due_times().flat_map(|due| (self.select)(&due));
+        selected.map(|shown| ExecutionKey::of(&shown)).collect()
     }
 }
 
@@ -157,9 +183,20 @@ fn standing<'a>(due: &DueTime<'a>) -> Vec<HistoryEntry<'a>> {
     found
 }
 
-fn key(shown: &HistoryEntry<'_>) -> (Index, Option<RunId>) {
-    match shown {
-        HistoryEntry::Run(execution) => (execution.group, Some(execution.id())),
-        HistoryEntry::Skip(index, ..) => (*index, None),
+/// Identifies an execution among those of its job.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum ExecutionKey {
+    Run { group: Index, run: RunId },
+    Skip(Index),
+}
+
+impl ExecutionKey {
+    fn of(shown: &HistoryEntry<'_>) -> Self {
+        match shown {
+            HistoryEntry::Run(execution) => {
+                Self::Run { group: execution.group, run: execution.id() }
+            }
+            HistoryEntry::Skip(index, ..) => Self::Skip(*index),
+        }
     }
 }

@@ -33,47 +33,39 @@ use crate::{ApiAction, ApiView, Call, Handled, conflict};
 /// The end of a message that refuses what `all` allows.
 const USE_ALL: &str = "rerun --all runs it anyway";
 
-/// The results that a rerun repeats, and whether it is to do the whole work of their due time.
-type Work<'r> = (&'r Repeated, bool);
+/// What a rerun is to do.
+struct Work {
+    /// The results whose place it takes.
+    repeated: Repeated,
+    /// Whether it does the whole work of their due time, on all nodes.
+    is_whole: bool,
+}
+
+impl Work {
+    fn whole(due: &DueTime<'_>) -> Self {
+        Self { repeated: Repeated::all(due), is_whole: true }
+    }
+
+    fn only(repeated: Repeated) -> Self {
+        Self { repeated, is_whole: false }
+    }
+
+    fn rerun(&self, view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Rerun {
+        Rerun::of(view.state, job, due, &self.repeated, self.is_whole)
+    }
+}
 
 /// Lists the due times that lack a success or with `all` each one, oldest first; or the one that
 /// `at` names.
 pub(crate) fn plan(call: &Call<'_>) -> Handled {
     call.refuse_unknown_keys()?;
-    let view = call.view;
     let job = existing_job(call, call.segment(0))?;
     let mut preview = RerunPreview::default();
     preview.plan.limit = RERUNS_MAX;
     if call.has(&DUE_AT) {
-        match named_due_time(call, job) {
-            Ok(due) if call.has(&ALL_DUE) => {
-                preview.backfill.get_or_insert_default().until = due.at.wall();
-                add_past(view, job, &due, &mut preview);
-            }
-            Ok(due) => {
-                preview.plan.due_times.extend(decisive(&due).map(|it| listed(view, due.at, &it)));
-                add_left_out(view, job, &due, (&Repeated::named(job, &due), false), &mut preview);
-            }
-            Err(error) if error.code == ErrorCode::BadQuery => return Err(error),
-            Err(_) => {}
-        }
-        return Ok(ApiAction::Now(Response::json(200, preview.to_json())));
-    }
-    let since = call.time(&DUE_SINCE, Direction::Past)?;
-    let now = view.now.wall.second();
-    let until = call.end_moment(&DUE_BEFORE, Direction::Past, since)?;
-    let until = until.map_or(now, |until| last_second(until.at, until.form));
-    if call.has(&ALL_DUE) {
-        let since = since.ok_or_else(|| ALL_DUE.invalid("needs since or at"))?;
-        add_backfill(view, job, &(since.second_rounded_up()..=until.min(now)), &mut preview);
+        plan_one(call, job, &mut preview)?;
     } else {
-        add_lacking(
-            view,
-            job,
-            &(since.map_or(FIRST, Wall::second_rounded_up)..=until),
-            &mut preview,
-        );
-        preview.plan.complete_since = complete_since(view, job).filter(|&it| Some(it) > since);
+        plan_period(call, job, &mut preview)?;
     }
     Ok(ApiAction::Now(Response::json(200, preview.to_json())))
 }
@@ -83,14 +75,14 @@ pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
     let due = named_due_time(call, job)?;
     if call.has(&ALL_DUE) {
-        return start(call, job, &due, (&Repeated::all(&due), true));
+        return start(call, job, &due, &Work::whole(&due));
     }
     let repeated = Repeated::named(job, &due);
     if repeated.is_empty() && !due.is_open() {
         let message = format!("the due time {} has succeeded; {USE_ALL}", shown(due.at));
         return Err(conflict(&message).of_job(&*job.name));
     }
-    start(call, job, &due, (&repeated, false))
+    start(call, job, &due, &Work::only(repeated))
 }
 
 /// Repeats the due time of an execution: on its node, and wherever else it lacks a success.
@@ -119,7 +111,53 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
             HistoryEntry::Skip(..) => repeated.is_skip = true,
         }
     }
-    start(call, job, &due, (&repeated, false))
+    start(call, job, &due, &Work::only(repeated))
+}
+
+/// Lists the due time that `at` names; nothing if the job has none.
+fn plan_one(call: &Call<'_>, job: &Job, preview: &mut RerunPreview) -> Result<(), ApiError> {
+    let view = call.view;
+    let due = match named_due_time(call, job) {
+        Ok(due) => due,
+        Err(error) if error.code == ErrorCode::BadQuery => return Err(error),
+        Err(_) => return Ok(()),
+    };
+    if call.has(&ALL_DUE) {
+        preview.backfill.get_or_insert_default().until = due.at.wall();
+        add_past(view, job, &due, preview);
+        return Ok(());
+    }
+    if let Some(execution) = decisive(&due) {
+        preview.plan.due_times.push(listed(view, due.at, &execution));
+    }
+    add_left_out(view, job, &due, &Work::only(Repeated::named(job, &due)), preview);
+    Ok(())
+}
+
+/// Lists the due times of the period in the query.
+fn plan_period(call: &Call<'_>, job: &Job, preview: &mut RerunPreview) -> Result<(), ApiError> {
+    let view = call.view;
+    let now = view.now.wall.second();
+    let since = call.time(&DUE_SINCE, Direction::Past)?;
+    let last = match call.end_moment(&DUE_BEFORE, Direction::Past, since)? {
+        Some(until) => last_second(until.at, until.form),
+        None => now,
+    };
+    let first = since.map_or(FIRST, Wall::second_rounded_up);
+    if call.has(&ALL_DUE) {
+        if since.is_none() {
+            return Err(ALL_DUE.invalid("needs since or at"));
+        }
+        add_backfill(view, job, &(first..=last.min(now)), preview);
+        return Ok(());
+    }
+    add_lacking(view, job, &(first..=last), preview);
+    if let Some(oldest) = complete_since(view, job)
+        && since.is_none_or(|since| since < oldest)
+    {
+        preview.plan.complete_since = Some(oldest);
+    }
+    Ok(())
 }
 
 /// Lists the due times in `range` that lack a success.
@@ -130,48 +168,80 @@ fn add_lacking(
     preview: &mut RerunPreview,
 ) {
     let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
-    let mut lacks = BTreeMap::new();
-    let mut all = Vec::from_iter(view.past().due_times(job, range, RERUNS_MAX + 1).into_values());
-    all.retain(|due| due.trigger() != FireTrigger::Manual || due.is_open());
-    let are_named = view.state.supports(Feature::OwedWork);
-    let key = |due: &DueTime<'_>| {
-        (due.at, job.parent_due_of(due), are_named.then(|| job.original_of(due)))
-    };
-    let mut known: BTreeSet<_> = all.iter().map(key).collect();
-    for due in after_parent(view.state, job) {
-        if range.contains(&due.at) && known.insert(key(&due)) {
-            all.push(due);
-        }
-    }
-    all.sort_by_key(key);
-    for due in &all {
+    let mut lacks_node_by_rerun = BTreeMap::new();
+    for due in &candidates(view, job, range) {
         if due.is_open() {
-            preview.open += u64::from(due.reruns() > 0);
+            if due.reruns() > 0 {
+                preview.open += 1;
+            }
             continue;
         }
         let plan = &mut preview.plan;
         let Unsuccessful { lacking, doubtful } = Unsuccessful::of(job, due);
-        let is_lost =
-            |run: &Execution| run.run.outcome().is_some_and(|it| it.end == FinalState::Lost);
-        let is_lost_skip = doubtful.is_skip && due.outcome() == Some(FinalState::Lost);
-        plan.lost += u64::from(is_lost_skip || doubtful.runs.iter().any(is_lost));
-        let is_by_user = |it: Ending| it.end == FinalState::Killed && !it.is_replaced();
-        plan.killed += u64::from(lacking.is_empty() && due.results().any(|(_, it)| is_by_user(it)));
-        let Some(shown) = decisive(due).filter(|_| !lacking.is_empty()) else { continue };
-        let rerun = Rerun::of(view.state, job, due, &lacking, false);
-        if *lacks.entry(rerun).or_insert_with_key(|rerun| lacks_node(view, job, rerun)) {
+        if is_any_lost(due, &doubtful) {
+            plan.lost += 1;
+        }
+        if lacking.is_empty() {
+            if due.results().any(|(_, ending)| is_killed_by_user(ending)) {
+                plan.killed += 1;
+            }
+            continue;
+        }
+        let Some(execution) = decisive(due) else { continue };
+        let work = Work::only(lacking);
+        let has_no_node = *lacks_node_by_rerun
+            .entry(work.rerun(view, job, due))
+            .or_insert_with_key(|rerun| lacks_node(view, job, rerun));
+        if has_no_node {
             plan.without_node += 1;
             if plan.without_node > RERUNS_MAX as u64 {
                 continue;
             }
         } else if plan.due_times.len() < room {
-            plan.due_times.push(listed(view, due.at, &shown));
+            plan.due_times.push(listed(view, due.at, &execution));
         } else {
             plan.more = true;
             continue;
         }
-        add_left_out(view, job, due, (&lacking, false), preview);
+        add_left_out(view, job, due, &work, preview);
     }
+}
+
+/// The due times in `range` that may need a rerun, each once, oldest first.
+fn candidates<'a>(
+    view: &ApiView<'a>,
+    job: &'a Job,
+    range: &RangeInclusive<Second>,
+) -> Vec<DueTime<'a>> {
+    let mut all = Vec::from_iter(view.past().due_times(job, range, RERUNS_MAX + 1).into_values());
+    all.retain(|due| due.trigger() != FireTrigger::Manual || due.is_open());
+    // A child job can have several due times in one second.
+    let knows_originals = view.state.supports(Feature::OwedWork);
+    let identity = |due: &DueTime<'_>| {
+        let original = if knows_originals { Some(job.original_of(due)) } else { None };
+        (due.at, job.parent_due_of(due), original)
+    };
+    let mut known: BTreeSet<_> = all.iter().map(identity).collect();
+    for due in after_parent(view.state, job) {
+        if range.contains(&due.at) && known.insert(identity(&due)) {
+            all.push(due);
+        }
+    }
+    all.sort_by_key(identity);
+    all
+}
+
+/// Whether one of the `doubtful` results of `due` is lost.
+fn is_any_lost(due: &DueTime<'_>, doubtful: &Repeated) -> bool {
+    if doubtful.is_skip && due.outcome() == Some(FinalState::Lost) {
+        return true;
+    }
+    let mut endings = doubtful.runs.iter().filter_map(|execution| execution.run.outcome());
+    endings.any(|ending| ending.end == FinalState::Lost)
+}
+
+fn is_killed_by_user(ending: Ending) -> bool {
+    ending.end == FinalState::Killed && !ending.is_replaced()
 }
 
 /// Lists the due times of the schedule in `range`, which ends in the past.
@@ -200,8 +270,11 @@ fn add_backfill(
             break;
         }
     }
-    let other = known.into_keys().next().map(Second::wall);
-    backfill.unscheduled = other.filter(|&at| backfill.next.is_none_or(|next| at < next));
+    if let Some(unscheduled) = known.into_keys().next()
+        && backfill.next.is_none_or(|next| unscheduled.wall() < next)
+    {
+        backfill.unscheduled = Some(unscheduled.wall());
+    }
     preview.plan.more = backfill.next.is_some();
     preview.backfill = Some(backfill);
     for due in &taken {
@@ -211,28 +284,30 @@ fn add_backfill(
 
 /// Adds a due time to the backfill.
 fn add_past(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, preview: &mut RerunPreview) {
-    let outcome = match due.outcome() {
-        _ if due.is_open() => "open",
-        Some(end) => end.name(),
-        None => why_absent(view, job, due.at),
+    let outcome = if due.is_open() {
+        "open"
+    } else if let Some(end) = due.outcome() {
+        end.name()
+    } else {
+        why_absent(view, job, due.at)
     };
     let listed = PastDueTime { scheduled_for: due.at.wall(), outcome: outcome.into() };
     preview.backfill.get_or_insert_default().due_times.push(listed);
-    add_left_out(view, job, due, (&Repeated::all(due), true), preview);
+    add_left_out(view, job, due, &Work::whole(due), preview);
 }
 
 fn add_left_out(
     view: &ApiView<'_>,
     job: &Job,
     due: &DueTime<'_>,
-    (repeated, is_whole): Work<'_>,
+    work: &Work,
     preview: &mut RerunPreview,
 ) {
     let Ok(spec) = stored_spec(job) else { return };
-    let rerun = Rerun::of(view.state, job, due, repeated, is_whole);
+    let rerun = work.rerun(view, job, due);
     for node in rerun.left_out_nodes(view.state, job, &spec, due.at) {
         // Only its runs still have the name of a removed node.
-        let name = match repeated.runs.iter().find(|execution| execution.run.node == node) {
+        let name = match work.repeated.runs.iter().find(|execution| execution.run.node == node) {
             Some(execution) => node_name(view.state, execution.id()).into_owned(),
             None => view.state.member(node).map(|it| it.name.to_string()).unwrap_or_default(),
         };
@@ -246,40 +321,59 @@ fn add_left_out(
 /// those of the schedule count, too.
 fn named_due_time<'a>(call: &Call<'a>, job: &'a Job) -> Result<DueTime<'a>, ApiError> {
     let view = call.view;
-    let at = call.moment(&DUE_AT, view.now.wall, Direction::Past)?;
-    let at = at.ok_or_else(|| DUE_AT.invalid("is missing; give the due time to repeat"))?;
-    let range = at.at.second()..=last_second(at.at, at.form);
-    let refused = |code, message: String| Err(ApiError::new(code, message).of_job(&*job.name));
-    let is_decided = |at: Second| at <= job.decided_until.min(view.now.wall.second());
+    let Some(moment) = call.moment(&DUE_AT, view.now.wall, Direction::Past)? else {
+        return Err(DUE_AT.invalid("is missing; give the due time to repeat"));
+    };
+    let first = moment.at.second();
+    let range = first..=last_second(moment.at, moment.form);
     let is_all = call.has(&ALL_DUE);
+    let subject = if is_all { "the job" } else { "the history of the job" };
     let mut found = view.past().due_times(job, &range, 2);
     if is_all {
         for at in view.past().scheduled(job, &range).take(2) {
             found.entry(at).or_insert_with(|| DueTime::new(at, None));
         }
     }
-    let (code, problem) = match found.pop_first() {
-        // A date has always stood for its midnight.
-        Some((at, due)) if at == *range.start() || found.is_empty() => {
-            if due != DueTime::new(at, None) || is_decided(at) {
-                return Ok(next_of_second(view.state, job, at).unwrap_or(due));
-            }
-            let why = "it is in the future, or the job is still disabled or paused";
-            let message = format!("the due time {} is not decided yet: {why}", shown(at));
-            return refused(ErrorCode::Conflict, message);
-        }
-        Some(_) => (ErrorCode::Conflict, "several due times in the day from"),
-        None if range.start() < range.end() => (ErrorCode::NotFound, "no due time in the day from"),
-        None => (ErrorCode::NotFound, "no due time"),
+    let Some((at, due)) = found.pop_first() else {
+        return Err(no_due_time(view, job, &range, subject));
     };
-    let subject = if is_all { "the job" } else { "the history of the job" };
-    let mut message = format!("{subject} has {problem} {}", shown(*range.start()));
-    if code == ErrorCode::NotFound
-        && view.past().scheduled(job, &range).next().is_some_and(is_decided)
+    // A date has always stood for its midnight.
+    if at != first && !found.is_empty() {
+        let message = format!("{subject} has several due times in the day from {}", shown(first));
+        return Err(conflict(&message).of_job(&*job.name));
+    }
+    let is_in_history = due != DueTime::new(at, None);
+    if !is_in_history && !is_decided(view, job, at) {
+        let why = "it is in the future, or the job is still disabled or paused";
+        let message = format!("the due time {} is not decided yet: {why}", shown(at));
+        return Err(conflict(&message).of_job(&*job.name));
+    }
+    Ok(next_of_second(view.state, job, at).unwrap_or(due))
+}
+
+/// The error if `subject` has no due time in `range`, which is a second or a day.
+fn no_due_time(
+    view: &ApiView<'_>,
+    job: &Job,
+    range: &RangeInclusive<Second>,
+    subject: &str,
+) -> ApiError {
+    let first = shown(*range.start());
+    let mut message = if range.start() < range.end() {
+        format!("{subject} has no due time in the day from {first}")
+    } else {
+        format!("{subject} has no due time {first}")
+    };
+    if let Some(scheduled) = view.past().scheduled(job, range).next()
+        && is_decided(view, job, scheduled)
     {
         message += &format!("; {USE_ALL}");
     }
-    refused(code, message)
+    ApiError::new(ErrorCode::NotFound, message).of_job(&*job.name)
+}
+
+fn is_decided(view: &ApiView<'_>, job: &Job, at: Second) -> bool {
+    at <= job.decided_until && at <= view.now.wall.second()
 }
 
 /// The last second of a day or a month, or else the second of `at`.
@@ -291,16 +385,22 @@ fn last_second(at: Wall, form: Form) -> Second {
 }
 
 fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDueTime {
-    let state = match shown {
-        HistoryEntry::Run(execution) => execution.run.outcome().map(|ending| ending.end),
-        HistoryEntry::Skip(..) => None,
+    let state = if let HistoryEntry::Run(execution) = shown
+        && let Some(ending) = execution.run.outcome()
+    {
+        ExecutionState::Ended(ending.end)
+    } else {
+        shown.state(view)
     };
-    let state = state.map_or(shown.state(view), ExecutionState::Ended).into();
-    FailedDueTime { scheduled_for: at.wall(), state, execution_id: id_of(view, shown).into() }
+    FailedDueTime {
+        scheduled_for: at.wall(),
+        state: state.into(),
+        execution_id: id_of(view, shown).into(),
+    }
 }
 
 /// Claims a rerun that takes the place of the `repeated` executions.
-fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, (repeated, is_whole): Work<'_>) -> Handled {
+fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, work: &Work) -> Handled {
     check_version(call, Some(job))?;
     let view = call.view;
     let force = call.has(&FORCE_RERUN);
@@ -312,12 +412,12 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, (repeated, is_whole): Wo
         return Err(refused(format!("{RERUNS_MAX} reruns are open, which is the limit")));
     }
     let may_be_alive = |run: &&Execution| view.state.lost_run(run.id()).is_some();
-    if !force && let Some(lost) = repeated.runs.iter().find(may_be_alive) {
+    if !force && let Some(lost) = work.repeated.runs.iter().find(may_be_alive) {
         let lost = execution_id(view.state, lost.id());
         let message = format!("the run {lost} is lost, and may still be running");
         return Err(refused(message).with_remedy(Remedy::Force));
     }
-    let rerun = Rerun::of(view.state, job, due, repeated, is_whole);
+    let rerun = work.rerun(view, job, due);
     let claim = claim_rerun(view, job, force, due, &rerun)?;
     Ok(call.claim(job, claim))
 }
@@ -342,8 +442,8 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
         return None;
     }
     let originals = job.executions().filter(|it| it.trigger != FireTrigger::Rerun);
-    let oldest = originals.map(|it| it.due_second()).min();
-    Some(oldest.map_or(view.now.wall, Second::wall))
+    let oldest = originals.map(|it| it.due_second().wall()).min();
+    Some(oldest.unwrap_or(view.now.wall))
 }
 
 fn shown(at: Second) -> String {
