@@ -67,7 +67,7 @@ impl RestoredLocks {
         budget: &mut Budget,
     ) -> Result<bool, ApiError> {
         let is_replaced = |job: &Job| {
-            self.replaced.contains(&job.name) || pruned.iter().any(|(name, _)| *name == job.name)
+            self.replaced.contains(&job.name) || pruned.iter().any(|pruned| pruned.name == job.name)
         };
         let start = self.checked.clone().map_or(Unbounded, Excluded);
         for (name, (lock, job)) in self.locks.range((start, Unbounded)) {

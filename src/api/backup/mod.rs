@@ -266,7 +266,7 @@ impl Restore {
     /// The jobs to delete when the others are in force, each after its child jobs.
     pub fn take_pruned(&mut self) -> Vec<(Rc<str>, JobId)> {
         let pruned = std::mem::take(&mut self.plan.pruned).into_iter();
-        pruned.map(|(name, job)| (name, job.into_inner())).collect()
+        pruned.map(|job| (job.name, job.id.into_inner())).collect()
     }
 
     /// Reads the next job as a part of the restore `id`.

@@ -19,8 +19,10 @@ use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, RestorePart, SET_KEY, set_of};
 
 use super::locks::RestoredLocks;
-use super::report::UnchangedJobs;
-use super::settle::{Link, LinkCheck, Links, Pruned, SetMembers, check_unchanged};
+use super::report::{UnchangedJob, UnchangedJobs};
+use super::settle::{
+    Link, LinkCheck, Links, Pruned, PrunedJob, SetMembers, SparedJob, check_unchanged,
+};
 use crate::change::{Editor, SUSPENSION_KEYS};
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::definition::invalid;
@@ -269,7 +271,8 @@ impl RestorePlan {
         let same = stored.filter(|job| !self.replace && put.leaves_unchanged(job));
         if !self.is_dry {
             if let Some(job) = same {
-                self.unchanged.insert(Rc::clone(&job.name), (job.id, job.version));
+                let unchanged = UnchangedJob { id: job.id, version: job.version };
+                self.unchanged.insert(Rc::clone(&job.name), unchanged);
             }
             if let Some(job) = stored {
                 self.compare(job, &put.spec);
@@ -387,8 +390,8 @@ impl RestorePlan {
         budget: &mut Budget,
     ) -> Result<Step, ApiError> {
         let start = last.map_or(Unbounded, Excluded);
-        for (name, (_, version)) in self.unchanged.range((start, Unbounded)) {
-            check_unchanged(view, name, Some(*version))?;
+        for (name, job) in self.unchanged.range((start, Unbounded)) {
+            check_unchanged(view, name, Some(job.version))?;
             budget.spend(1);
             if budget.is_spent() {
                 return Ok(Step::Unchanged(Some(Rc::clone(name))));
@@ -426,20 +429,21 @@ impl RestorePlan {
                 return Ok(Step::Removals(Some(Rc::clone(&job.name)), members));
             }
         }
-        for (job, warning) in members.spare(view, &self.links) {
+        for SparedJob { job, warning } in members.spare(view, &self.links) {
             if self.is_dry {
                 let warnings = JsonStr::all([warning]);
                 let row = RestoredJob::new(&job.name, RestoreResult::Unchanged);
                 self.say(RestoredJob { warnings, ..row })?;
             } else {
-                self.unchanged.insert(Rc::clone(&job.name), (job.id, job.version));
+                let unchanged = UnchangedJob { id: job.id, version: job.version };
+                self.unchanged.insert(Rc::clone(&job.name), unchanged);
                 self.spared.insert(job.name.to_string(), vec![warning]);
             }
         }
         let set = self.set.as_deref().unwrap_or_default();
         let pruned = members.prune(view, &self.editor, set, &self.links, self.delete_up_to)?;
         if self.is_dry {
-            for (name, _) in &pruned {
+            for PrunedJob { name, .. } in &pruned {
                 self.say(RestoredJob::new(name, RestoreResult::Removed))?;
             }
         }

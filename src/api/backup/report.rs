@@ -12,8 +12,22 @@ use crate::jobs::render;
 use crate::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
 use crate::{ApiError, ApiView};
 
-/// Jobs by name, with their ids and versions.
-pub(crate) type UnchangedJobs = BTreeMap<Rc<str>, (JobId, u64)>;
+/// The jobs that a restore leaves as they are, by name.
+pub(crate) type UnchangedJobs = BTreeMap<Rc<str>, UnchangedJob>;
+
+/// A job as the restore has seen it.
+#[derive(Debug)]
+pub(crate) struct UnchangedJob {
+    pub(super) id: JobId,
+    pub(super) version: u64,
+}
+
+/// What a restore did with a job that was or is stored.
+struct JobResult {
+    name: Rc<str>,
+    id: JobId,
+    result: RestoreResult,
+}
 
 /// What a restore did with each job.
 #[derive(Debug)]
@@ -44,39 +58,54 @@ impl RestoreResults {
     ) -> Option<()> {
         if let Some(row) = self.planned.next() {
             out.extend_from_slice(&row);
-            return Some(());
-        }
-        let changed = self.jobs.as_slice().first().map(|(name, ..)| name);
-        let is_first = |name: &Rc<str>| changed.is_none_or(|changed| name < changed);
-        let unchanged = match self.unchanged.first_key_value() {
-            Some((name, _)) if is_first(name) => self.unchanged.pop_first(),
-            Some(_) | None => None,
-        };
-        let next = match unchanged {
-            Some((name, (id, _))) => Some((name, id, RestoreResult::Unchanged)),
-            None => self.jobs.next().map(|(name, id, result)| (name, id, result_of(result))),
-        };
-        let Some((name, id, result)) = next else {
-            if let Some(name) = self.skipped.next() {
-                RestoredJob::new(&name, RestoreResult::Skipped).write_json(out);
-                return Some(());
-            }
+        } else if let Some(job) = self.next_by_name() {
+            self.write_job(view, has_node, job, out);
+        } else if let Some(name) = self.skipped.next() {
+            RestoredJob::new(&name, RestoreResult::Skipped).write_json(out);
+        } else {
             let error = self.left_out.next()?;
-            let name = error.job.map(Into::into);
-            let error = Some(error.message.into());
-            let result = RestoreResult::LeftOut.into();
-            RestoredJob { name, result, error, ..RestoredJob::default() }.write_json(out);
-            return Some(());
+            let row = RestoredJob {
+                name: error.job.map(Into::into),
+                result: RestoreResult::LeftOut.into(),
+                error: Some(error.message.into()),
+                ..RestoredJob::default()
+            };
+            row.write_json(out);
+        }
+        Some(())
+    }
+
+    /// Merges the changed and the unchanged jobs, which are both in the order of their names.
+    fn next_by_name(&mut self) -> Option<JobResult> {
+        let next_changed = self.jobs.as_slice().first().map(|(name, ..)| name);
+        if let Some(unchanged) = self.unchanged.first_entry()
+            && next_changed.is_none_or(|changed| unchanged.key() < changed)
+        {
+            let (name, job) = unchanged.remove_entry();
+            return Some(JobResult { name, id: job.id, result: RestoreResult::Unchanged });
+        }
+        let (name, id, restored) = self.jobs.next()?;
+        Some(JobResult { name, id, result: result_of(restored) })
+    }
+
+    fn write_job(
+        &mut self,
+        view: &ApiView<'_>,
+        has_node: TagLookup<'_>,
+        job: JobResult,
+        out: &mut Vec<u8>,
+    ) {
+        let JobResult { name, id, result } = job;
+        let lasting = match view.state.job(id) {
+            Some(stored) => {
+                render::lasting(view, (&stored.spec, &stored.timing.timezone), has_node)
+            }
+            None => Vec::new(),
         };
-        let job = view.state.job(id);
-        let lasting = job.map_or(Vec::new(), |job| {
-            render::lasting(view, (&job.spec, &job.timing.timezone), has_node)
-        });
         let about_request = self.warnings.remove(&*name).unwrap_or_default();
         let warnings = JsonStr::all(limited(lasting.into_iter().chain(about_request)));
         let changes = self.differences.remove(&*name);
         RestoredJob { warnings, changes, ..RestoredJob::new(&name, result) }.write_json(out);
-        Some(())
     }
 }
 

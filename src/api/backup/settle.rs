@@ -1,5 +1,5 @@
 //! The checks between the last job of a restore and its commit, while other changes wait. They are
-//! made in steps, because each may have to look at every job.
+//! made in steps, because each may have to read every job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -32,7 +32,20 @@ pub(super) struct Link {
 pub(super) type Links = BTreeMap<String, Link>;
 
 /// Jobs to delete, each after its child jobs.
-pub(crate) type Pruned = Vec<(Rc<str>, Authorized<JobId>)>;
+pub(crate) type Pruned = Vec<PrunedJob>;
+
+/// A job of the set that the restore deletes.
+#[derive(Debug)]
+pub(crate) struct PrunedJob {
+    pub(super) name: Rc<str>,
+    pub(super) id: Authorized<JobId>,
+}
+
+/// A job of the set that stays, although the restore does not have it.
+pub(super) struct SparedJob<'a> {
+    pub(super) job: &'a Job,
+    pub(super) warning: String,
+}
 
 /// Refuses a restore that has seen `version` of the job `name`, or none, if that has changed.
 pub(crate) fn check_unchanged(
@@ -70,29 +83,22 @@ impl SetMembers {
 
     /// Keeps the jobs of a user that have a child job of the same user which stays, and returns
     /// them with a warning. That user could otherwise make the restores of the set fail.
-    pub(super) fn spare<'a>(
-        &mut self,
-        view: &ApiView<'a>,
-        links: &Links,
-    ) -> Vec<(&'a Job, String)> {
+    pub(super) fn spare<'a>(&mut self, view: &ApiView<'a>, links: &Links) -> Vec<SparedJob<'a>> {
         if view.scope.user().is_some() {
             return Vec::new();
         }
-        let user_of = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
         let mut jobs: Vec<&Job> = self.missing.iter().filter_map(|id| view.job(*id)).collect();
         let mut deleted: BTreeSet<&str> = jobs.iter().map(|job| &*job.name).collect();
         sort_children_first(view, &mut jobs, &deleted);
         let mut spared = Vec::new();
         for job in jobs {
-            let user = user_of(job);
-            let stays = |child: &&Job| {
-                !links.contains_key(&*child.name)
-                    && !deleted.contains(&*child.name)
-                    && user_of(child) == user
-            };
-            if !user.is_empty()
-                && let Some(child) = view.children(&job.name).find(stays)
-            {
+            let user = run_as_user(job);
+            if user.is_empty() {
+                continue;
+            }
+            let needs_job =
+                |child: &&Job| stays(child, links, &deleted) && run_as_user(child) == user;
+            if let Some(child) = view.children(&job.name).find(needs_job) {
                 deleted.remove(&*job.name);
                 self.missing.retain(|id| *id != job.id);
                 self.missing_count -= 1;
@@ -101,7 +107,7 @@ impl SetMembers {
                      job",
                     child.name
                 );
-                spared.push((job, warning));
+                spared.push(SparedJob { job, warning });
             }
         }
         spared
@@ -131,17 +137,16 @@ impl SetMembers {
             )));
         }
         let is_most = links.is_empty() || 2 * count > all;
-        if count > allowed.unwrap_or(if is_most { 0 } else { PRUNED_MAX }) {
+        let allowed_by_default = if is_most { 0 } else { PRUNED_MAX };
+        if count > allowed.unwrap_or(allowed_by_default) {
             let names = named(jobs.iter().map(|job| &*job.name));
             let detail =
                 format!("{count} of the {all} jobs in the set \"{set}\" would be deleted: {names}");
             return Err(conflict(&detail).with_remedy(Remedy::DeleteUpTo(count)));
         }
         let names: BTreeSet<&str> = jobs.iter().map(|job| &*job.name).collect();
-        let stays =
-            |child: &&Job| !links.contains_key(&*child.name) && !names.contains(&*child.name);
         let mut children = jobs.iter().flat_map(|job| view.state.children(&job.name));
-        if let Some(child) = children.find(stays) {
+        if let Some(child) = children.find(|child| stays(child, links, &names)) {
             if view.scope.contains(child) {
                 return Err(orphaned(&child.name));
             }
@@ -154,7 +159,7 @@ impl SetMembers {
         let mut pruned = Pruned::new();
         for job in jobs {
             match editor.change(view, job) {
-                Ok(id) => pruned.push((Rc::clone(&job.name), id)),
+                Ok(id) => pruned.push(PrunedJob { name: Rc::clone(&job.name), id }),
                 Err(error) => {
                     let detail =
                         format!("the job \"{}\" would be deleted: {}", job.name, error.detail);
@@ -166,14 +171,31 @@ impl SetMembers {
     }
 }
 
+fn run_as_user(job: &Job) -> String {
+    SpecReader::new(&job.spec).run_as_user().get()
+}
+
+/// Whether `job` keeps its present parent: the restore neither replaces nor deletes it.
+fn stays(job: &Job, links: &Links, deleted: &BTreeSet<&str>) -> bool {
+    !links.contains_key(&*job.name) && !deleted.contains(&*job.name)
+}
+
 /// Sorts `jobs`, which have these `names`, so that each comes after its child jobs.
 fn sort_children_first(view: &ApiView<'_>, jobs: &mut [&Job], names: &BTreeSet<&str>) {
-    let depth = |job: &&Job| {
-        let parent = |job: &&Job| view.state.job_named(&job.timing.parent);
-        let ancestors = std::iter::successors(Some(*job), parent);
-        ancestors.take_while(|job| names.contains(&*job.name)).count()
-    };
-    jobs.sort_by_cached_key(|job| std::cmp::Reverse(depth(job)));
+    jobs.sort_by_cached_key(|job| std::cmp::Reverse(depth(view, job, names)));
+}
+
+/// The length of the chain from `job` up through its parents, as far as they have these `names`.
+fn depth(view: &ApiView<'_>, job: &Job, names: &BTreeSet<&str>) -> usize {
+    let mut depth = 0;
+    let mut next = Some(job);
+    while let Some(job) = next
+        && names.contains(&*job.name)
+    {
+        depth += 1;
+        next = view.state.job_named(&job.timing.parent);
+    }
+    depth
 }
 
 /// Checks the parents of the jobs of a restore.
@@ -182,7 +204,7 @@ pub(super) struct LinkCheck {
     /// The last job that was checked.
     last: Option<String>,
     /// Jobs whose ancestors are known to exist.
-    sound: BTreeSet<String>,
+    verified: BTreeSet<String>,
 }
 
 impl LinkCheck {
@@ -200,8 +222,11 @@ impl LinkCheck {
         replace: bool,
         budget: &mut Budget,
     ) -> Result<bool, ApiError> {
-        let pruned: BTreeSet<&str> = pruned.iter().map(|(name, _)| &**name).collect();
-        let start = self.last.clone().map_or(Unbounded, Excluded);
+        let pruned: BTreeSet<&str> = pruned.iter().map(|job| &*job.name).collect();
+        let start = match self.last.clone() {
+            Some(last) => Excluded(last),
+            None => Unbounded,
+        };
         for (name, link) in links.range((start, Unbounded)) {
             if budget.is_spent() {
                 return Ok(false);
@@ -232,7 +257,9 @@ impl LinkCheck {
             Some(link) => link.is_ephemeral,
             None => stored(name).is_some_and(|job| job.facts.ends.is_ephemeral()),
         };
-        if let Some(parent) = parent_of(name).filter(|parent| is_ephemeral(parent)) {
+        if let Some(parent) = parent_of(name)
+            && is_ephemeral(parent)
+        {
             return Err(ChainError::Ephemeral(name.to_owned(), parent.to_owned()));
         }
         if is_ephemeral(name) && !replace {
@@ -241,7 +268,7 @@ impl LinkCheck {
                 return Err(ChainError::Ephemeral(child.name.to_string(), name.to_owned()));
             }
         }
-        check_chain(name, &parent_of, &mut self.sound)
+        check_chain(name, &parent_of, &mut self.verified)
     }
 }
 
