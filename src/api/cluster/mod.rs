@@ -40,7 +40,7 @@ use super::{ApiAction, ApiView, Call, DISK_FULL, Handled, Role, STARTING, confli
 const PROTOCOL_MIN: u16 = 1;
 
 /// Most nodes that the error about an ambiguous name lists.
-const NAMESAKES_SHOWN_MAX: usize = 16;
+const AMBIGUOUS_SHOWN_MAX: usize = 16;
 
 pub(super) fn status(call: &Call<'_>) -> Handled {
     let view = call.view;
@@ -66,6 +66,7 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
 fn node_status<'a>(view: &ApiView<'a>, role: Option<Role>) -> NodeStatus<'a> {
     let state = view.state;
     let is_drained = view.remaining_runs.is_some() || state.is_drained(view.me);
+    let remaining_runs = view.remaining_runs.map(|count| count.to_string()).unwrap_or_default();
     let agent = AgentStatus {
         drained: is_drained.to_string().into(),
         epoch: state.epoch().to_string().into(),
@@ -77,11 +78,7 @@ fn node_status<'a>(view: &ApiView<'a>, role: Option<Role>) -> NodeStatus<'a> {
         open_runs: state.open_runs().len().to_string().into(),
         paused: state.paused().is_some().to_string().into(),
         processes: view.processes.to_string().into(),
-        remaining_runs: view
-            .remaining_runs
-            .map(|count| count.to_string())
-            .unwrap_or_default()
-            .into(),
+        remaining_runs: remaining_runs.into(),
         role: role.map_or("", Role::name).into(),
         servers: server_names(view).join(",").into(),
         tzdata: view.zones.version().unwrap_or_default().into(),
@@ -100,13 +97,17 @@ fn node_status<'a>(view: &ApiView<'a>, role: Option<Role>) -> NodeStatus<'a> {
 
 /// The name of the leader; empty if there is none.
 pub(super) fn leader_name<'a>(view: &ApiView<'a>) -> &'a str {
-    let leader = view.leader.and_then(|(id, _)| view.state.member(id));
-    let is_leader = |node| view.leader.is_some_and(|(id, _)| id == node);
+    let Some(leader) = leader_id(view) else { return "" };
+    if let Some(member) = view.state.member(leader) {
+        return &member.name;
+    }
     // A worker has no registry.
-    let gossiped =
-        || view.live_servers.iter().chain(view.former_servers).find(|(node, _)| is_leader(*node));
-    let name = leader.map(|member| &member.name).or_else(|| gossiped().map(|(_, name)| name));
-    name.map_or("", String::as_str)
+    for (node, name) in view.live_servers.iter().chain(view.former_servers) {
+        if *node == leader {
+            return name;
+        }
+    }
+    ""
 }
 
 /// The sorted names of the servers that respond.
@@ -165,19 +166,29 @@ pub(super) fn leader_json(view: &ApiView<'_>) -> Option<Vec<u8>> {
 /// The response to a dry run of a transfer of leadership to the voter `to`. `None` may be any
 /// voter, so the response then has the one that leads now.
 pub(super) fn next_leader(view: &ApiView<'_>, to: Option<NodeId>) -> Response {
-    let member = to.or(view.leader.map(|(id, _)| id)).and_then(|id| view.state.member(id));
-    let body = member.map(|member| member_object(view, member).to_json());
-    Response::json(200, body.unwrap_or_else(|| b"{}".to_vec()))
+    if let Some(id) = to.or(leader_id(view))
+        && let Some(member) = view.state.member(id)
+    {
+        return Response::json(200, member_object(view, member).to_json());
+    }
+    Response::json(200, b"{}".to_vec())
+}
+
+fn leader_id(view: &ApiView<'_>) -> Option<NodeId> {
+    view.leader.map(|(id, _)| id)
 }
 
 fn leads(view: &ApiView<'_>) -> bool {
-    view.leader.is_some_and(|(id, _)| id == view.me)
+    leader_id(view) == Some(view.me)
 }
 
 pub(super) fn is_leader(call: &Call<'_>) -> Handled {
-    let (status, words) =
-        if leads(call.view) { (200, "I am a leader") } else { (404, "I am a follower") };
-    Ok(ApiAction::Now(Response::json(status, words.to_json())))
+    let response = if leads(call.view) {
+        Response::json(200, "I am a leader".to_json())
+    } else {
+        Response::json(404, "I am a follower".to_json())
+    };
+    Ok(ApiAction::Now(response))
 }
 
 pub(super) fn leave(call: &Call<'_>) -> Handled {
@@ -201,29 +212,29 @@ pub(super) fn health(call: &Call<'_>) -> Handled {
 pub(super) fn ready(call: &Call<'_>) -> Handled {
     // `Host` is not checked here, so without a token the caller may be a foreign web page.
     let is_trusted = call.peer.origin != CallerOrigin::Network && !call.peer.scope().is_limited();
-    let role = if is_trusted { call.peer.role() } else { None };
+    let shows_details = is_trusted && call.peer.role().is_some();
     let view = call.view;
     // Waiting does not end the start of a server that gets no journal.
     let is_cause = |code: &&str| *code != STARTING || view.host.exclusion().is_none();
     let mut readiness = Readiness {
         behind: view.behind.as_secs(),
-        problems: problems(view, role),
+        problems: problems(view, shows_details),
         ready: view.not_ready.is_empty(),
         reasons: JsonStr::all(view.not_ready.iter().copied().filter(is_cause)),
         warnings: warnings(view),
     };
     // Until then, the registry may be that of an earlier time.
     if !view.not_ready.contains(&STARTING) {
-        for (code, message) in health::warnings(view, role.is_some()) {
+        for (code, message) in health::warnings(view, shows_details) {
             if readiness.warnings.last().is_none_or(|last| *last != code) {
                 readiness.warnings.push(code.into());
             }
-            readiness.problems.push(Problem { code: code.into(), message: message.into() });
+            readiness.problems.push(problem(code, message));
         }
     }
     if view.not_ready.contains(&health::NO_COMMIT) {
-        let message = health::why_no_commit(view, role.is_some()).into();
-        readiness.problems.push(Problem { code: health::NO_COMMIT.into(), message });
+        let message = health::why_no_commit(view, shows_details);
+        readiness.problems.push(problem(health::NO_COMMIT, message));
     }
     let body = readiness.to_json();
     Ok(ApiAction::Now(if readiness.ready {
@@ -260,56 +271,58 @@ fn warnings(view: &ApiView<'_>) -> Vec<JsonStr<'static>> {
 fn host_problems<'a>(
     view: &ApiView<'a>,
 ) -> impl Iterator<Item = (&'a ProblemKind, &'a Vec<String>)> {
-    let knows =
+    let has_leaders_verdict =
         view.is_server && view.not_ready.is_empty() && view.state.supports(Feature::Problems);
-    let is_refuted =
-        knows && !view.state.standing_problems().any(|(_, it)| it.nodes.contains(&view.me));
+    let is_refuted = has_leaders_verdict
+        && !view.state.standing_problems().any(|(_, it)| it.nodes.contains(&view.me));
     view.host
         .problems()
         .iter()
         .filter(move |(kind, _)| **kind != ProblemKind::Standing || !is_refuted)
 }
 
-fn problems<'a>(view: &ApiView<'a>, role: Option<Role>) -> Vec<Problem<'a>> {
+/// The problems of this node. Names and paths are among the details.
+fn problems<'a>(view: &ApiView<'a>, shows_details: bool) -> Vec<Problem<'a>> {
     let mut problems = Vec::new();
-    let mut add = |code: &'a str, message: &'a str| {
-        problems.push(Problem { code: code.into(), message: message.into() });
-    };
     for (kind, messages) in host_problems(view) {
-        if role.is_some() {
+        if shows_details {
             for message in messages {
-                add(kind.code(), message);
+                problems.push(problem(kind.code(), message.as_str()));
             }
         } else {
-            add(kind.code(), kind.summary());
+            problems.push(problem(kind.code(), kind.summary()));
         }
     }
     if view.not_ready.contains(&DEFINITION_UNREADABLE) {
         let message = "a job does not run, because its definition cannot be read; see the log";
-        add(DEFINITION_UNREADABLE, message);
+        problems.push(problem(DEFINITION_UNREADABLE, message));
     }
     if let Some(cause) = view.host.disk {
         let outlook = cause.outlook(Some(view.host.runs_left)).unwrap_or_default();
         let message = format!("it {}, so jobs cannot be changed; {outlook}", cause.predicate());
-        problems.push(Problem { code: DISK_FULL.into(), message: message.into() });
+        problems.push(problem(DISK_FULL, message));
     }
     let no_leader = ProblemKind::NoMajority.code();
-    if view.not_ready.contains(&no_leader) && role.is_some() && !view.host.sought.is_empty() {
+    if view.not_ready.contains(&no_leader) && shows_details && !view.host.sought.is_empty() {
         let is_explained = view.host.problem(ProblemKind::NoMajority).is_some();
         let message = format!(
             "{}it tries {}; if the servers have other addresses, add one to join and restart",
             if is_explained { "" } else { "it reaches no leader; " },
             view.host.sought.join(", ")
         );
-        problems.push(Problem { code: no_leader.into(), message: message.into() });
+        problems.push(problem(no_leader, message));
     }
     if let Some(latest) = clock_behind(view.state, view.now.wall) {
         let now = format_utc(view.now.wall.second().wall());
         let latest = format_utc(latest.second().wall());
         let message = format!("the clock shows {now}, but the journal has records from {latest}");
-        problems.push(Problem { code: CLOCK_BEHIND.into(), message: message.into() });
+        problems.push(problem(CLOCK_BEHIND, message));
     }
     problems
+}
+
+fn problem<'a>(code: &'a str, message: impl Into<JsonStr<'a>>) -> Problem<'a> {
+    Problem { code: code.into(), message: message.into() }
 }
 
 /// The metrics of this node. With `?cluster`, any server responds like the leader.
@@ -347,10 +360,10 @@ fn array(view: &ApiView<'_>, members: Vec<&Member>) -> Vec<u8> {
 
 /// A node as the API shows it.
 pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types::Member<'a> {
-    let (address, port) = address(view, member);
+    let address = address(view, member);
+    let (host, port) = address.rsplit_once(':').unwrap_or((&address, "0"));
     let status = status_of(view, member);
-    let leads = view.leader.is_some_and(|(id, _)| id == member.id);
-    let role = if leads {
+    let role = if leader_id(view) == Some(member.id) {
         MemberRole::Leader
     } else if member.server {
         MemberRole::Server
@@ -358,15 +371,13 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         MemberRole::Worker
     };
     let tzdata = if member.id == view.me { view.zones.version() } else { None };
-    let invalid = view.leads.and_then(|leads| leads.invalid_files.get(&member.id));
-    let invalid = invalid.filter(|_| !view.scope.is_limited());
     types::Member {
-        address: address.into(),
+        address: host.to_owned().into(),
         delegate_current: view.state.schema(),
         delegate_max: member.schema,
         delegate_min: PROTOCOL_MIN,
         name: member.name.as_str().into(),
-        port,
+        port: port.parse().unwrap_or(0),
         protocol_current: view.state.schema(),
         protocol_max: member.schema,
         protocol_min: PROTOCOL_MIN,
@@ -380,7 +391,7 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         drained: view.state.is_drained(member.id),
         epoch: None,
         id: member.id.to_string().into(),
-        invalid_files: invalid.into_iter().flatten().map(|path| path.clone().into()).collect(),
+        invalid_files: invalid_files(view, member),
         last_seen: last_seen(view, member),
         role: role.into(),
         status: status.into(),
@@ -390,14 +401,24 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
     }
 }
 
-/// The address for other nodes and its port. A node that has none shows the address of its API.
-fn address(view: &ApiView<'_>, member: &Member) -> (String, u16) {
-    let address = match view.api_address {
+/// The address for other nodes, with its port. A node that has none shows the address of its API.
+fn address(view: &ApiView<'_>, member: &Member) -> String {
+    match view.api_address {
         Some(own) if member.address.is_empty() && member.id == view.me => own.to_string(),
         _ => member.address.clone(),
-    };
-    let (address, port) = address.rsplit_once(':').unwrap_or((&address, "0"));
-    (address.to_owned(), port.parse().unwrap_or(0))
+    }
+}
+
+/// The job files of `member` that are not stored. Only the leader knows them, and a caller with a
+/// scope must not.
+fn invalid_files(view: &ApiView<'_>, member: &Member) -> Vec<JsonStr<'static>> {
+    if !view.scope.is_limited()
+        && let Some(leads) = view.leads
+        && let Some(paths) = leads.invalid_files.get(&member.id)
+    {
+        return paths.iter().map(|path| path.clone().into()).collect();
+    }
+    Vec::new()
 }
 
 /// When a node last responded, if this node knows it.
@@ -408,28 +429,34 @@ fn last_seen(view: &ApiView<'_>, member: &Member) -> Option<Wall> {
         MemberState::Registered if view.leader.is_none() => {
             view.last_seen_without_leader(member.id)
         }
-        MemberState::Registered => view.leads.map(|_| contact(view, member.id).1),
+        MemberState::Registered if view.leads.is_some() => {
+            let (_, last_contact) = contact(view, member.id);
+            Some(last_contact)
+        }
+        MemberState::Registered => None,
     }
 }
 
 /// The node with this name or number. If several nodes have had the name, this is the current one.
 pub(super) fn member_named<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
-    namesakes(view, name).min_by_key(|member| member.state == MemberState::Left).ok_or_else(|| {
-        let shown: String = bellwether_base::text::escape_control(name).chars().take(128).collect();
-        ApiError::new(ErrorCode::NotFound, format!("there is no node named \"{shown}\""))
-    })
+    let has_left = |member: &&Member| member.state == MemberState::Left;
+    if let Some(member) = members_named(view, name).min_by_key(has_left) {
+        return Ok(member);
+    }
+    let shown: String = bellwether_base::text::escape_control(name).chars().take(128).collect();
+    Err(ApiError::new(ErrorCode::NotFound, format!("there is no node named \"{shown}\"")))
 }
 
 /// All nodes with this name or number. A node whose name another one has taken over keeps it, as a
 /// node that has left.
-fn namesakes<'a>(view: &ApiView<'a>, name: &str) -> impl Iterator<Item = &'a Member> {
+fn members_named<'a>(view: &ApiView<'a>, name: &str) -> impl Iterator<Item = &'a Member> {
     view.state.members().filter(move |member| member.name == name || member.id.to_string() == name)
 }
 
 /// The error about a `name` that several nodes have.
 fn ambiguous(view: &ApiView<'_>, name: &str) -> ApiError {
     let shown = |member: &Member| format!("{} ({})", member.id, status_of(view, member).as_str());
-    let ids: Vec<String> = namesakes(view, name).take(NAMESAKES_SHOWN_MAX).map(shown).collect();
+    let ids: Vec<String> = members_named(view, name).take(AMBIGUOUS_SHOWN_MAX).map(shown).collect();
     conflict(&format!("several nodes are named {name}; give an id instead: {}", ids.join(", ")))
 }
 

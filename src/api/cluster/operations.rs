@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::Second;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::ORDERS_END_AFTER;
@@ -19,7 +19,7 @@ use bellwether_core::store::{
 };
 use bellwether_http::Response;
 
-use super::{ambiguous, member_named, member_object, namesakes};
+use super::{ambiguous, member_named, member_object, members_named};
 use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::definition::{malformed, optional_object};
@@ -41,13 +41,7 @@ const GONE_AFTER: Duration = Duration::from_secs(10);
 
 /// Stops a run, or prevents it from being started or retried.
 pub(crate) fn kill(call: &Call<'_>) -> Handled {
-    let state = call.view.state;
-    let is_over = |execution: &Execution| {
-        let run = execution.id();
-        let may_continue = state.open_run(run).or(state.owed_retry(run)).or(state.lost_run(run));
-        execution.run.killed != Killed::No || may_continue.is_none()
-    };
-    end(call, &is_over, &|execution| {
+    end(call, is_past_killing, |_, execution| {
         execution.run.killed = Killed::OnRequest;
         Ok(Change::Operation(Operation::Kill(execution.id())))
     })
@@ -55,58 +49,66 @@ pub(crate) fn kill(call: &Call<'_>) -> Handled {
 
 /// Gives up a run because its node is unreachable.
 pub(crate) fn forget(call: &Call<'_>) -> Handled {
-    let is_over = |execution: &Execution| !execution.run.is_open();
-    end(call, &is_over, &|execution| {
-        let run = execution.id();
-        if execution.run.is_queued() {
-            return Err(conflict(
-                "the run is queued, so that its node knows nothing of it; kill it",
-            ));
-        }
-        let name = node_name(call.view.state, run);
-        check_gone(call.view, (run.node, &name), &[run], "kill the run instead")?;
-        let Some(leads) = call.view.leads else { unreachable!("only the leader decides") };
-        let ending = leads.dispatch.given_up(run, Reason::Forgotten, call.view.now.wall);
-        execution.run.state = RunState::Ended(ending);
-        Ok(Change::Finish(Finished { run, ending, tail: Vec::new() }))
-    })
+    end(call, |_, execution| !execution.run.is_open(), give_up)
+}
+
+/// Whether a run is killed already, or has no process and will get none.
+fn is_past_killing(view: &ApiView<'_>, execution: &Execution) -> bool {
+    let run = execution.id();
+    let may_continue = view.state.open_run(run).is_some()
+        || view.state.owed_retry(run).is_some()
+        || view.state.lost_run(run).is_some();
+    execution.run.killed != Killed::No || !may_continue
+}
+
+fn give_up(view: &ApiView<'_>, execution: &mut Execution) -> Result<Change, ApiError> {
+    let run = execution.id();
+    if execution.run.is_queued() {
+        return Err(conflict("the run is queued, so that its node knows nothing of it; kill it"));
+    }
+    let name = node_name(view.state, run);
+    check_gone(view, run.node, &name, &[run], "kill the run instead")?;
+    let Some(leads) = view.leads else { unreachable!("only the leader decides") };
+    let ending = leads.dispatch.given_up(run, Reason::Forgotten, view.now.wall);
+    execution.run.state = RunState::Ended(ending);
+    Ok(Change::Finish(Finished { run, ending, tail: Vec::new() }))
 }
 
 /// Ends the run that the path names by the change that `decide` returns, or shows the run if it is
-/// over. A run that is over stays over, so every server can show it with its output, which the
-/// leader's response to another node could not contain.
+/// over. `decide` also updates the execution for the response.
+///
+/// A run that is over stays over, so every server can show it with its output, which the leader's
+/// response to another node could not contain.
 fn end(
     call: &Call<'_>,
-    is_over: &dyn Fn(&Execution) -> bool,
-    decide: &dyn Fn(&mut Execution) -> Result<Change, ApiError>,
+    is_over: fn(&ApiView<'_>, &Execution) -> bool,
+    decide: fn(&ApiView<'_>, &mut Execution) -> Result<Change, ApiError>,
 ) -> Handled {
     let found = execution(call);
-    let over = found.as_ref().ok().filter(|(_, execution)| is_over(execution));
-    match over {
-        Some((job, execution)) if call.peer.origin == CallerOrigin::Forwarded => {
-            Ok(ApiAction::Now(shown(call, job, execution)))
+    if let Ok((job, execution)) = &found
+        && is_over(call.view, execution)
+    {
+        if call.peer.origin == CallerOrigin::Forwarded {
+            return Ok(ApiAction::Now(shown(call, job, execution)));
         }
-        Some((job, execution)) => runs::single(call, job, &HistoryEntry::Run(*execution)),
-        None if call.view.leads.is_none() => Ok(ApiAction::Forward),
-        None => {
-            let (job, mut execution) = found?;
-            let change = decide(&mut execution)?;
-            let response = shown(call, job, &execution);
-            Ok(call.change(
-                ChangeKey::Job(job.name.to_string()),
-                change,
-                OnApplied::Fixed(response),
-            ))
-        }
+        return runs::single(call, job, &HistoryEntry::Run(*execution));
     }
+    if call.view.leads.is_none() {
+        return Ok(ApiAction::Forward);
+    }
+    let (job, mut execution) = found?;
+    let change = decide(call.view, &mut execution)?;
+    let response = shown(call, job, &execution);
+    Ok(call.change(ChangeKey::Job(job.name.to_string()), change, OnApplied::Fixed(response)))
 }
 
 /// Removes a node from the members of the cluster. Of two with one name, that is the one that has
 /// left.
 pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
     let name = call.segment(0);
-    let mut left = namesakes(call.view, name).filter(|member| member.state == MemberState::Left);
-    let member = match (left.next(), left.next()) {
+    let mut departed =
+        members_named(call.view, name).filter(|member| member.state == MemberState::Left);
+    let member = match (departed.next(), departed.next()) {
         (None, _) => member_named(call.view, name)?,
         (Some(member), None) => member,
         (Some(_), Some(_)) => return Err(ambiguous(call.view, name)),
@@ -120,10 +122,12 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
     }
     // A node gets the store number of the one that takes over its name, after a longer silence.
     let is_successor = |other: &Member| other.id != member.id && other.store == member.store;
-    if member.state != MemberState::Left || !namesakes(call.view, &member.name).any(is_successor) {
+    let is_replaced = member.state == MemberState::Left
+        && members_named(call.view, &member.name).any(is_successor);
+    if !is_replaced {
         let open = call.view.state.open_runs().map(|(run, _)| run);
         let runs: Vec<RunId> = open.filter(|run| run.node == member.id).collect();
-        check_gone(call.view, (member.id, &member.name), &runs, "stop it first")?;
+        check_gone(call.view, member.id, &member.name, &runs, "stop it first")?;
     }
     let body = member_object(call.view, member).to_json();
     let change = Change::Operation(Operation::Remove(member.id));
@@ -146,13 +150,15 @@ pub(crate) fn pause_state(call: &Call<'_>) -> Handled {
 }
 
 pub(crate) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
-    let pause = view.state.paused();
+    let Some(pause) = view.state.paused() else {
+        return PauseState { note: Some("".into()), since: Some(None), ..PauseState::default() };
+    };
     PauseState {
-        note: Some(pause.map_or("", |pause| &pause.note).into()),
-        paused: pause.is_some(),
-        since: Some(pause.map(|pause| pause.since.wall())),
-        until: pause.and_then(|pause| pause.until).map(Second::wall),
-        author: pause.map_or("", |pause| &pause.author).into(),
+        note: Some(pause.note.as_str().into()),
+        paused: true,
+        since: Some(Some(pause.since.wall())),
+        until: pause.until.map(Second::wall),
+        author: pause.author.as_str().into(),
         warnings: Vec::new(),
     }
 }
@@ -162,50 +168,62 @@ pub(crate) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
 /// `extend`, it changes nothing unless that end is later.
 pub(crate) fn pause(call: &Call<'_>) -> Handled {
     let mut keys = optional_object(call)?;
-    let state = call.view.state;
-    let paused = state.paused();
+    let paused = call.view.state.paused();
     let until = expiry::take_end(call, &mut keys)?;
-    let note = take_note(&mut keys)?.or(paused.map(|it| it.note.clone())).unwrap_or_default();
-    let terms = |reason, until: Option<Second>| Terms {
-        noun: "pause",
-        until: until.map(Second::wall),
-        reason,
+    let note = match (take_note(&mut keys)?, paused) {
+        (Some(note), _) => note,
+        (None, Some(paused)) => paused.note.clone(),
+        (None, None) => String::new(),
     };
-    let current = paused.map(|paused| terms(&paused.note, paused.until));
-    let wanted = terms(&note, until);
-    let stays = |run| state.queue_of(run).is_some_and(|queue| queue != Queue::Offset);
-    let queued = state.open_runs().filter(|&(run, _)| stays(run)).count();
-    // Clients of Dkron send no body.
-    let unlike_dkron = || call.body().is_empty().then(|| UNLIKE_DKRON.to_owned());
-    let warnings = |first: Option<String>| {
-        let offsets = about_offsets(call.view, state.open_runs().map(|(run, _)| run));
-        let children = children_in_pause(call.view);
-        JsonStr::all(
-            [first, about_queued(queued, None), offsets, children, unlike_dkron()]
-                .into_iter()
-                .flatten(),
-        )
-    };
-    if let Some(current) = current
-        && (current == wanted || current.prevail(call, wanted))
-    {
-        let kept =
-            PauseState { warnings: warnings(current.kept(wanted)), ..pause_object(call.view) };
-        return Ok(ApiAction::Now(
-            Response::json(200, kept.to_json()).header("X-Unchanged", "true"),
-        ));
+    let wanted = pause_terms(&note, until);
+    let mut about_current = None;
+    if let Some(paused) = paused {
+        let current = pause_terms(&paused.note, paused.until);
+        if current == wanted || current.prevail(call, wanted) {
+            let warnings = pause_warnings(call, current.kept(wanted));
+            let kept = PauseState { warnings, ..pause_object(call.view) };
+            let response = Response::json(200, kept.to_json()).header("X-Unchanged", "true");
+            return Ok(ApiAction::Now(response));
+        }
+        about_current = current.replaced(Some(wanted), call.view.now.wall);
     }
-    let warnings = warnings(current.and_then(|it| it.replaced(Some(wanted), call.view.now.wall)));
+    let after = PauseState {
+        paused: true,
+        until: until.map(Second::wall),
+        warnings: pause_warnings(call, about_current),
+        ..PauseState::default()
+    };
     let operation = match until {
         Some(until) => Operation::PauseUntil(note, until),
         None => Operation::Pause(note),
     };
-    let until = until.map(Second::wall);
-    set_paused(
-        call,
-        operation,
-        &PauseState { paused: true, until, warnings, ..PauseState::default() },
-    )
+    set_paused(call, operation, &after)
+}
+
+fn pause_terms(note: &str, until: Option<Second>) -> Terms<'_> {
+    Terms { noun: "pause", until: until.map(Second::wall), reason: note }
+}
+
+/// What a client that pauses the cluster should know. `about_current` says what becomes of the
+/// pause that is in force.
+fn pause_warnings(call: &Call<'_>, about_current: Option<String>) -> Vec<JsonStr<'static>> {
+    let state = call.view.state;
+    let mut queued = 0;
+    for (run, _) in state.open_runs() {
+        if state.queue_of(run).is_some_and(|queue| queue != Queue::Offset) {
+            queued += 1;
+        }
+    }
+    let mut warnings = Vec::new();
+    warnings.extend(about_current);
+    warnings.extend(about_queued(queued, None));
+    warnings.extend(about_offsets(call.view, state.open_runs().map(|(run, _)| run)));
+    warnings.extend(children_in_pause(call.view));
+    // Clients of Dkron send no body.
+    if call.body().is_empty() {
+        warnings.push(UNLIKE_DKRON.to_owned());
+    }
+    JsonStr::all(warnings)
 }
 
 /// Removes the `note` from the keys of a body; `None` if they have none.
@@ -250,23 +268,23 @@ fn execution<'a>(call: &Call<'a>) -> Result<(&'a Job, Execution), ApiError> {
     let view = call.view;
     let name = call.segment(0);
     let id = call.segment(1);
-    let is_meant = |&(run, of): &(RunId, JobId)| {
-        let job = view.job_or_deleted(of);
-        job.is_some_and(|job| &*job.name == name) && execution_id(view.state, run) == id
-    };
-    if let Some((run, of)) = view.state.open_runs().chain(view.state.lost_runs()).find(is_meant) {
-        let job = view.job_or_deleted(of);
-        if let Some(found) = job.and_then(|job| Some((job, job.execution(run)?))) {
-            return Ok(found);
+    for (run, job_id) in view.state.open_runs().chain(view.state.lost_runs()) {
+        if let Some(job) = view.job_or_deleted(job_id)
+            && &*job.name == name
+            && execution_id(view.state, run) == id
+        {
+            let Some(execution) = job.execution(run) else { break };
+            return Ok((job, execution));
         }
     }
-    let job = view.job_named(name);
-    let kept = job.and_then(|job| {
-        let execution = job.executions().find(|one| execution_id(view.state, one.id()) == id);
-        Some((job, execution.or_else(|| runs::moved_from(view, job, id))?))
-    });
+    if let Some(job) = view.job_named(name) {
+        let kept = job.executions().find(|kept| execution_id(view.state, kept.id()) == id);
+        if let Some(execution) = kept.or_else(|| runs::moved_from(view, job, id)) {
+            return Ok((job, execution));
+        }
+    }
     let message = "no run of this id is open, and the job keeps none";
-    kept.ok_or_else(|| ApiError::new(ErrorCode::NotFound, message))
+    Err(ApiError::new(ErrorCode::NotFound, message))
 }
 
 /// The response with an execution, but without its output, which would have to be read first.
@@ -277,11 +295,12 @@ fn shown(call: &Call<'_>, job: &Job, execution: &Execution) -> Response {
     Response::json(200, body)
 }
 
-/// Checks that a node, given with its name, has been unreachable for at least [`GONE_AFTER`], and
+/// Checks that `node`, which has this `name`, has been unreachable for at least [`GONE_AFTER`], and
 /// can start none of `runs` any more. `instead` is the advice if the node is reachable.
 fn check_gone(
     view: &ApiView<'_>,
-    (node, name): (NodeId, &str),
+    node: NodeId,
+    name: &str,
     runs: &[RunId],
     instead: &str,
 ) -> Result<(), ApiError> {
@@ -295,11 +314,13 @@ fn check_gone(
     let cause = view.impairment(node).filter(|cause| cause.stops_runs());
     // A node with a full disk gets no session with a new leader, but its processes go on.
     if is_reachable || cause == Some(Impairment::DiskFull) {
-        let message = match cause.and_then(|cause| Some((cause.predicate(), cause.remedy(name)?))) {
-            Some((what, remedy)) => format!("{name} is reachable, but {what}. {remedy}"),
-            None => format!("{name} is reachable; {instead}"),
-        };
-        return Err(conflict(&message));
+        if let Some(cause) = cause
+            && let Some(remedy) = cause.remedy(name)
+        {
+            let what = cause.predicate();
+            return Err(conflict(&format!("{name} is reachable, but {what}. {remedy}")));
+        }
+        return Err(conflict(&format!("{name} is reachable; {instead}")));
     }
     let has_order = runs.iter().any(|&run| leads.dispatch.may_start_later(run));
     let least = if has_order { ORDERS_END_AFTER } else { GONE_AFTER };

@@ -13,7 +13,7 @@ use bellwether_core::run::blocked::replace_command;
 use bellwether_core::store::{Impairment, Member, MemberState, Servers};
 use bellwether_http::Response;
 
-use super::{ambiguous, member_named, member_object, namesakes};
+use super::{ambiguous, member_named, member_object, members_named};
 use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
@@ -30,45 +30,53 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
 /// Adds the nodes in `add` to the wanted voters and removes those in `remove`.
 pub(crate) fn change(call: &Call<'_>) -> Handled {
     let mut body = body(call)?;
-    let add = names(&mut body, ADD)?;
-    let remove = names(&mut body, REMOVE)?;
-    if add.is_empty() && remove.is_empty() {
+    let names_to_add = names(&mut body, ADD)?;
+    let names_to_remove = names(&mut body, REMOVE)?;
+    if names_to_add.is_empty() && names_to_remove.is_empty() {
         return Err(malformed("name nodes in \"add\" or \"remove\""));
     }
-    let add = add.iter().map(|name| incoming(call.view, name)).collect::<Result<Vec<_>, _>>()?;
-    let remove = remove.iter().map(|name| outgoing(call.view, name, &add));
-    want(call, &add, &remove.collect::<Result<Vec<_>, _>>()?)
+    let mut add = Vec::new();
+    for name in &names_to_add {
+        add.push(incoming(call.view, name)?);
+    }
+    let mut remove = Vec::new();
+    for name in &names_to_remove {
+        remove.push(outgoing(call.view, name, &add)?);
+    }
+    set_wanted(call, &add, &remove)
 }
 
 pub(crate) fn remove(call: &Call<'_>) -> Handled {
-    want(call, &[], &[outgoing(call.view, call.segment(0), &[])?])
+    set_wanted(call, &[], &[outgoing(call.view, call.segment(0), &[])?])
 }
 
 /// Replaces the voter `old` by the server `new`, which may have taken over its name.
 pub(crate) fn replace(call: &Call<'_>) -> Handled {
     let view = call.view;
     let mut body = body(call)?;
-    let (Some(name), Some(new)) = (name(&mut body, OLD)?, name(&mut body, NEW)?) else {
+    let old_name = name(&mut body, OLD)?;
+    let new_name = name(&mut body, NEW)?;
+    let (Some(old_name), Some(new_name)) = (old_name, new_name) else {
         return Err(malformed(
             "name the voter to replace in \"old\" and its replacement in \"new\"",
         ));
     };
-    let new = incoming(view, &new)?;
-    let old = outgoing(view, &name, &[new])?;
+    let new = incoming(view, &new_name)?;
+    let old = outgoing(view, &old_name, &[new])?;
     let wanted = &view.state.servers().wanted;
     if !wanted.contains(&old) && !wanted.contains(&new) {
-        return Err(conflict(&format!("{name} does not vote, so there is nothing to replace")));
+        return Err(conflict(&format!("{old_name} does not vote, so there is nothing to replace")));
     }
     if old != new {
-        return want(call, &[new], &[old]);
+        return set_wanted(call, &[new], &[old]);
     }
     // A voter that responds under this name is the result of an earlier request.
     if view.leads.is_some_and(|leads| leads.sessions.is_responsive(new, view.now.mono)) {
         return list(call);
     }
     Err(conflict(&format!(
-        "{name} still means the old server, {old}; its replacement must be running, and gets the \
-         name when the old server has not responded for a minute"
+        "{old_name} still means the old server, {old}; its replacement must be running, and gets \
+         the name when the old server has not responded for a minute"
     )))
 }
 
@@ -76,28 +84,34 @@ pub(crate) fn replace(call: &Call<'_>) -> Handled {
 /// journal. Nothing changes if `to` is already the leader.
 pub(crate) fn transfer(call: &Call<'_>) -> Handled {
     let mut body = if call.body().is_empty() { Map::new() } else { body(call)? };
-    let to = name(&mut body, TO)?;
-    let to = to.map(|to| server(call.view, &to).map(|member| member.id)).transpose()?;
-    if to == Some(call.view.me) {
-        return cluster::leader(call);
+    let mut to = None;
+    if let Some(name) = name(&mut body, TO)? {
+        let node = server(call.view, &name)?.id;
+        if node == call.view.me {
+            return cluster::leader(call);
+        }
+        check_can_lead(call.view, node)?;
+        to = Some(node);
     }
-    let voters = &call.view.state.servers().voters;
-    if let Some(to) = to.filter(|to| !voters.contains(to)) {
-        return Err(conflict(&format!("node {to} does not vote; add it first")));
-    }
-    // A silent voter may be back in time, as after its restart.
-    if let Some(to) = to
-        && let Some(cause) = call.view.impairment(to)
-        && cause != Impairment::NoResponse
-        && cause.hands_over_to(call.view.impairment(call.view.me))
-    {
-        let name = name_of(call.view, to);
-        return Err(conflict(&format!("{name} {}, so it cannot lead", cause.said_of(1))));
-    }
-    if voters.as_slice() == [call.view.me] {
+    if call.view.state.servers().voters.as_slice() == [call.view.me] {
         return Err(conflict("there is no other voter that could lead"));
     }
     Ok(ApiAction::Transfer(to))
+}
+
+fn check_can_lead(view: &ApiView<'_>, node: NodeId) -> Result<(), ApiError> {
+    if !view.state.servers().voters.contains(&node) {
+        return Err(conflict(&format!("node {node} does not vote; add it first")));
+    }
+    // A silent voter may be back in time, as after its restart.
+    if let Some(cause) = view.impairment(node)
+        && cause != Impairment::NoResponse
+        && cause.hands_over_to(view.impairment(view.me))
+    {
+        let name = name_of(view, node);
+        return Err(conflict(&format!("{name} {}, so it cannot lead", cause.said_of(1))));
+    }
+    Ok(())
 }
 
 /// The current and the wanted voters as JSON.
@@ -107,41 +121,54 @@ pub(crate) fn shown(view: &ApiView<'_>) -> Vec<u8> {
 
 /// The list if `servers` were the servers of the cluster.
 pub(crate) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8> {
-    let voter = |&node: &NodeId| match view.state.member(node) {
-        Some(member) => Voter::Registered(Box::new(member_object(view, member))),
-        None => {
-            let status =
-                if view.responds(node) { MemberStatus::Alive } else { MemberStatus::Failed };
-            Voter::Unregistered { id: node.to_string().into(), status: status.into() }
-        }
-    };
-    let members = servers.wanted.iter().filter_map(|&node| view.state.member(node));
-    let left = members.filter(|member| member.state == MemberState::Left).map(|member| {
-        let remedy = match replace_command(view.state, member.id) {
-            Some(command) => format!("give its vote to the new server: {command}"),
-            None => "replace or remove it".to_owned(),
-        };
-        format!("{} ({}) has left but is still a voter; {remedy}", member.name, member.id)
-    });
-    let is_left_out = |member: &&Member| {
-        let lists = [&servers.voters, &servers.learners, &servers.wanted];
-        member.server
-            && member.state == MemberState::Registered
-            && servers.learners.len() >= LEARNERS_MAX
-            && !lists.iter().any(|list| list.contains(&member.id))
-    };
-    let left_out = view.state.members().filter(is_left_out).take(NAMED_MAX);
-    let left = left.chain(left_out.map(|member| why_no_journal(&member.name)));
     let list = VoterList {
-        learners: servers.learners.iter().map(voter).collect(),
+        learners: servers.learners.iter().map(|&node| voter(view, node)).collect(),
         tolerates: view.quorum().tolerates(),
         under_way: servers.wanted != servers.voters,
-        voters: servers.voters.iter().map(voter).collect(),
+        voters: servers.voters.iter().map(|&node| voter(view, node)).collect(),
         wanted: JsonStr::all(servers.wanted.iter().map(|&node| name_of(view, node))),
         wanted_ids: JsonStr::all(servers.wanted.iter().map(NodeId::to_string)),
-        warnings: JsonStr::all(warning(servers.wanted.len()).into_iter().chain(left)),
+        warnings: JsonStr::all(warnings(view, servers)),
     };
     list.to_json()
+}
+
+fn voter<'a>(view: &ApiView<'a>, node: NodeId) -> Voter<'a> {
+    if let Some(member) = view.state.member(node) {
+        return Voter::Registered(Box::new(member_object(view, member)));
+    }
+    let status = if view.responds(node) { MemberStatus::Alive } else { MemberStatus::Failed };
+    Voter::Unregistered { id: node.to_string().into(), status: status.into() }
+}
+
+fn warnings(view: &ApiView<'_>, servers: &Servers) -> Vec<String> {
+    let mut warnings = Vec::from_iter(count_warning(servers.wanted.len()));
+    for &node in &servers.wanted {
+        if let Some(member) = view.state.member(node)
+            && member.state == MemberState::Left
+        {
+            let remedy = match replace_command(view.state, node) {
+                Some(command) => format!("give its vote to the new server: {command}"),
+                None => "replace or remove it".to_owned(),
+            };
+            let name = &member.name;
+            warnings.push(format!("{name} ({node}) has left but is still a voter; {remedy}"));
+        }
+    }
+    let without_journal = view.state.members().filter(|member| gets_no_journal(member, servers));
+    for member in without_journal.take(NAMED_MAX) {
+        warnings.push(why_no_journal(&member.name));
+    }
+    warnings
+}
+
+/// Whether `member` is a server for which there is no room among the learners.
+fn gets_no_journal(member: &Member, servers: &Servers) -> bool {
+    let lists = [&servers.voters, &servers.learners, &servers.wanted];
+    member.server
+        && member.state == MemberState::Registered
+        && servers.learners.len() >= LEARNERS_MAX
+        && !lists.iter().any(|list| list.contains(&member.id))
 }
 
 /// Why the server `name` gets no journal, and the remedy.
@@ -153,7 +180,7 @@ pub fn why_no_journal(name: &str) -> String {
 }
 
 /// A warning if this number of voters tolerates fewer failures than users may expect.
-fn warning(count: usize) -> Option<String> {
+fn count_warning(count: usize) -> Option<String> {
     match count {
         2 => Some(
             "with two voters nothing new is fired while either is down; a third, which need not \
@@ -186,20 +213,21 @@ fn outgoing(view: &ApiView<'_>, name: &str, add: &[NodeId]) -> Result<NodeId, Ap
         return Ok(node);
     }
     let has_left = |member: &&Member| member.state == MemberState::Left;
-    let mut left = namesakes(view, name).filter(has_left).filter(|old| wanted.contains(&old.id));
-    match (left.next(), left.next()) {
+    let mut departed =
+        members_named(view, name).filter(has_left).filter(|old| wanted.contains(&old.id));
+    match (departed.next(), departed.next()) {
         (Some(old), None) => Ok(old.id),
         (Some(_), Some(_)) => Err(ambiguous(view, name)),
         (None, _) => {
             let node = server(view, name)?.id;
             let loses_vote = wanted.contains(&node) && !add.contains(&node);
-            let is_shared = namesakes(view, name).nth(1).is_some();
+            let is_shared = members_named(view, name).nth(1).is_some();
             if loses_vote && is_shared { Err(ambiguous(view, name)) } else { Ok(node) }
         }
     }
 }
 
-fn want(call: &Call<'_>, add: &[NodeId], remove: &[NodeId]) -> Handled {
+fn set_wanted(call: &Call<'_>, add: &[NodeId], remove: &[NodeId]) -> Handled {
     let servers = call.view.state.servers();
     let mut wanted = [&servers.wanted[..], add].concat();
     wanted.retain(|node| !remove.contains(node));
@@ -237,7 +265,10 @@ fn server<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
 }
 
 pub(crate) fn name_of(view: &ApiView<'_>, node: NodeId) -> String {
-    view.state.member(node).map_or_else(|| node.to_string(), |member| member.name.clone())
+    match view.state.member(node) {
+        Some(member) => member.name.clone(),
+        None => node.to_string(),
+    }
 }
 
 fn body(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
@@ -263,11 +294,12 @@ fn names(body: &mut Map<String, Value>, Param { key, .. }: Param) -> Result<Vec<
         Some(Value::Array(list)) if list.len() <= NAMED_MAX => list,
         Some(_) => return Err(wrong()),
     };
-    let text = |value| match value {
-        Value::String(name) => Ok(name),
-        _ => Err(wrong()),
-    };
-    list.into_iter().map(text).collect()
+    let mut names = Vec::new();
+    for value in list {
+        let Value::String(name) = value else { return Err(wrong()) };
+        names.push(name);
+    }
+    Ok(names)
 }
 
 fn malformed(message: &str) -> ApiError {
