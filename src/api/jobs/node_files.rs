@@ -54,6 +54,22 @@ struct StoredJob<'a> {
     spec: Option<Spec>,
 }
 
+/// Why a job of a file cannot be stored.
+struct InvalidJob {
+    /// The position of the job in its file.
+    position: usize,
+    error: DefinitionError,
+}
+
+/// The changes that delete jobs. If a child job must first get another parent, its parent is only
+/// disabled at first, and deleted last.
+struct Deletions {
+    /// The changes before those that store jobs.
+    first: Vec<FileChange>,
+    /// The changes after those.
+    last: Vec<FileChange>,
+}
+
 type StoredJobs<'a> = BTreeMap<&'a str, StoredJob<'a>>;
 /// The jobs of the files that are to be stored, by name.
 type WantedJobs = BTreeMap<String, ValidJob>;
@@ -90,7 +106,7 @@ pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan
         return refusal(FileFault::of_all(format!("there would be more than {JOBS_MAX} jobs")));
     }
     // A job that gets another name must never exist under both.
-    let (mut changes, last) = deletions(view, removed.clone());
+    let Deletions { first: mut changes, last } = deletions(view, removed.clone());
     changes.extend(definitions(view, node, wanted, &stored, &removed));
     changes.extend(last);
     let awaits_upgrade = !view.state.supports(Feature::Privacy) && has_safe_names(files);
@@ -105,10 +121,10 @@ fn has_safe_names(files: &NodeFiles) -> bool {
 /// Checks that `node` would run the jobs of its files.
 fn check_placement(view: &ApiView<'_>, node: &str) -> Result<(), String> {
     let tags = Texts::from([(NODE_TAG.to_owned(), node.to_owned())]);
-    let namesakes = || view.state.members().filter(|member| member.name == node);
-    if namesakes().any(|member| fits(view.state, member, &tags)) {
+    let members: Vec<_> = view.state.members().filter(|member| member.name == node).collect();
+    if members.iter().any(|member| fits(view.state, member, &tags)) {
         Ok(())
-    } else if namesakes().any(|member| !member.work) {
+    } else if members.iter().any(|member| !member.work) {
         Err(format!("{node} runs no jobs; see the setting work"))
     } else {
         Err(format!("{node} has a tag {NODE_TAG} of its own; remove it, and restart the agent"))
@@ -140,19 +156,25 @@ impl<'a> Selection<'a> {
         for (at, file) in files.files.iter().enumerate() {
             let source = Source { node: node.into(), path: file.path.clone() };
             match define(view, &source, file, &context) {
-                Ok(jobs) => drop(selection.valid.insert(at, jobs)),
-                Err((job, error)) => selection.refuse(at, job, &error),
+                Ok(jobs) => {
+                    selection.valid.insert(at, jobs);
+                }
+                Err(invalid) => selection.refuse(at, &invalid),
             }
         }
         selection
     }
 
-    fn refuse(&mut self, file: usize, job: usize, error: &DefinitionError) {
+    fn refuse(&mut self, file: usize, invalid: &InvalidJob) {
         self.kept.insert(&self.files[file].path);
-        for draft in self.files[file].jobs.iter().filter_map(|keys| Draft::parse(keys).ok()) {
-            self.kept_sections.extend(draft.name(None).ok().map(String::from));
+        for keys in &self.files[file].jobs {
+            if let Ok(draft) = Draft::parse(keys)
+                && let Ok(name) = draft.name(None)
+            {
+                self.kept_sections.insert(name.into());
+            }
         }
-        self.faults.push(FileFault::new(file, job, error));
+        self.faults.push(FileFault::new(file, invalid.position, &invalid.error));
     }
 
     /// The names of the stored jobs that stay because of an error, and of their parents.
@@ -176,7 +198,7 @@ impl<'a> Selection<'a> {
 
     /// Whether the stored jobs of the file at `path` stay.
     fn keeps(&self, path: &str) -> bool {
-        let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+        let (directory, _) = path.rsplit_once('/').unwrap_or_default();
         self.kept.contains(path) || self.kept.contains(directory)
     }
 
@@ -202,15 +224,8 @@ impl<'a> Selection<'a> {
         }
         let mut wanted = WantedJobs::new();
         for (file, jobs) in std::mem::take(&mut self.valid) {
-            let check = |spec: &Spec| match paths.get(&spec.name) {
-                Some(other) if *other != spec.source_file => {
-                    Err(DefinitionError::new("name", format!("{other} defines this job")))
-                }
-                Some(_) | None => locks.check(spec),
-            };
-            let mut checked = jobs.iter().map(|job| check(job.spec())).enumerate();
-            if let Some((job, Err(error))) = checked.find(|(_, result)| result.is_err()) {
-                self.refuse(file, job, &error);
+            if let Err(invalid) = check_against_other_files(&jobs, &paths, &locks) {
+                self.refuse(file, &invalid);
                 continue;
             }
             for job in jobs {
@@ -224,29 +239,50 @@ impl<'a> Selection<'a> {
     }
 }
 
+/// Checks the `jobs` of one file against those of the others. `paths` has the file of each job.
+fn check_against_other_files(
+    jobs: &[ValidJob],
+    paths: &BTreeMap<String, String>,
+    locks: &LockDefinitions,
+) -> Result<(), InvalidJob> {
+    for (position, job) in jobs.iter().enumerate() {
+        let spec = job.spec();
+        if let Some(other) = paths.get(&spec.name)
+            && *other != spec.source_file
+        {
+            let error = DefinitionError::new("name", format!("{other} defines this job"));
+            return Err(InvalidJob { position, error });
+        }
+        locks.check(spec).map_err(|error| InvalidJob { position, error })?;
+    }
+    Ok(())
+}
+
 /// The jobs of `file`.
 ///
 /// # Errors
-/// The first error, with the position of its job.
+/// The first job that is invalid.
 fn define(
     view: &ApiView<'_>,
     source: &Source,
     file: &NodeFile,
     context: &Context<'_>,
-) -> Result<Vec<ValidJob>, (usize, DefinitionError)> {
+) -> Result<Vec<ValidJob>, InvalidJob> {
     let mut jobs = Vec::new();
-    for (at, keys) in file.jobs.iter().enumerate() {
-        let mut draft = Draft::parse(keys).map_err(|why| (at, DefinitionError::of_whole(why)))?;
+    for (position, keys) in file.jobs.iter().enumerate() {
+        let invalid = |error| InvalidJob { position, error };
+        let mut draft =
+            Draft::parse(keys).map_err(|why| invalid(DefinitionError::of_whole(why)))?;
         if view.state.supports(Feature::Privacy) {
             draft.use_safe_name();
         }
-        let job = source.define(draft, context).map_err(|error| (at, error))?;
-        check_others(view, &source.node, job.spec()).map_err(|error| (at, error))?;
+        let job = source.define(draft, context).map_err(invalid)?;
+        check_others(view, &source.node, job.spec()).map_err(invalid)?;
         jobs.push(job);
     }
     let specs: Vec<&Spec> = jobs.iter().map(ValidJob::spec).collect();
     match check_together(&specs, true).into_iter().next() {
-        Some(error) => Err(error),
+        Some((position, error)) => Err(InvalidJob { position, error }),
         None => Ok(jobs),
     }
 }
@@ -262,9 +298,9 @@ fn check_others(view: &ApiView<'_>, node: &str, spec: &Spec) -> Result<(), Defin
         return Err(DefinitionError::new("name", why));
     }
     let Some(lock) = spec.lock() else { return Ok(()) };
-    let has_it = stored.and_then(|job| Spec::from_bytes(&job.spec).ok()?.lock());
+    let stored_lock = stored.and_then(|job| Spec::from_bytes(&job.spec).ok()?.lock());
     // An administrator may have given the lock to another job since.
-    if has_it.as_ref() != Some(&lock)
+    if stored_lock.as_ref() != Some(&lock)
         && let Some(other) = view.state.jobs_with_lock(&lock.name).find(|job| is_other(job))
     {
         let other = quoted(&other.name);
@@ -285,17 +321,19 @@ fn definitions(
     removed: &[&StoredJob<'_>],
 ) -> Vec<FileChange> {
     let mut ordered: Vec<&ValidJob> = wanted.values().collect();
-    let parent = |job: &&ValidJob| wanted.get(&job.spec().parent_job);
-    ordered.sort_by_cached_key(|job| std::iter::successors(Some(*job), parent).count());
+    ordered.sort_by_cached_key(|job| wanted_ancestors(job, &wanted));
     let mut changes = Vec::new();
-    for job in ordered {
-        let old = stored.get(&*job.spec().name);
+    for wanted_job in ordered {
+        let old = stored.get(&*wanted_job.spec().name);
         let old_spec = old.and_then(|old| old.spec.as_ref());
-        let former = if old.is_none() { former_spec(view, job, removed) } else { None };
-        let job = match old_spec.or(former.as_ref()) {
-            Some(old) => job.clone().keeping_suspension(old),
-            None => job.clone(),
-        };
+        let mut job = wanted_job.clone();
+        if let Some(old_spec) = old_spec {
+            job = job.keeping_suspension(old_spec);
+        } else if old.is_none()
+            && let Some(former) = former_spec(view, wanted_job, removed)
+        {
+            job = job.keeping_suspension(&former);
+        }
         let put = put_of(view, &job, times(old_spec, job.spec(), view.now.wall.second()));
         if old.is_none_or(|old| !put.leaves_unchanged(old.job)) {
             changes.push(FileChange {
@@ -309,29 +347,47 @@ fn definitions(
     changes
 }
 
+/// How many of the `wanted` jobs are above `job` in its chain of parents.
+fn wanted_ancestors(job: &ValidJob, wanted: &WantedJobs) -> usize {
+    let mut count = 0;
+    let mut job = job;
+    while let Some(parent) = wanted.get(&job.spec().parent_job) {
+        count += 1;
+        job = parent;
+    }
+    count
+}
+
+/// How many stored jobs are above `job` in its chain of parents.
+fn stored_ancestors(view: &ApiView<'_>, job: &Job) -> usize {
+    let mut count = 0;
+    let mut job = job;
+    while let Some(parent) = view.state.job_named(&job.timing.parent) {
+        count += 1;
+        job = parent;
+    }
+    count
+}
+
 /// The definition of the job that the new `job` continues, unless its suspension has ended. That
 /// one is deleted, or among the `removed` ones.
 fn former_spec(view: &ApiView<'_>, job: &ValidJob, removed: &[&StoredJob<'_>]) -> Option<Spec> {
     let Spec { name, schedule, .. } = job.spec();
     let new = NewFileJob { name, schedule, spec: job.canonical() };
-    let removed = || removed.iter().map(|old| old.job);
-    let renamed = removed().find(|old| new.continues(old));
-    let former = renamed.or_else(|| view.state.former_file_job(new, view.now.wall));
-    let former = former.or_else(|| removed().find(|old| new.edits(old)))?;
+    let former = if let Some(renamed) = removed.iter().find(|old| new.continues(old.job)) {
+        renamed.job
+    } else if let Some(deleted) = view.state.former_file_job(new, view.now.wall) {
+        deleted
+    } else {
+        removed.iter().find(|old| new.edits(old.job))?.job
+    };
     let has_ended = former.disabled_until().is_some_and(|until| until <= view.now.wall.second());
     if has_ended { None } else { Spec::from_bytes(&former.spec).ok() }
 }
 
-/// The changes that delete the jobs in `removed`, each after its child jobs. If a child job must
-/// first get another parent, the first list only disables the job, and the second one deletes it.
-fn deletions(
-    view: &ApiView<'_>,
-    mut removed: Vec<&StoredJob<'_>>,
-) -> (Vec<FileChange>, Vec<FileChange>) {
-    let parent = |job: &&Job| view.state.job_named(&job.timing.parent);
-    removed.sort_by_cached_key(|old| {
-        std::cmp::Reverse(std::iter::successors(Some(old.job), parent).count())
-    });
+/// The changes that delete the jobs in `removed`, each after its child jobs.
+fn deletions(view: &ApiView<'_>, mut removed: Vec<&StoredJob<'_>>) -> Deletions {
+    removed.sort_by_cached_key(|old| std::cmp::Reverse(stored_ancestors(view, old.job)));
     let mut deleted = BTreeSet::new();
     let mut first = Vec::new();
     let mut last = Vec::new();
@@ -348,11 +404,13 @@ fn deletions(
             first.push(deletion);
             continue;
         }
-        if let Some(spec) = spec.as_ref().filter(|spec| !spec.disabled) {
+        if let Some(spec) = spec
+            && !spec.disabled
+        {
             let times = Times { mark: None, anchor: None };
             first.push(change(Record::JobPut(put_of(view, &ValidJob::retired(spec), times))));
         }
         last.push(deletion);
     }
-    (first, last)
+    Deletions { first, last }
 }

@@ -39,6 +39,12 @@ enum Step<'a> {
     Deleted(&'a Revision),
 }
 
+/// An earlier version, ready to be stored again.
+struct RollbackTarget {
+    version: u64,
+    job: ValidJob,
+}
+
 /// Lists the versions, newest first.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
     let page = Page::of(call, true)?;
@@ -48,8 +54,10 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         order.reverse();
     }
     let current = call.view.job_named(call.segment(0)).map(|job| job.version);
-    let item = |at: usize| object(&steps[..=at], current, call.definition_style());
-    let shown: Vec<JobVersion> = page.cut(order).into_iter().take(SHOWN_MAX).map(item).collect();
+    let mut shown = Vec::new();
+    for position in page.cut(order).into_iter().take(SHOWN_MAX) {
+        shown.push(object(&steps[..=position], current, call.definition_style()));
+    }
     let response = Response::json(200, shown.to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", steps.len().to_string())))
 }
@@ -94,7 +102,7 @@ pub(crate) fn rollback(call: &Call<'_>) -> Handled {
         Some(number) => named(&steps, number, old.as_ref(), view),
         None => previous(&steps, old.as_ref(), view),
     };
-    let (version, job) = found.map_err(|error| error.of_job(name))?;
+    let RollbackTarget { version, job } = found.map_err(|error| error.of_job(name))?;
     if wanted.is_none() {
         check_same_user(call, version, job.spec()).map_err(|error| error.of_job(name))?;
     }
@@ -111,15 +119,15 @@ pub(crate) fn rollback(call: &Call<'_>) -> Handled {
     store_as(call, job, times, then, |put| Change::Rollback { put, to: version })
 }
 
-/// Refuses to choose `version`, with the definition `spec`, for a client if it is that of a deleted
-/// job, and the client may mean a job of another user. All users share the names of jobs.
+/// Checks the `version`, with the definition `spec`, that was chosen for a client that named none.
+/// All users share the names of jobs, so the version of a deleted job may be another user's.
 fn check_same_user(call: &Call<'_>, version: u64, spec: &Spec) -> Result<(), ApiError> {
     let meant = match call.job() {
         Ok(job) if call.view.state.versions(job).iter().any(|own| own.number == version) => {
             return Ok(());
         }
         Ok(job) => vec![job],
-        Err(_) => namesakes(call)?,
+        Err(_) => jobs_with_name(call)?,
     };
     let user = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
     if meant.into_iter().all(|job| user(job) == spec.run_as_user) {
@@ -135,7 +143,7 @@ fn check_same_user(call: &Call<'_>, version: u64, spec: &Spec) -> Result<(), Api
 /// Forgets the former versions, and the deleted jobs of this name.
 pub(crate) fn clear(call: &Call<'_>) -> Handled {
     let mut jobs = Vec::new();
-    for job in namesakes(call)? {
+    for job in jobs_with_name(call)? {
         if let Some(user) = call.text(&USER)
             && SpecReader::new(&job.spec).run_as_user().get() != user
         {
@@ -151,18 +159,21 @@ pub(crate) fn clear(call: &Call<'_>) -> Handled {
     }
     let stored = call.view.job_named(call.segment(0));
     check_version(call, stored)?;
-    let left = stored.and_then(|job| call.view.state.versions(job).pop()).map(|version| {
+    let mut remaining = Vec::new();
+    if let Some(job) = stored
+        && let Some(version) = call.view.state.versions(job).pop()
+    {
         let current = Some(version.number);
-        object(&[Step::Stored(version)], current, call.job_style())
-    });
-    let response = Response::json(200, Vec::from_iter(left).to_json());
+        remaining.push(object(&[Step::Stored(version)], current, call.job_style()));
+    }
+    let response = Response::json(200, remaining.to_json());
     let lock = ChangeKey::Job(call.segment(0).into());
     let change = Operation::ClearVersions(jobs);
     Ok(call.change(lock, Change::Operation(change), OnApplied::Fixed(response)))
 }
 
 /// The jobs that have or had the name in the path, oldest first; at least one.
-fn namesakes<'a>(call: &Call<'a>) -> Result<Vec<&'a Job>, ApiError> {
+fn jobs_with_name<'a>(call: &Call<'a>) -> Result<Vec<&'a Job>, ApiError> {
     let deleted = call.view.deleted_named(call.segment(0)).filter(|job| job.deletion().is_some());
     let mut jobs: Vec<&Job> = deleted.collect();
     match call.job() {
@@ -176,17 +187,22 @@ fn namesakes<'a>(call: &Call<'a>) -> Result<Vec<&'a Job>, ApiError> {
 /// What is kept of the history of the name in the path, oldest first.
 fn history<'a>(call: &Call<'a>) -> Result<Vec<Step<'a>>, ApiError> {
     let mut steps = Vec::new();
-    for job in namesakes(call)? {
-        let versions = call.view.state.versions(job).into_iter();
-        let visible = versions.filter(|version| call.view.scope.allows_definition(&version.spec));
-        let visible = visible.map(|it| Version { stored: call.view.state.stored_at(&it), ..it });
-        steps.extend(visible.map(Step::Stored).chain(job.deletion().map(Step::Deleted)));
+    for job in jobs_with_name(call)? {
+        for mut version in call.view.state.versions(job) {
+            if call.view.scope.allows_definition(&version.spec) {
+                version.stored = call.view.state.stored_at(&version);
+                steps.push(Step::Stored(version));
+            }
+        }
+        if let Some(deletion) = job.deletion() {
+            steps.push(Step::Deleted(deletion));
+        }
     }
     Ok(steps)
 }
 
 /// The definitions among `steps`, newest first.
-fn stored<'s>(steps: &'s [Step<'_>]) -> impl Iterator<Item = &'s Version> {
+fn newest_versions<'s>(steps: &'s [Step<'_>]) -> impl Iterator<Item = &'s Version> {
     steps.iter().rev().filter_map(|step| match step {
         Step::Stored(version) => Some(version),
         Step::Deleted(_) => None,
@@ -213,7 +229,7 @@ fn object(steps: &[Step<'_>], current: Option<u64>, style: JobStyle) -> JobVersi
                 current: current == Some(*number),
                 deleted: false,
                 definition,
-                changes: stored(steps).nth(1).map(|before| changes(&before.spec, spec)),
+                changes: newest_versions(steps).nth(1).map(|before| changes(&before.spec, spec)),
             }
         }
         Some(Step::Deleted(deletion)) => JobVersion {
@@ -231,10 +247,10 @@ fn object(steps: &[Step<'_>], current: Option<u64>, style: JobStyle) -> JobVersi
 fn wanted_version(call: &Call<'_>) -> Result<Option<u64>, ApiError> {
     match known_body(call, &[VERSION])?.remove(VERSION.key) {
         None | Some(Value::Null) => Ok(None),
-        Some(value) => {
-            let invalid = || malformed("version must be the number of a version".into());
-            value.as_u64().map(Some).ok_or_else(invalid)
-        }
+        Some(value) => match value.as_u64() {
+            Some(number) => Ok(Some(number)),
+            None => Err(malformed("version must be the number of a version".into())),
+        },
     }
 }
 
@@ -244,16 +260,17 @@ fn named(
     number: u64,
     current: Option<&Spec>,
     view: &ApiView<'_>,
-) -> Result<(u64, ValidJob), ApiError> {
-    let Some(version) = stored(steps).find(|version| version.number == number) else {
-        let kept: Vec<String> = stored(steps).map(|version| version.number.to_string()).collect();
+) -> Result<RollbackTarget, ApiError> {
+    let Some(version) = newest_versions(steps).find(|version| version.number == number) else {
+        let kept: Vec<String> =
+            newest_versions(steps).map(|version| version.number.to_string()).collect();
         let kept = bellwether_base::text::abridged(&kept, 10);
         let message = format!("the job has no version {number}; these are kept: {kept}");
         return Err(ApiError::new(ErrorCode::NotFound, message));
     };
     let spec = Spec::from_bytes(&version.spec)
         .map_err(|error| ApiError::new(ErrorCode::Bug, unreadable(&error)))?;
-    Ok((number, ValidJob::rolled_back(spec, current, view.now.wall)))
+    Ok(RollbackTarget { version: number, job: ValidJob::rolled_back(spec, current, view.now.wall) })
 }
 
 /// The newest version that would change the definition `current`.
@@ -261,17 +278,17 @@ fn previous(
     steps: &[Step<'_>],
     current: Option<&Spec>,
     view: &ApiView<'_>,
-) -> Result<(u64, ValidJob), ApiError> {
-    let readable = stored(steps).filter_map(|version| {
-        let mut spec = Spec::from_bytes(&version.spec).ok()?;
+) -> Result<RollbackTarget, ApiError> {
+    for version in newest_versions(steps) {
+        let Ok(mut spec) = Spec::from_bytes(&version.spec) else { continue };
         // Storing it would add the ID, so its absence is no difference.
         if view.scope.uid().is_some() {
             spec.run_as_uid = current.and_then(|current| current.run_as_uid);
         }
-        Some((version.number, ValidJob::rolled_back(spec, current, view.now.wall)))
-    });
-    let mut changing = readable.filter(|(_, job)| Some(job.spec()) != current);
-    changing
-        .next()
-        .ok_or_else(|| conflict("the job has no earlier version with another definition"))
+        let job = ValidJob::rolled_back(spec, current, view.now.wall);
+        if Some(job.spec()) != current {
+            return Ok(RollbackTarget { version: version.number, job });
+        }
+    }
+    Err(conflict("the job has no earlier version with another definition"))
 }
