@@ -181,8 +181,11 @@ impl Archive {
     pub fn flush(&mut self, storage: &mut dyn Storage) -> Stored<()> {
         let results = self.logs.each_mut().map(|log| log.flush(storage, self.retention));
         let [.., of_node] = &results;
-        let noted = if of_node.is_ok() { self.write_events(storage) } else { Ok(()) };
-        results.into_iter().chain([noted]).collect()
+        let of_events = if of_node.is_ok() { self.write_events(storage) } else { Ok(()) };
+        for result in results {
+            result?;
+        }
+        of_events
     }
 
     /// Removes the oldest segment of each log if its entries are old enough at `now`.
@@ -190,7 +193,10 @@ impl Archive {
     /// # Errors
     /// Those of `storage`.
     pub fn expire(&mut self, storage: &mut dyn Storage, now: Wall) -> Stored<()> {
-        self.logs.iter_mut().try_for_each(|log| log.expire(storage, self.retention.age, now))
+        for log in &mut self.logs {
+            log.expire(storage, self.retention.age, now)?;
+        }
+        Ok(())
     }
 
     /// Whether [`Archive::flush`] has something to do.
@@ -214,7 +220,7 @@ impl Archive {
         let log = self.log(name);
         log.has_dropped
             || log.expected > log.tip.number
-            || name == LogName::Node && self.events.are_waiting()
+            || (name == LogName::Node && self.events.are_waiting())
     }
 
     /// Lets the log `name`, which is not shared, continue with a gap: an earlier agent has ended
@@ -259,8 +265,11 @@ impl Archive {
         if !shared.is_empty() {
             return Some(Excerpt::Lines(shared));
         }
-        let missing = self.log(log).missing().filter(|missing| *missing.end() > after)?;
-        Some(Excerpt::Gap(Gap { last: *missing.end(), is_expired: false }))
+        let last = *self.log(log).missing()?.end();
+        if last <= after {
+            return None;
+        }
+        Some(Excerpt::Gap(Gap { last, is_expired: false }))
     }
 
     fn log(&self, name: LogName) -> &Log {
@@ -274,29 +283,33 @@ impl Archive {
 
 /// Adds what `excerpt` says about the entries after `after`, if `log` still misses them.
 fn fill(log: &mut Log, after: u64, excerpt: &Excerpt) {
-    let Some(missing) = log.missing().filter(|missing| missing.start() - 1 == after) else {
+    let Some(missing) = log.missing() else { return };
+    if missing.start() - 1 != after {
         return;
-    };
+    }
     match excerpt {
         Excerpt::Lines(bytes) => {
             for (number, line) in missing.zip(lines(bytes)) {
-                let is_next = |entry: &LogEntry| {
-                    (entry.first(), entry.number) == (number, number)
-                        && entry.log == log.name.name()
-                };
-                let entry = parse(line).filter(is_next);
-                let Some(body) = entry.and_then(|entry| Body::copied(&entry, line)) else { return };
+                let Some(entry) = parse(line) else { return };
+                if entry.first() != number || entry.number != number || entry.log != log.name.name()
+                {
+                    return;
+                }
+                let Some(body) = Body::copied(&entry, line) else { return };
                 log.add(number, body);
             }
         }
         Excerpt::Gap(gap) => {
             let first = after + 1;
             let last = gap.last.clamp(after + 1, *missing.end());
-            if !(gap.is_expired && log.begin_after(last)) {
-                let reason = if gap.is_expired { EXPIRED } else { LOST };
-                let entry = LogEntry::gap(log.name, first, last, reason);
-                log.add(first, Body::of(&LogEntry { time: log.tip.time, ..entry }));
+            // An empty log needs no entry for what has expired: it begins after that.
+            if gap.is_expired && log.segments.is_empty() {
+                log.tip.number = last;
+                return;
             }
+            let reason = if gap.is_expired { EXPIRED } else { LOST };
+            let entry = LogEntry::gap(log.name, first, last, reason);
+            log.add(first, Body::of(&LogEntry { time: log.tip.time, ..entry }));
         }
     }
 }

@@ -39,14 +39,22 @@ pub(super) fn unlink(line: &[u8]) -> Option<(&[u8], Digest)> {
 }
 
 pub(super) fn to_hex(hash: &Digest) -> String {
-    hash.iter().fold(String::with_capacity(2 * DIGEST_BYTES), |mut hex, byte| {
+    let mut hex = String::with_capacity(2 * DIGEST_BYTES);
+    for byte in hash {
         let _ = write!(hex, "{byte:02x}");
-        hex
-    })
+    }
+    hex
 }
 
 pub(super) fn from_hex(hex: &[u8]) -> Option<Digest> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16).map(|digit| digit as u8);
-    let bytes = hex.chunks(2).map(|pair| Some(digit(pair.first()?)? << 4 | digit(pair.get(1)?)?));
-    bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
+    if hex.len() != 2 * DIGEST_BYTES {
+        return None;
+    }
+    let mut hash = [0; DIGEST_BYTES];
+    for (byte, pair) in hash.iter_mut().zip(hex.chunks(2)) {
+        let high = char::from(pair[0]).to_digit(16)?;
+        let low = char::from(pair[1]).to_digit(16)?;
+        *byte = (high * 16 + low) as u8;
+    }
+    Some(hash)
 }

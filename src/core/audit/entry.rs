@@ -269,7 +269,7 @@ fn change_of_directory(processors: [&Value; 2]) -> Option<KeyChange> {
     let [old, new] = processors.map(|stored| Processors::of_stored(stored).files);
     let shown = |directory: &str| if directory.is_empty() { Value::Null } else { MASK.into() };
     let key = "processors.files.log_dir".into();
-    (old != new).then(|| KeyChange { key, old: shown(&old), new: shown(&new) })
+    if old == new { None } else { Some(KeyChange { key, old: shown(&old), new: shown(&new) }) }
 }
 
 /// One change for a value, or one for each changed part of an object.

@@ -155,16 +155,15 @@ impl Log {
 
     /// The entries that must come from elsewhere before anything more can be written.
     pub(super) fn missing(&self) -> Option<RangeInclusive<u64>> {
-        let last = self.waiting.first_key_value().map_or(self.expected, |(first, _)| first - 1);
-        (self.is_loaded && last > self.tip.number).then(|| self.tip.number + 1..=last)
-    }
-
-    /// Lets an empty log begin after the entry `number`. Returns false if it is not empty.
-    pub(super) fn begin_after(&mut self, number: u64) -> bool {
-        if self.segments.is_empty() {
-            self.tip.number = number;
+        let last = match self.waiting.first_key_value() {
+            Some((first_waiting, _)) => first_waiting - 1,
+            None => self.expected,
+        };
+        if self.is_loaded && last > self.tip.number {
+            Some(self.tip.number + 1..=last)
+        } else {
+            None
         }
-        self.segments.is_empty()
     }
 
     /// Makes the entries durable that continue the chain, and keeps the log within its size.
@@ -260,16 +259,14 @@ impl Log {
     /// Writes as many waiting entries as the newest segment takes, or a new one.
     fn write_segment(&mut self, storage: &mut dyn Storage, keep: Retention) -> Stored<()> {
         let first = self.tip.number + 1;
-        let limit = keep.bytes / u64::from(SEGMENTS_MIN);
-        let is_full = |bytes: u64, begun: Option<Wall>, body: &Body| {
-            let times = begun.zip(body.time);
-            bytes >= limit.min(SEGMENT_BYTES)
-                || times.is_some_and(|(begun, now)| is_older(begun, keep.age / SEGMENTS_MIN, now))
-        };
         let mut tip = self.tip;
-        let open = self.segments.back().copied().filter(|newest| {
-            newest.first == first || !is_full(newest.bytes, tip.begun, &self.waiting[&first])
-        });
+        let mut open = None;
+        if let Some(&newest) = self.segments.back()
+            && (newest.first == first
+                || !is_full(keep, newest.bytes, tip.begun, &self.waiting[&first]))
+        {
+            open = Some(newest);
+        }
         let mut segment = open.unwrap_or(Segment { first, bytes: 0 });
         if open.is_none() {
             tip.begun = None;
@@ -277,7 +274,7 @@ impl Log {
         let mut out = Vec::new();
         let mut own = Vec::new();
         while let Some(body) = self.waiting.get(&(tip.number + 1)) {
-            if !out.is_empty() && is_full(segment.bytes + out.len() as u64, tip.begun, body) {
+            if !out.is_empty() && is_full(keep, segment.bytes + out.len() as u64, tip.begun, body) {
                 break;
             }
             let start = out.len();
@@ -286,9 +283,8 @@ impl Log {
             if self.written.is_some() && body.previous.is_none() {
                 own.push(out[start..out.len() - 1].to_vec());
             }
-            let time = body.time;
             let begun = tip.begun.or(body.time);
-            tip = Tip { number: body.number, hash: Some(hash), time, begun };
+            tip = Tip { number: body.number, hash: Some(hash), time: body.time, begun };
         }
         let file = self.file(segment.first);
         if open.is_some() {
@@ -310,7 +306,8 @@ impl Log {
     }
 
     fn forget_written(&mut self) {
-        while let Some(entry) = self.waiting.first_entry().filter(|at| *at.key() <= self.tip.number)
+        while let Some(entry) = self.waiting.first_entry()
+            && *entry.key() <= self.tip.number
         {
             self.waiting_bytes -= entry.remove().json.len();
         }
@@ -332,8 +329,10 @@ impl Log {
 
     /// The first entry of the segment `file`; `None` if it is no segment of this log.
     fn first_of(&self, file: &str) -> Option<u64> {
-        let first = file.strip_suffix(".jsonl")?.rsplit_once('-')?.1.parse().ok()?;
-        Some(first).filter(|first| (1..=NUMBER_MAX).contains(first) && self.file(*first) == file)
+        let (_, digits) = file.strip_suffix(".jsonl")?.rsplit_once('-')?;
+        let first = digits.parse().ok()?;
+        let is_segment = (1..=NUMBER_MAX).contains(&first) && self.file(first) == file;
+        if is_segment { Some(first) } else { None }
     }
 }
 
@@ -348,7 +347,7 @@ pub(super) fn lines(bytes: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
 /// The entry in `line`; `None` if it is damaged.
 pub(super) fn parse(line: &[u8]) -> Option<LogEntry> {
     let entry: LogEntry = serde_json::from_slice(line).ok()?;
-    (entry.first() > 0 && entry.number <= NUMBER_MAX).then_some(entry)
+    if entry.first() > 0 && entry.number <= NUMBER_MAX { Some(entry) } else { None }
 }
 
 /// Durably appends `lines` to a file that has `length` bytes.
@@ -366,18 +365,37 @@ fn append(storage: &mut dyn Storage, file: &str, length: u64, lines: &[u8]) -> S
 /// were never written read as zeros, which no line contains.
 fn whole_lines(bytes: &[u8]) -> &[u8] {
     let written = bytes.split(|byte| *byte == 0).next().unwrap_or_default();
-    &written[..written.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1)]
+    match written.iter().rposition(|byte| *byte == b'\n') {
+        Some(last_newline) => &written[..=last_newline],
+        None => &[],
+    }
 }
 
 /// The end of the chain in the segment `bytes`, whose name has the number `first`.
 fn tip_of(bytes: &[u8], first: u64) -> Tip {
-    let is_of_segment = |entry: &LogEntry| entry.first() >= first;
-    let last = lines(bytes).rev().find_map(|line| Some((parse(line).filter(is_of_segment)?, line)));
-    let Some((entry, line)) = last else {
-        return Tip { number: first - 1, ..Tip::default() };
-    };
-    let begun = lines(bytes).find_map(|line| parse(line)?.time);
-    Tip { number: entry.number, hash: Some(chain::hash(line)), time: entry.time, begun }
+    for line in lines(bytes).rev() {
+        if let Some(entry) = parse(line)
+            && entry.first() >= first
+        {
+            let begun = lines(bytes).find_map(|line| parse(line)?.time);
+            let hash = Some(chain::hash(line));
+            return Tip { number: entry.number, hash, time: entry.time, begun };
+        }
+    }
+    Tip { number: first - 1, ..Tip::default() }
+}
+
+/// Whether the entry `next` needs a new segment. The present one has `bytes` bytes, and its first
+/// entry is from the time `begun`.
+fn is_full(keep: Retention, bytes: u64, begun: Option<Wall>, next: &Body) -> bool {
+    let limit = SEGMENT_BYTES.min(keep.bytes / u64::from(SEGMENTS_MIN));
+    if bytes >= limit {
+        return true;
+    }
+    match (begun, next.time) {
+        (Some(begun), Some(now)) => is_older(begun, keep.age / SEGMENTS_MIN, now),
+        (None, _) | (_, None) => false,
+    }
 }
 
 fn is_older(time: Wall, age: Duration, now: Wall) -> bool {

@@ -240,13 +240,12 @@ fn replace_rules(
 ) -> Vec<(NodeAction, AccessRule)> {
     let rules = BTreeSet::from_iter(rules);
     let mut differences = Vec::new();
-    granted.retain(|(of, rule)| {
-        let stays = *of != source || rules.contains(rule);
-        if !stays {
+    for (_, rule) in granted.iter().filter(|(of, _)| *of == source) {
+        if !rules.contains(rule) {
             differences.push((NodeAction::Revoke, rule.clone()));
         }
-        stays
-    });
+    }
+    granted.retain(|(of, rule)| *of != source || rules.contains(rule));
     for rule in rules {
         if granted.insert((source, rule.clone())) {
             differences.push((NodeAction::Grant, rule));

@@ -79,12 +79,16 @@ impl Positions {
 impl Position {
     /// The position of `entry`, whose line without its newline is `line`.
     pub fn of(entry: &LogEntry, line: &[u8]) -> Self {
-        Self { number: entry.number, hash: unlink(line).map(|_| hash(line)) }
+        let hash = if unlink(line).is_some() { Some(hash(line)) } else { None };
+        Self { number: entry.number, hash }
     }
 
     /// Whether `line` follows this position in its chain, as far as the two can tell.
     pub fn precedes(&self, line: &[u8]) -> bool {
-        self.hash.zip(unlink(line)).is_none_or(|(hash, (_, previous))| hash == previous)
+        match (self.hash, unlink(line)) {
+            (Some(hash), Some((_, previous))) => hash == previous,
+            (None, _) | (_, None) => true,
+        }
     }
 }
 
@@ -161,5 +165,8 @@ fn position(line: &str) -> Option<(LogName, Position)> {
         Some(hex) => Some(from_hex(hex.as_bytes())?),
         None => None,
     };
-    words.next().is_none().then_some((log, Position { number, hash }))
+    if words.next().is_some() {
+        return None;
+    }
+    Some((log, Position { number, hash }))
 }

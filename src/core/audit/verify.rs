@@ -98,34 +98,37 @@ impl Verifier {
 
     /// Checks the next line, without its newline.
     pub fn line(&mut self, line: &[u8]) {
-        let entry =
-            parse(line).and_then(|entry| Some((LogName::from_name(entry.log.raw())?, entry)));
-        let Some((log, entry)) = entry else { return self.find(Finding::Unreadable) };
+        let Some(entry) = parse(line) else { return self.report(Finding::Unreadable) };
+        let Some(log) = LogName::from_name(entry.log.raw()) else {
+            return self.report(Finding::Unreadable);
+        };
         let first = entry.first();
         let number = entry.number;
         let before = self.chains.get(&log).map(|chain| chain.last);
         let previous = chain::unlink(line).map(|(_, previous)| previous);
-        match before {
+        // A search makes up such a line for entries that are not in the files. It has no hash.
+        let is_unstored_gap = entry.is_gap() && previous.is_none();
+
+        if let Some(before) = before {
+            if first <= before.number {
+                return self.report(Finding::Repeated(log, first));
+            }
+            if first - 1 > before.number {
+                self.report(Finding::Missing(log, before.number + 1..=first - 1));
+            } else if !is_unstored_gap && !is_linked(before, previous) {
+                self.report(Finding::Broken(log, first));
+            }
+        } else if !is_unstored_gap {
+            self.check_first_link(log, first, previous);
+        } else if entry.reason == EXPIRED {
             // An export that has begun late says so. The log of the server looks no different.
-            None if previous.is_none() && entry.is_gap() && entry.reason == EXPIRED => return,
-            Some(before) if first <= before.number => {
-                return self.find(Finding::Repeated(log, first));
-            }
-            Some(before) if first - 1 > before.number => {
-                self.find(Finding::Missing(log, before.number + 1..=first - 1));
-            }
-            _ if entry.is_gap() && previous.is_none() => {}
-            Some(Position { hash: None, .. }) if previous.is_some() => {}
-            Some(before) if before.hash == previous && previous.is_some() => {}
-            None if previous.is_some_and(|previous| first > 1 || previous == ORIGIN) => {
-                previous.inspect(|previous| self.compare(log, first - 1, previous));
-            }
-            Some(_) | None => self.find(Finding::Broken(log, first)),
+            return;
         }
-        if entry.is_gap() && previous.is_none() {
-            self.find(Finding::Missing(log, first..=number));
+
+        if is_unstored_gap {
+            self.report(Finding::Missing(log, first..=number));
         } else if entry.is_gap() && self.head.get(&log).is_none_or(|head| head.number < number) {
-            self.find(Finding::Lost(log, first..=number));
+            self.report(Finding::Lost(log, first..=number));
         }
         if before.is_none() {
             self.check_beginning(log, first);
@@ -133,11 +136,14 @@ impl Verifier {
         if let Some(time) = entry.time
             && !entry.is_gap()
         {
-            self.consider(Landmark { log, number, time });
+            self.consider_landmark(Landmark { log, number, time });
         }
         let last = Position::of(&entry, line);
-        last.hash.inspect(|hash| self.compare(log, number, hash));
-        self.chains.entry(log).or_insert(Chain { first, begun: entry.time, last }).last = last;
+        if let Some(hash) = &last.hash {
+            self.compare_with_head(log, number, hash);
+        }
+        let chain = self.chains.entry(log).or_insert(Chain { first, begun: entry.time, last });
+        chain.last = last;
     }
 
     /// The entries of `log` that were seen, and the time of the first one.
@@ -150,8 +156,11 @@ impl Verifier {
     pub fn finish(mut self) -> (Vec<Finding>, Option<BTreeMap<LogName, Position>>) {
         for (log, Position { number, .. }) in std::mem::take(&mut self.head) {
             let is_passed = self.chains.get(&log).is_some_and(|chain| chain.last.number >= number);
-            let finding = if is_passed { Finding::HeadGone } else { Finding::Truncated };
-            self.findings.push(finding(log, number));
+            if is_passed {
+                self.findings.push(Finding::HeadGone(log, number));
+            } else {
+                self.findings.push(Finding::Truncated(log, number));
+            }
         }
         let is_loss =
             |finding: &Finding| matches!(finding, Finding::Lost(..) | Finding::Removed(..));
@@ -160,21 +169,33 @@ impl Verifier {
         (self.findings, is_intact.then_some(head))
     }
 
+    /// Checks the hash `previous` that the first line of a log names, which has the entry `first`.
+    fn check_first_link(&mut self, log: LogName, first: u64, previous: Option<Digest>) {
+        if let Some(previous) = previous
+            && (first > 1 || previous == ORIGIN)
+        {
+            self.compare_with_head(log, first - 1, &previous);
+        } else {
+            self.report(Finding::Broken(log, first));
+        }
+    }
+
     /// Checks that all entries before `first` may have expired.
     fn check_beginning(&mut self, log: LogName, first: u64) {
         let Some(kept) = &self.kept else { return };
         let is_removed =
             |it: &&Landmark| it.log == log && it.number < first && it.time > *kept.start();
         if let Some(oldest) = self.old_landmarks.iter().find(is_removed) {
-            self.find(Finding::Removed(log, oldest.number..=first - 1, oldest.time));
+            self.report(Finding::Removed(log, oldest.number..=first - 1, oldest.time));
         }
     }
 
     /// Makes `entry` a landmark if it is the first one of a later period.
-    fn consider(&mut self, entry: Landmark) {
-        let Some(kept) = self.kept.as_ref().filter(|kept| entry.time > *kept.start()) else {
+    fn consider_landmark(&mut self, entry: Landmark) {
+        let Some(kept) = &self.kept else { return };
+        if entry.time <= *kept.start() {
             return;
-        };
+        }
         let period_ms = kept.end().ms_since(*kept.start()) / PERIODS + 1;
         // The clock of a server may be ahead.
         let period = |it: &Landmark| it.time.min(*kept.end()).ms_since(*kept.start()) / period_ms;
@@ -185,19 +206,28 @@ impl Verifier {
     }
 
     /// Compares the entry `number` with the head, if that names it.
-    fn compare(&mut self, log: LogName, number: u64, hash: &Digest) {
-        if self.head.get(&log).is_some_and(|head| head.number == number)
-            && self.head.remove(&log).is_some_and(|head| head.hash != Some(*hash))
-        {
+    fn compare_with_head(&mut self, log: LogName, number: u64, hash: &Digest) {
+        let Some(&head) = self.head.get(&log) else { return };
+        if head.number != number {
+            return;
+        }
+        self.head.remove(&log);
+        if head.hash != Some(*hash) {
             self.findings.push(Finding::Rewritten(log, number));
         }
     }
 
-    fn find(&mut self, finding: Finding) {
+    fn report(&mut self, finding: Finding) {
         if !self.has_enough() {
             self.findings.push(finding);
         }
     }
+}
+
+/// Whether a line that names the hash `previous` can follow the line at `before`.
+fn is_linked(before: Position, previous: Option<Digest>) -> bool {
+    let Some(previous) = previous else { return false };
+    before.hash.is_none_or(|hash| hash == previous)
 }
 
 impl fmt::Display for Finding {
