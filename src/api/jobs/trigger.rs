@@ -213,7 +213,7 @@ fn claim(
             format!("{OWED_WAITING_MAX} runs of the job wait for their turn, which is the limit")
         } else if !reasons.iter().any(is_overlap) {
             "the lock of the job is held, and too many runs wait for a lock already".into()
-        } else if let Some(run) = view.state.namesake_runs(job).next() {
+        } else if let Some(run) = view.state.predecessor_runs(job).next() {
             let run = execution_id(view.state, run);
             format!("the run {run} of a deleted job with this name is still open")
         } else {

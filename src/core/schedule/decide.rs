@@ -61,7 +61,7 @@ impl Scheduler {
         }
         let oldest = skipped.map(|skipped| skipped.first).or(claimed.first().copied());
         let is_overdue = !has_waited
-            && oldest.is_some_and(|oldest| self.has_stood_still(oldest, second))
+            && oldest.is_some_and(|oldest| self.has_stalled(oldest, second))
             && state.supports(Feature::OwedWork);
         for due in claimed {
             let cause = if is_overdue && due < second {

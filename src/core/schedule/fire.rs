@@ -21,7 +21,7 @@ pub const NODES_WITHIN: i64 = 10;
 pub(super) enum FireCause {
     /// A due time of the job, and the time up to which earlier due times are decided.
     Due(Second, Second),
-    /// The same for one that has passed while this leader stood still.
+    /// The same for one that has passed while this leader was stalled.
     Overdue(Second, Second),
     /// The successful end of the parent job, which is recorded at this journal index.
     End(Index),

@@ -29,7 +29,7 @@ pub(super) struct CatchupLimits {
 
 impl Scheduler {
     /// Whether this leader has left `due` undecided for long, although no other work was waiting.
-    pub(super) fn has_stood_still(&self, due: Second, now: Second) -> bool {
+    pub(super) fn has_stalled(&self, due: Second, now: Second) -> bool {
         self.backlog.is_none() && self.live_since <= due && now - due > DELAY_MAX
     }
 

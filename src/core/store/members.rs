@@ -53,8 +53,12 @@ impl State {
             return node;
         }
         let name = self.last_name(node);
-        let mut namesakes = self.members().filter(|member| Some(&*member.name) == name);
-        namesakes.find(|member| is_registered(member)).map_or(node, |member| member.id)
+        for member in self.members() {
+            if Some(&*member.name) == name && is_registered(member) {
+                return member.id;
+            }
+        }
+        node
     }
 
     /// Registers a node or updates its registration. If the node has a new data directory, it has

@@ -97,13 +97,13 @@ impl Leader {
         }
         self.conditions.own = own;
         self.conditions.examine_at = now + EXAMINE_EVERY;
-        // If this node has been standing still, all others seem to have been silent.
-        let has_stood_still = now.since(due) > EXAMINE_EVERY;
-        if !has_stood_still {
+        // If this node has stalled, all others seem to have been silent.
+        let has_stalled = now.since(due) > EXAMINE_EVERY;
+        if !has_stalled {
             self.conditions.reports.retain(|_, (_, until)| now < *until);
         }
         for member in cx.replica.state().members() {
-            if member.id == cx.local.me() || !has_stood_still {
+            if member.id == cx.local.me() || !has_stalled {
                 let condition = self.condition_of(cx.view(), member);
                 self.dispatch.set_condition(member.id, condition);
             }

@@ -64,13 +64,14 @@ pub(super) struct Turns {
 
 impl Turns {
     /// Adds the fire `group`. `owes` says whether a failed run needs a retry, and `waits` whether a
-    /// run waits for its lock. No run can wait for the `namesakes`, the open runs of deleted jobs
-    /// with the same name. With `is_folded`, a fire that they refuse as a whole replaces nothing.
+    /// run waits for its lock. No run can wait for the `predecessor_runs`, the open runs of deleted
+    /// jobs with the same name. With `is_folded`, a fire that they refuse as a whole replaces
+    /// nothing.
     pub(super) fn claim(
         &mut self,
         (claim, group, wall): (&Claim, Index, Wall),
         (spec, turn): (&Spec, Turn),
-        (namesakes, is_folded): (&[RunId], bool),
+        (predecessor_runs, is_folded): (&[RunId], bool),
         owes: &dyn Fn(RunId) -> bool,
         waits: &dyn Fn(RunId) -> bool,
     ) -> Admission {
@@ -81,7 +82,7 @@ impl Turns {
         let is_rerun = matches!(turn, Turn::Rerun | Turn::OfNode);
         let is_held = |&node: &NodeId| {
             let run = RunId { group, node, attempt: 1 };
-            namesakes.iter().any(|&other| overlap(spec, run, other))
+            predecessor_runs.iter().any(|&other| overlap(spec, run, other))
         };
         if nodes.iter().all(is_held) && is_folded {
             return Admission { skipped: nodes.len(), ..admission };

@@ -316,7 +316,7 @@ impl State {
             || job.facts.overlap == Overlap::Allow && !kind.is_serial()
             || !job.is_owed_queue_full();
         let held: BTreeSet<Place> =
-            self.namesake_runs(job).map(|run| job.facts.place(run.node)).collect();
+            self.predecessor_runs(job).map(|run| job.facts.place(run.node)).collect();
         let mut states = Vec::with_capacity(targets.len());
         for &node in targets {
             let place = job.facts.place(node);
@@ -343,15 +343,15 @@ impl State {
 
     /// The open runs of deleted jobs with the name and the user of `job`, if its runs must not
     /// overlap. No run can queue behind them, so one that would overlap is refused.
-    pub fn namesake_runs(&self, job: &Job) -> impl Iterator<Item = RunId> {
+    pub fn predecessor_runs(&self, job: &Job) -> impl Iterator<Item = RunId> {
         let counts = job.facts.overlap != Overlap::Allow && self.supports(Feature::Outcomes);
         let deleted = if counts { Some(self.deleted.values()) } else { None };
         let user = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
         let is_same = move |other: &Job| {
             (other.name == job.name || self.is_renamed(other, job)) && user(other) == user(job)
         };
-        let namesakes = deleted.into_iter().flatten().filter(move |other| is_same(other));
-        namesakes.flat_map(|other| other.open_runs())
+        let predecessors = deleted.into_iter().flatten().filter(move |other| is_same(other));
+        predecessors.flat_map(|other| other.open_runs())
     }
 
     /// Whether `new` is the job of a file that was named `old` before its node was renamed.

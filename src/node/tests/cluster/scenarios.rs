@@ -84,7 +84,7 @@ fn a_server_that_reaches_no_other_is_not_ready() {
 }
 
 #[test]
-fn a_server_says_that_it_waits_for_its_name_and_then_replaces_its_namesake() {
+fn a_server_says_that_it_waits_for_its_name_and_then_replaces_its_holder() {
     let mut world = calm(3, 1);
     let leader = world.leader().unwrap();
     let old = follower(&world);

@@ -89,7 +89,7 @@ impl Oracle {
         }
         let owes = |run| self.owed.contains_key(&run);
         let waits = |run| self.slots.was_waiting(run);
-        let mut namesakes = Vec::new();
+        let mut predecessor_runs = Vec::new();
         if spec.concurrency != Concurrency::Allow && self.state.supports(Feature::Outcomes) {
             for (run, _) in self.state.open_runs().filter(|(_, job)| *job != claim.job) {
                 let Some(other) = self.claimed.get(&run.group) else { continue };
@@ -98,7 +98,7 @@ impl Oracle {
                 let node = self.state.member(run.node).map(|member| &member.name);
                 let renamed = stem.zip(node).map(|(stem, node)| format!("{stem}.{node}"));
                 if other.name == spec.name || renamed.is_some_and(|name| name == spec.name) {
-                    namesakes.push(run);
+                    predecessor_runs.push(run);
                 }
             }
         }
@@ -108,7 +108,7 @@ impl Oracle {
         let admission = self.turns.claim(
             (&claim, index, wall),
             (spec, self.turn_of[&index]),
-            (&namesakes, is_folded),
+            (&predecessor_runs, is_folded),
             &owes,
             &waits,
         );

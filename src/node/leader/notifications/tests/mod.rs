@@ -660,7 +660,7 @@ fn a_thousand_lost_nodes_are_one_mail_and_leave_room_for_jobs() {
 }
 
 #[test]
-fn a_leader_that_has_stood_still_does_not_blame_the_other_nodes_at_once() {
+fn a_leader_that_has_stalled_does_not_blame_the_other_nodes_at_once() {
     let mut office = Office::with_workers(1, NotificationRule::default(), &[job("a")]);
     office.second += 300;
     office.wait(4);
