@@ -18,7 +18,7 @@ use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
     DueTime, Ending, Execution, FinalState, FireTrigger, GroupName, InterruptionCause, Job,
-    JobTiming, Notification, Reason, RunState, Skip, SkipEntry, SkipReason, State, Status,
+    JobTiming, Notification, Reason, RecordedSkip, RunState, Skip, SkipReason, State, Status,
     subject_node, subject_problem,
 };
 use bellwether_report::reason::{self, Cause};
@@ -99,7 +99,7 @@ impl<'a> NotificationFacts<'a> {
         let skip = job
             .filter(|_| alert == NotificationKind::Missed)
             .and_then(|job| skip_of(job, notification));
-        let of_skip = skip.and_then(|(index, _, skip)| skip_node_name(state, *index, skip));
+        let of_skip = skip.and_then(|entry| skip_node_name(state, entry.index, &entry.skip));
         let node = node.or(of_skip.map(Cow::into_owned));
         let node = node.or_else(|| about_node.map(|node| node.name.clone()));
         let may_be_blocked = matches!(
@@ -120,7 +120,7 @@ impl<'a> NotificationFacts<'a> {
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
             missed_because: job
                 .map_or_else(String::new, |job| missed(context, job, (execution, skip), &clock)),
-            is_bound: execution.is_none() && skip.is_some_and(|(.., skip)| skip.node.is_some()),
+            is_bound: execution.is_none() && skip.is_some_and(|entry| entry.skip.node.is_some()),
             has_misses: misses.any(|((_, to), _)| to == notification.recipient),
             clock,
             alert,
@@ -452,11 +452,12 @@ impl<'a> NotificationFacts<'a> {
         // The history folds a missed run into a skip, which later misses extend.
         let at = self.notification.since.second();
         let job = self.job?;
-        if let Some((.., skip)) = job.skips().rfind(|(_, wall, _)| wall.second() == at) {
-            return Some(skip.until);
+        if let Some(entry) = job.skips().rfind(|entry| entry.wall.second() == at) {
+            return Some(entry.skip.until);
         }
-        let covering = job.skips().rfind(|(_, wall, skip)| skip.first <= at && at < wall.second());
-        covering.map(|(.., skip)| skip.first)
+        let covering =
+            job.skips().rfind(|entry| entry.skip.first <= at && at < entry.wall.second());
+        covering.map(|entry| entry.skip.first)
     }
 
     fn resolution(&self) -> Resolution {
@@ -603,23 +604,23 @@ fn zone(context: &MessageContext<'_>, job: Option<&Job>) -> Zone {
 }
 
 /// The entry of the skips of `job` that `notification` is about, or else the newest missed one.
-fn skip_of<'a>(job: &'a Job, notification: &Notification) -> Option<&'a SkipEntry> {
-    let missed = || job.skips().filter(|(.., skip)| skip.reason.outcome() != FinalState::Skipped);
+fn skip_of<'a>(job: &'a Job, notification: &Notification) -> Option<&'a RecordedSkip> {
+    let missed = || job.skips().filter(|entry| entry.skip.reason.outcome() != FinalState::Skipped);
     let at = notification.since.second();
-    missed().find(|(_, wall, _)| wall.second() >= at).or_else(|| missed().next_back())
+    missed().find(|entry| entry.wall.second() >= at).or_else(|| missed().next_back())
 }
 
 /// Why the last due times of the job were missed, as a clause.
 fn missed(
     context: &MessageContext<'_>,
     job: &Job,
-    (run, skip): (Option<Execution>, Option<&SkipEntry>),
+    (run, skip): (Option<Execution>, Option<&RecordedSkip>),
     clock: &LocalClock,
 ) -> String {
     if let Some(cause) = run.and_then(|run| Cause::of(context.state, job, &run)) {
         return escape_control(&cause.describe(Some(&[])));
     }
-    let Some((.., skip)) = skip else { return String::new() };
+    let Some(RecordedSkip { skip, .. }) = skip else { return String::new() };
     let covers = |skip: &Skip, from: Wall, until: Wall| {
         from.second() <= skip.until && skip.first <= until.second()
     };

@@ -110,10 +110,10 @@ pub(super) fn missed_in_silence(job: &Job, since: Wall) -> Vec<MissEvent> {
             }
         }
         if !has_runs
-            && let Some((_, wall, skip)) = due.skip
-            && skip.reason.outcome() != FinalState::Skipped
+            && let Some(entry) = due.skip
+            && entry.skip.reason.outcome() != FinalState::Skipped
         {
-            events.push(MissEvent::new(*wall, due.count, None));
+            events.push(MissEvent::new(entry.wall, due.count, None));
         }
     }
     events.retain(|event| event.at >= since);
@@ -242,7 +242,7 @@ fn has_new_cause(state: &State, id: JobId, event: MissEvent, since: Wall) -> boo
             && !has_skip_since_last_work(job, run.node)
             && has_new_streak(job, since);
     }
-    let is_on_all_nodes = job.skips().next_back().is_some_and(|(_, at, _)| *at >= event.at);
+    let is_on_all_nodes = job.skips().next_back().is_some_and(|last| last.wall >= event.at);
     is_on_all_nodes && job.counts().last_success.is_some_and(|success| success > since)
 }
 
@@ -252,8 +252,9 @@ fn has_skip_since_last_work(job: &Job, node: NodeId) -> bool {
         execution.run.node == node
             && execution.run.outcome().is_some_and(|ending| shows_working_node(&ending))
     });
-    job.skips().any(|(index, _, skip)| {
-        skip.node == Some(node) && last_work.as_ref().is_none_or(|work| *index > work.group)
+    job.skips().any(|entry| {
+        entry.skip.node == Some(node)
+            && last_work.as_ref().is_none_or(|work| entry.index > work.group)
     })
 }
 
@@ -340,11 +341,12 @@ fn notifications_of(
 
 /// What the history of `job` says about missed due times and lost runs after `since`.
 pub(super) fn missed_since(state: &State, job: &Job, since: Wall) -> Vec<MissEvent> {
-    let skips = job.skips().rev().take_while(|(_, wall, _)| *wall > since);
+    let skips = job.skips().rev().take_while(|entry| entry.wall > since);
     let mut events = Vec::new();
-    for (_, wall, skip) in skips.filter(|(.., skip)| is_notified(state, skip)) {
+    for entry in skips.filter(|entry| is_notified(state, &entry.skip)) {
+        let skip = &entry.skip;
         let shared_from = if skip.count > 1 { Some(skip.first.wall()) } else { None };
-        events.push(MissEvent { shared_from, ..MissEvent::new(*wall, skip.count, None) });
+        events.push(MissEvent { shared_from, ..MissEvent::new(entry.wall, skip.count, None) });
     }
     // A run may have ended after those that began later.
     for execution in job.newest_executions() {

@@ -231,7 +231,7 @@ pub(crate) fn misses(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     // Most jobs have no such entry, and this search is much faster than reading the due times.
     let is_miss = |end: FinalState| matches!(end, FinalState::Missed | FinalState::Lost);
     let mut endings = job.newest_executions().filter_map(|it| it.run.outcome());
-    if !job.skips().any(|(.., skip)| is_miss(skip.reason.outcome()))
+    if !job.skips().any(|entry| is_miss(entry.skip.reason.outcome()))
         && !endings.any(|ending| is_miss(ending.end))
     {
         return Vec::new();

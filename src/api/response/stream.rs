@@ -111,8 +111,8 @@ impl ExecutionItem {
                 job.execution(id).or_else(|| job.moved_execution(id.group, id.attempt))?,
             ),
             Self::Skip(wanted) => {
-                let (index, wall, skip) = job.skips().find(|(index, _, _)| *index == wanted)?;
-                HistoryEntry::Skip(*index, *wall, skip)
+                let entry = job.skips().find(|entry| entry.index == wanted)?;
+                HistoryEntry::Skip(entry.index, entry.wall, &entry.skip)
             }
         };
         Some((job, shown))

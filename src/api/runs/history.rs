@@ -26,7 +26,7 @@ pub(crate) fn newest_first(job: &Job) -> impl Iterator<Item = HistoryEntry<'_>> 
     });
     let mut runs = runs.map(HistoryEntry::Run).peekable();
     let skips =
-        job.skips().rev().map(|(index, wall, skip)| HistoryEntry::Skip(*index, *wall, skip));
+        job.skips().rev().map(|entry| HistoryEntry::Skip(entry.index, entry.wall, &entry.skip));
     let mut skips = skips.peekable();
     std::iter::from_fn(move || match (runs.peek(), skips.peek()) {
         (Some(run), Some(skip)) if run.group() < skip.group() => skips.next(),

@@ -46,7 +46,7 @@ impl Relevance {
 pub(crate) fn decisive<'a>(due: &DueTime<'a>) -> Option<HistoryEntry<'a>> {
     let pending = runs_in(due, Role::Pending).max_by_key(|execution| Relevance::of(execution));
     let run = pending.or(due.worst().map(|(run, _)| run));
-    let skip = due.skip.map(|(index, wall, skip)| HistoryEntry::Skip(*index, *wall, skip));
+    let skip = due.skip.map(|entry| HistoryEntry::Skip(entry.index, entry.wall, &entry.skip));
     run.copied().map(HistoryEntry::Run).or(skip)
 }
 
@@ -134,9 +134,10 @@ pub(crate) fn unaccounted<'a>(due: &DueTime<'a>) -> Vec<(FinalState, HistoryEntr
         }
     }
     if found.is_empty()
-        && let Some((index, wall, skip)) = due.skip
+        && let Some(entry) = due.skip
     {
-        found.push((skip.reason.outcome(), HistoryEntry::Skip(*index, *wall, skip)));
+        let shown = HistoryEntry::Skip(entry.index, entry.wall, &entry.skip);
+        found.push((entry.skip.reason.outcome(), shown));
     }
     found.retain(|(end, _)| matches!(end, FinalState::Missed | FinalState::Lost));
     found
@@ -176,9 +177,9 @@ fn standing<'a>(due: &DueTime<'a>) -> Vec<HistoryEntry<'a>> {
     let runs = due.runs.iter().filter(|(_, role)| *role != Role::Superseded);
     let mut found: Vec<_> = runs.map(|(run, _)| HistoryEntry::Run(*run)).collect();
     if due.worst().is_none()
-        && let Some((index, wall, skip)) = due.skip
+        && let Some(entry) = due.skip
     {
-        found.push(HistoryEntry::Skip(*index, *wall, skip));
+        found.push(HistoryEntry::Skip(entry.index, entry.wall, &entry.skip));
     }
     found
 }

@@ -98,7 +98,7 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
             return Err(conflict(&format!("{message}; rerun them by time")).of_job(&*job.name));
         }
         HistoryEntry::Skip(index, ..) => {
-            let is_meant = |due: &DueTime<'_>| due.skip.is_some_and(|(entry, ..)| *entry == index);
+            let is_meant = |due: &DueTime<'_>| due.skip.is_some_and(|entry| entry.index == index);
             let named = after_parent(call.view.state, job).find(is_meant);
             named.or_else(|| call.view.past().due_times(job, &(at..=at), 1).remove(&at))
         }
@@ -426,7 +426,8 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, work: &Work) -> Handled 
 fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     let mut errors = 0;
     let mut misses = 0;
-    for (.., skip) in job.skips() {
+    for entry in job.skips() {
+        let skip = &entry.skip;
         if skip.reason == SkipReason::Lost {
             errors += u64::from(skip.count);
         } else {

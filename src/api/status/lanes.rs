@@ -175,7 +175,7 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
         None => last_end,
     };
     let oldest_skip = job.skips().nth_back(SKIPS_MAX - 1);
-    of_runs.max(oldest_skip.map(|(_, _, skip)| skip.first.wall()))
+    of_runs.max(oldest_skip.map(|entry| entry.skip.first.wall()))
 }
 
 /// The due times of `job` in the period that will run.

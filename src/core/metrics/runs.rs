@@ -100,9 +100,9 @@ impl RunCounts {
                 self.see(end, finished);
             }
         }
-        for (_, wall, skip) in job.skips() {
+        for entry in job.skips() {
             count += 1;
-            self.see(skip.reason.outcome(), *wall);
+            self.see(entry.skip.reason.outcome(), entry.wall);
         }
         count
     }

@@ -112,8 +112,8 @@ impl RecentRuns {
         }
         let counts = job.counts();
         // The due times that a recovery has given up count as errors, but have no runs.
-        let lost = job.skips().filter(|(.., skip)| skip.reason == SkipReason::Lost);
-        let lost: u64 = lost.map(|(.., skip)| u64::from(skip.count)).sum();
+        let lost = job.skips().filter(|entry| entry.skip.reason == SkipReason::Lost);
+        let lost: u64 = lost.map(|entry| u64::from(entry.skip.count)).sum();
         let is_cut = counts.success_count + counts.error_count > counted as u64 + lost;
         if recent.last_success.is_none() && is_cut {
             let ran = unsettled.iter().filter(|due| due.skip.is_none() && !due.is_open());

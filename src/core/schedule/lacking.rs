@@ -60,9 +60,9 @@ impl Unsuccessful {
             }
         }
         if due.worst().is_none()
-            && let Some((.., skip)) = due.skip
+            && let Some(entry) = due.skip
         {
-            found.lacking.is_skip = match skip.reason.outcome() {
+            found.lacking.is_skip = match entry.skip.reason.outcome() {
                 FinalState::Lost => job.facts.ends.is_idempotent(),
                 end => end == FinalState::Missed,
             };
@@ -97,7 +97,7 @@ impl<'a> PastTimes<'a> {
         }
         // Not by the count of a range: that also shrinks by a backfill between its due times.
         let mut skips: Vec<_> = job.skips().collect();
-        skips.sort_by_key(|(.., skip)| (skip.clock_era, skip.until));
+        skips.sort_by_key(|entry| (entry.skip.clock_era, entry.skip.until));
         for entry in skips.into_iter().rev() {
             let times = self.not_rerun(job, entry, range).filter(|at| !found.contains_key(at));
             for at in times.take(max).collect::<Vec<_>>() {

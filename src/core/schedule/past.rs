@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use bellwether_base::time::Second;
 
 use crate::cron::{self, JobTraits, Schedule, Zone, Zones};
-use crate::store::{DueTime, InterruptionCause, Job, JobTiming, Skip, SkipEntry, State};
+use crate::store::{DueTime, InterruptionCause, Job, JobTiming, RecordedSkip, Skip, State};
 
 /// Most due times of one skip that are looked at.
 const SEARCHED_MAX: usize = 20_000;
@@ -38,10 +38,10 @@ impl<'a> PastTimes<'a> {
     pub(super) fn not_rerun(
         self,
         job: &'a Job,
-        entry: &'a SkipEntry,
+        entry: &'a RecordedSkip,
         range: &RangeInclusive<Second>,
     ) -> impl Iterator<Item = Second> + use<'a> {
-        self.skipped(job, &entry.2, range).filter(move |due| !job.was_rerun_in(entry, *due))
+        self.skipped(job, &entry.skip, range).filter(move |due| !job.was_rerun_in(entry, *due))
     }
 
     /// The newest `count` due times of `skip`, oldest first.

@@ -128,7 +128,7 @@ impl Timeline<'_> {
             return next < mark || mark - now > SAME_WITHIN;
         }
         let decided = job.executions().filter_map(|execution| execution.due);
-        let skipped = job.skips().map(|(.., skip)| skip.until);
+        let skipped = job.skips().map(|entry| entry.skip.until);
         let is_due = self.next_after(mark.plus(-1)) == Some(mark);
         !is_due && decided.chain(skipped).max() <= Some(now)
     }

@@ -35,7 +35,6 @@ pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
 };
-pub use jobs::SkipEntry;
 pub use jobs::controls::RERUN_TIMES_MAX;
 pub use jobs::cursor::JobCursor;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
@@ -47,7 +46,7 @@ pub use jobs::revisions::{DELETED_KEEP, DELETED_MAX};
 pub use jobs::sets::{GroupName, set_of};
 pub use jobs::silences::{PLANNED_SILENCES_MAX, Silence, Silences};
 pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
-pub use jobs::{Job, REVISIONS_MAX, Revision, SKIPS_MAX};
+pub use jobs::{Job, REVISIONS_MAX, RecordedSkip, Revision, SKIPS_MAX};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
     AddressChange, NOTIFIED_MAX, Notification, NotificationChanges, Notifications, NotifiedAlert,

@@ -61,7 +61,7 @@ fn skip_line(
         reason = format!("{reason}: {}", why_no_node(state, &spec, is_reachable));
     }
     // The line describes the entry of the history that it names.
-    let (.., whole) = job.skips().next_back()?;
+    let whole = &job.skips().next_back()?.skip;
     let mut fields = vec![
         ("job", job.name.to_string()),
         ("run", format!("{entry}-skip")),

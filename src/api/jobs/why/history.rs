@@ -290,11 +290,11 @@ impl<'a> WhyQuestion<'a> {
     pub(super) fn skipped(&self) -> Option<Account> {
         let due = self.due()?;
         let covers = |skip: &Skip| skip.parent.is_none() && skip.first <= due && due <= skip.until;
-        let mut skips = self.job.skips().filter(|(.., skip)| covers(skip));
+        let mut skips = self.job.skips().filter(|entry| covers(&entry.skip));
         let entry = skips.next()?;
         if self.job.was_rerun(due) {
             let sequel = Some(Sequel::ForgottenRerun);
-            return Some(Account { sequel, ..self.of_skip(due, entry.1, &entry.2) });
+            return Some(Account { sequel, ..self.of_skip(due, entry.wall, &entry.skip) });
         }
         Some(self.of_due_time(&DueTime { at: due, count: 1, skip: Some(entry), runs: Vec::new() }))
     }

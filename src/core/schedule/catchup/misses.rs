@@ -128,18 +128,19 @@ fn newest_first<'a>(
 ) -> Vec<DueTime<'a>> {
     let mut all: Vec<DueTime<'a>> = job.due_times().filter(|due| due.range().is_none()).collect();
     let with_reruns: BTreeSet<(Index, Second)> =
-        all.iter().filter_map(|due| Some((due.skip?.0, due.at))).collect();
+        all.iter().filter_map(|due| Some((due.skip?.index, due.at))).collect();
     let mut left = BTreeMap::<Place, usize>::new();
-    let mut entries: Vec<_> = job.skips().filter(|(.., it)| is_node_skip(it.reason)).collect();
-    entries.sort_by_key(|(.., skip)| std::cmp::Reverse(skip.until));
-    for entry @ (index, _, skip) in entries {
+    let mut entries: Vec<_> = job.skips().filter(|it| is_node_skip(it.skip.reason)).collect();
+    entries.sort_by_key(|entry| std::cmp::Reverse(entry.skip.until));
+    for entry in entries {
+        let skip = &entry.skip;
         let left = left.entry(skip.node).or_insert(max);
         if *left == 0 || skip.until > now {
             continue;
         }
         for at in past.newest(job, skip, *left) {
             *left -= 1;
-            if !with_reruns.contains(&(*index, at)) {
+            if !with_reruns.contains(&(entry.index, at)) {
                 all.push(DueTime::new(at, Some(entry)));
             }
         }
@@ -162,8 +163,8 @@ fn by_place(
     let mut places = BTreeMap::<Place, Vec<(Execution, Role)>>::new();
     match due.skip {
         // Until a rerun has started, it is not known which nodes owe it.
-        Some((.., skip)) if due.worst().is_none() => {
-            places.insert(skip.node.and_then(place_of), due.runs.clone());
+        Some(entry) if due.worst().is_none() => {
+            places.insert(entry.skip.node.and_then(place_of), due.runs.clone());
         }
         Some(_) | None => {
             for run in &due.runs {
@@ -176,8 +177,8 @@ fn by_place(
 
 /// Whether the place with these `runs` has missed `due` because of its nodes.
 fn was_missed(state: &State, job: &Job, due: &DueTime<'_>, runs: &[(Execution, Role)]) -> bool {
-    if let Some((index, _, skip)) = due.skip {
-        return is_node_skip(skip.reason) && state.may_catch_up(*index);
+    if let Some(entry) = due.skip {
+        return is_node_skip(entry.skip.reason) && state.may_catch_up(entry.index);
     }
     let Some((first, _)) = due.runs.first() else { return false };
     let has_others = || due.runs.iter().any(|(other, _)| other.run.node != first.run.node);
@@ -209,9 +210,9 @@ fn still_owed(
     let stuck = Hindrance::StuckRun;
     let mut is_behind_run = endings.clone().any(|it| it.reason == Some(Reason::Hindered(stuck)));
     let mut recorded = endings.map(|ending| ending.finished).max();
-    if let Some((_, wall, skip)) = due.skip {
-        is_behind_run |= skip.reason == SkipReason::Hindered(stuck);
-        recorded = recorded.max(Some(*wall));
+    if let Some(entry) = due.skip {
+        is_behind_run |= entry.skip.reason == SkipReason::Hindered(stuck);
+        recorded = recorded.max(Some(entry.wall));
     }
     let must_wait = is_behind_run && waits_for_holder(job, due.at, place)?;
     Some(Miss { node: place, runs, recorded: recorded?, must_wait })
@@ -238,7 +239,7 @@ fn waits_for_holder(job: &Job, at: Second, place: Place) -> Option<bool> {
 
 /// Whether a newer due time than `due` has had a result, which the history may have dropped.
 fn is_forgotten(job: &Job, due: &DueTime<'_>) -> bool {
-    let Some((index, ..)) = due.skip else { return false };
-    let reaches_back = job.executions().next().is_some_and(|oldest| oldest.group < *index);
+    let Some(entry) = due.skip else { return false };
+    let reaches_back = job.executions().next().is_some_and(|oldest| oldest.group < entry.index);
     job.has_full_history() && !reaches_back && job.last_judged_due() > Some(due.at)
 }

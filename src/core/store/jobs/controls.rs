@@ -8,7 +8,7 @@ use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::{Second, Wall};
 
 use super::silences::{Silence, Silences};
-use super::{Job, SKIPS_MAX, SkipEntry};
+use super::{Job, RecordedSkip, SKIPS_MAX};
 use crate::job::Feature;
 use crate::job::format::canonical::disabled_until;
 use crate::store::record::Skip;
@@ -95,14 +95,15 @@ impl Job {
     }
 
     /// Whether a rerun was claimed for the due time `due` of the skips in `entry`.
-    pub fn was_rerun_in(&self, (index, ..): &SkipEntry, due: Second) -> bool {
-        self.was_rerun(due) || self.controls().is_some_and(|it| it.rerun_entries.contains(index))
+    pub fn was_rerun_in(&self, entry: &RecordedSkip, due: Second) -> bool {
+        self.was_rerun(due)
+            || self.controls().is_some_and(|it| it.rerun_entries.contains(&entry.index))
     }
 
     /// For how many due times of `entry` no rerun is known to be claimed. Those after a parent job
     /// have no times of their own, so one rerun stands for all.
-    pub(in crate::store) fn not_rerun(&self, entry: &SkipEntry) -> u32 {
-        let (.., skip) = entry;
+    pub(in crate::store) fn not_rerun(&self, entry: &RecordedSkip) -> u32 {
+        let skip = &entry.skip;
         if skip.parent.is_some() && self.was_rerun_in(entry, skip.until) {
             return 0;
         }
@@ -110,7 +111,7 @@ impl Job {
         let mut rerun = rerun.take_while(|&&due| due <= skip.until).peekable();
         // Without `Feature::Outcomes`, an entry may have grown around other ones.
         let is_inside = |it: &&Skip| skip.first < it.first && it.until < skip.until;
-        let others = self.skips().map(|(.., other)| other).filter(is_inside);
+        let others = self.skips().map(|other| &other.skip).filter(is_inside);
         let others: Vec<&Skip> = if rerun.peek().is_some() { others.collect() } else { Vec::new() };
         let is_own = |due: &&Second| others.iter().all(|it| !(it.first..=it.until).contains(due));
         let rerun = rerun.filter(is_own).count() as u32;
@@ -119,11 +120,11 @@ impl Job {
 
     /// Remembers that the due time `due` of the entry of skips at `index` is rerun.
     pub(in crate::store) fn note_rerun_in(&mut self, index: Index, due: Second) {
-        let Some((.., skip)) = self.skips().find(|(at, ..)| *at == index) else { return };
-        if skip.parent.is_none() {
+        let Some(entry) = self.skips().find(|entry| entry.index == index) else { return };
+        if entry.skip.parent.is_none() {
             return self.note_rerun(due);
         }
-        let oldest = self.skips().next().map(|(at, ..)| *at);
+        let oldest = self.skips().next().map(|oldest| oldest.index);
         let entries = &mut self.past_mut().controls.get_or_insert_default().rerun_entries;
         entries.retain(|at| Some(*at) >= oldest);
         entries.insert(index);
@@ -131,7 +132,7 @@ impl Job {
 
     /// Remembers that `due` is rerun, if it was skipped.
     pub(in crate::store) fn note_rerun(&mut self, due: Second) {
-        if self.skips().any(|(.., skip)| (skip.first..=skip.until).contains(&due)) {
+        if self.skips().any(|entry| (entry.skip.first..=entry.skip.until).contains(&due)) {
             let rerun = &mut self.past_mut().controls.get_or_insert_default().rerun;
             rerun.insert(due);
             if rerun.len() > RERUN_TIMES_MAX {

@@ -41,9 +41,6 @@ use facts::{Facts, JobTiming};
 use marks::FormerMarks;
 use versions::VersionSpan;
 
-/// An entry of the skips of a job: the index and the time of its record, and the range.
-pub type SkipEntry = (Index, Wall, Skip);
-
 /// Maximum number of revisions of one job. Beyond it, the oldest is forgotten.
 pub const REVISIONS_MAX: usize = 20;
 /// Maximum number of skips in a job's history.
@@ -101,6 +98,19 @@ pub struct Revision {
 
 fields!(Revision { index, until, actor, deleted, disabled, timing, note });
 
+/// A range of skipped due times in the history of a job. Later skips may extend it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RecordedSkip {
+    /// Index of the first record that has skipped one of them. It identifies the range.
+    pub index: Index,
+    /// The time of the last such record.
+    pub wall: Wall,
+    /// The due times, and why they were skipped.
+    pub skip: Skip,
+}
+
+fields!(RecordedSkip { index, wall, skip });
+
 /// The history of a job's fires.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct JobPast {
@@ -113,8 +123,8 @@ pub(super) struct JobPast {
     /// The versions that runs in the history have, and whose definitions are not kept.
     pub(super) run_versions: Box<[VersionSpan]>,
     pub(super) history: History,
-    /// The newest skips, each with the index and wall time of its record.
-    pub(super) skips: VecDeque<(Index, Wall, Skip)>,
+    /// The newest skips, oldest first.
+    pub(super) skips: VecDeque<RecordedSkip>,
     /// Runs that were given up but may still be alive, in the order in which they were given up.
     pub(super) lost: Vec<Lost>,
     /// The former schedules of the job, oldest first.
@@ -178,8 +188,8 @@ impl Job {
         past.lost.iter().map(Lost::execution).find(|lost| lost.id() == id)
     }
 
-    /// The newest skips, oldest first, each with the index and wall time of its record.
-    pub fn skips(&self) -> impl DoubleEndedIterator<Item = &(Index, Wall, Skip)> {
+    /// The newest skips, oldest first.
+    pub fn skips(&self) -> impl DoubleEndedIterator<Item = &RecordedSkip> {
         self.past.iter().flat_map(|past| &past.skips)
     }
 
@@ -290,7 +300,7 @@ impl JobPast {
 
     /// Adds a skip and drops the oldest beyond [`SKIPS_MAX`].
     pub(super) fn push_skip(&mut self, index: Index, wall: Wall, skip: Skip) {
-        self.skips.push_back((index, wall, skip));
+        self.skips.push_back(RecordedSkip { index, wall, skip });
         if self.skips.len() > SKIPS_MAX {
             self.skips.pop_front();
         }
@@ -307,7 +317,7 @@ impl JobPast {
         skip: Skip,
         is_strict: bool,
     ) -> bool {
-        let Some((first, _, last)) = self.skips.back() else {
+        let Some(RecordedSkip { index: first, skip: last, .. }) = self.skips.back() else {
             self.push_skip(index, wall, skip);
             return true;
         };
@@ -318,7 +328,7 @@ impl JobPast {
         let in_a_row = is_own || is_alike && Some(*first) > newest_fire;
         let shares = in_a_row && (!is_strict || is_alike && self.is_next(last, &skip));
         match self.skips.back_mut() {
-            Some((_, at, last)) if shares => {
+            Some(RecordedSkip { wall: at, skip: last, .. }) if shares => {
                 *at = wall;
                 last.until = last.until.max(skip.until);
                 last.count = last.count.saturating_add(skip.count);
@@ -348,7 +358,7 @@ impl JobPast {
                 .iter()
                 .any(|it| (last.until..skip.first).contains(&it.until.second()))
             && !ended.take_while(|at| *at > last.until).any(is_between)
-            && !self.skips.iter().any(|(.., other)| is_between(other.until))
+            && !self.skips.iter().any(|other| is_between(other.skip.until))
     }
 
     /// Moves a fire that is over to the history. If none of its runs could start, it becomes the

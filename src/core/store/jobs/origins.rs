@@ -8,7 +8,7 @@ use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
-use super::{Job, SkipEntry};
+use super::{Job, RecordedSkip};
 use crate::job::{Feature, RunOn, SpecReader};
 use crate::store::State;
 use crate::store::record::hindrance::Hindrance;
@@ -85,12 +85,12 @@ impl Sequel {
 impl State {
     /// The success of the parent of `child` that `skip` was meant to follow, or else the newest one
     /// before it; without `skip`, the newest one in the history.
-    pub fn last_origin(&self, child: &Job, skip: Option<&SkipEntry>) -> Option<Origin> {
+    pub fn last_origin(&self, child: &Job, skip: Option<&RecordedSkip>) -> Option<Origin> {
         let parent = self.job_named(&child.timing.parent)?;
         if !self.supports(Feature::Inputs) {
             return None;
         }
-        if let Some(end) = skip.and_then(|(.., skip)| skip.parent)
+        if let Some(end) = skip.and_then(|entry| entry.skip.parent)
             && self.supports(Feature::OwedWork)
             && let Some(due) = parent.ended_due_times().find(|due| due.has_record(end))
             && let Some(sequel) =
@@ -99,7 +99,7 @@ impl State {
             return Some(sequel.origin);
         }
         let is_before = |due: &DueTime<'_>| {
-            let Some(&(index, wall, _)) = skip else { return true };
+            let Some(&RecordedSkip { index, wall, .. }) = skip else { return true };
             due.last_record() <= index || due.finished() <= Some(wall)
         };
         let earlier = parent.ended_due_times().filter(is_before);
@@ -111,8 +111,8 @@ impl State {
     /// because of a pause, or because that was waived on a node.
     pub fn passed_over<'a>(&self, child: &'a Job, parent_due: Wall) -> Option<DueTime<'a>> {
         child.due_times().find(|due| match due.skip {
-            Some(entry @ (.., skip)) => {
-                skip.reason == SkipReason::Hindered(Hindrance::Pause)
+            Some(entry) => {
+                entry.skip.reason == SkipReason::Hindered(Hindrance::Pause)
                     && self.last_origin(child, Some(entry)).is_some_and(|it| it.due == parent_due)
             }
             None => {

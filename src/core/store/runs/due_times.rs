@@ -10,7 +10,7 @@ use bellwether_base::time::{Second, Wall};
 
 use super::fires::{Execution, success_of, verdict_of};
 use crate::job::Status;
-use crate::store::jobs::{Job, SkipEntry};
+use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::inputs::Original;
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
 
@@ -22,7 +22,7 @@ pub struct DueTime<'a> {
     /// The number of due times. That of a range leaves out those that were rerun.
     pub count: u32,
     /// The entry that has skipped it.
-    pub skip: Option<&'a SkipEntry>,
+    pub skip: Option<&'a RecordedSkip>,
     /// All its runs that the history keeps, in order of claim, node and attempt.
     pub runs: Vec<(Execution, Role)>,
 }
@@ -75,7 +75,7 @@ impl<'a> DueTime<'a> {
 
     /// The range that it stands for, if it is the part of a skip that was not rerun.
     pub fn range(&self) -> Option<&'a Skip> {
-        let (.., skip) = self.skip?;
+        let skip = &self.skip?.skip;
         self.runs.is_empty().then_some(skip)
     }
 
@@ -83,7 +83,7 @@ impl<'a> DueTime<'a> {
     pub fn outcome(&self) -> Option<FinalState> {
         match self.worst() {
             Some((_, ending)) => Some(ending.end),
-            None => self.skip.map(|(.., skip)| skip.reason.outcome()),
+            None => self.skip.map(|entry| entry.skip.reason.outcome()),
         }
     }
 
@@ -106,7 +106,7 @@ impl<'a> DueTime<'a> {
     /// When its outcome was reached.
     pub fn finished(&self) -> Option<Wall> {
         let of_runs = self.last_attempts().map(|(_, ending)| ending.finished).max();
-        of_runs.or(self.skip.map(|(_, wall, _)| *wall))
+        of_runs.or(self.skip.map(|entry| entry.wall))
     }
 
     /// When it first failed on a node, after all attempts there.
@@ -119,7 +119,7 @@ impl<'a> DueTime<'a> {
     /// What has caused it. That is a rerun if the history has dropped the original.
     pub fn trigger(&self) -> FireTrigger {
         match (self.skip, self.runs.first()) {
-            (Some((.., skip)), _) if skip.parent.is_some() => FireTrigger::Parent,
+            (Some(entry), _) if entry.skip.parent.is_some() => FireTrigger::Parent,
             (None, Some((first, _))) => first.trigger,
             (Some(_), _) | (None, None) => FireTrigger::Schedule,
         }
@@ -137,7 +137,7 @@ impl<'a> DueTime<'a> {
     }
 
     /// A due time without runs.
-    pub fn new(at: Second, skip: Option<&'a SkipEntry>) -> Self {
+    pub fn new(at: Second, skip: Option<&'a RecordedSkip>) -> Self {
         Self { at, count: 1, skip, runs: Vec::new() }
     }
 
@@ -283,7 +283,7 @@ impl Job {
     /// The entry of the history that has decided `due`, which its reruns name.
     pub fn original_of(&self, due: &DueTime<'_>) -> Original {
         match (due.skip, due.runs.first()) {
-            (Some((index, ..)), _) => Original::Skip(*index),
+            (Some(entry), _) => Original::Skip(entry.index),
             (None, Some((run, _))) if run.trigger != FireTrigger::Rerun => {
                 Original::Fire(run.group)
             }
@@ -298,9 +298,9 @@ impl Job {
     /// it has succeeded.
     pub fn may_lack_runs_of(&self, due: &DueTime<'_>) -> bool {
         match due.skip {
-            Some((index, ..)) => {
+            Some(entry) => {
                 let oldest = self.executions().next().map(|run| run.group);
-                !due.runs.is_empty() && oldest > Some(*index) && self.has_full_history()
+                !due.runs.is_empty() && oldest > Some(entry.index) && self.has_full_history()
             }
             None => due.trigger() == FireTrigger::Rerun,
         }

@@ -9,7 +9,7 @@ use super::due_times::{DueTime, FireRuns, Role, with_roles};
 use super::fires::Execution;
 use super::guessed::Candidates;
 use super::summary::Summary;
-use crate::store::jobs::{Job, SkipEntry};
+use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::FireTrigger;
 use crate::store::record::inputs::Original;
 use crate::store::rules;
@@ -33,7 +33,7 @@ struct DueTimes<'a, R: Iterator> {
     job: &'a Job,
     runs: Peekable<R>,
     /// In order of due time, so the newest is last.
-    skips: Vec<&'a SkipEntry>,
+    skips: Vec<&'a RecordedSkip>,
     /// The reruns whose original has not been reached, by due time, newest first.
     reruns: BTreeMap<Second, Vec<FireRuns>>,
     candidates: Candidates<'a>,
@@ -66,8 +66,8 @@ impl<'a, R: Iterator<Item = Execution>> Iterator for DueTimes<'a, R> {
 impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     fn new(job: &'a Job, newest_first: R) -> Self {
         // A fire that waits in vain becomes a skip only when it ends, so the index does not tell.
-        let mut skips: Vec<&SkipEntry> = job.skips().collect();
-        skips.sort_by_key(|(.., skip)| (skip.clock_era, skip.until));
+        let mut skips: Vec<&RecordedSkip> = job.skips().collect();
+        skips.sort_by_key(|entry| (entry.skip.clock_era, entry.skip.until));
         let runs = newest_first.peekable();
         let candidates = Candidates::new(job);
         Self { job, runs, skips, reruns: BTreeMap::new(), candidates, ready: VecDeque::new() }
@@ -77,7 +77,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     /// had one.
     fn next_without_original(&mut self) -> Option<Second> {
         let at = *self.reruns.last_key_value()?.0;
-        if self.skips.iter().any(|(.., skip)| skip.until >= at) {
+        if self.skips.iter().any(|entry| entry.skip.until >= at) {
             return None;
         }
         let Some(fire) = self.runs.peek() else { return Some(at) };
@@ -85,9 +85,9 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     }
 
     /// The next skip, unless a fire is newer.
-    fn next_skip(&mut self) -> Option<&'a SkipEntry> {
+    fn next_skip(&mut self) -> Option<&'a RecordedSkip> {
         let fire = self.runs.peek().map(|run| (run.group, run.due_second()));
-        self.skips.pop_if(|(index, _, skip)| {
+        self.skips.pop_if(|RecordedSkip { index, skip, .. }| {
             fire.is_none_or(|(group, at)| *index > group && skip.until >= at)
         })
     }
@@ -115,8 +115,8 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     }
 
     /// Makes a due time of each one in the range that was rerun, and one of all others.
-    fn read_skip(&mut self, entry: &'a SkipEntry) {
-        let (index, _, skip) = entry;
+    fn read_skip(&mut self, entry: &'a RecordedSkip) {
+        let RecordedSkip { index, skip, .. } = entry;
         let rerun = self.reruns.range(skip.first..).map(|(at, _)| *at);
         let rerun: Vec<Second> = rerun.take_while(|at| *at <= skip.until).collect();
         for at in rerun {

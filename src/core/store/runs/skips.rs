@@ -99,12 +99,12 @@ impl State {
             past.count_missed(runs);
         }
         // One record has at most one entry.
-        if may_share || is_owed && past.skips.back().is_some_and(|(last, ..)| *last == index) {
+        if may_share || is_owed && past.skips.back().is_some_and(|last| last.index == index) {
             past.extend_skip(past.history.newest(), (index, at), skip.clone(), is_strict);
         } else {
             past.push_skip(index, at, skip.clone());
         }
-        let entry = past.skips.back().map_or(index, |(entry, ..)| *entry);
+        let entry = past.skips.back().map_or(index, |last| last.index);
         self.events.skipped.push(SkippedTimes { skip, entry, at, runs });
     }
 

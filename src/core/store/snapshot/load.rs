@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use bellwether_base::codec::{DecodeError, Decoder};
 use bellwether_base::ident::{Index, JobId, NodeId};
-use bellwether_base::time::{Second, Wall};
+use bellwether_base::time::Second;
 
 use super::{
     AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INPUTS,
@@ -22,12 +22,12 @@ use crate::store::jobs::controls::Controls;
 use crate::store::jobs::revisions::DELETED_MAX;
 use crate::store::jobs::silences::Silence;
 use crate::store::jobs::versions::VersionSpan;
-use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, Revision, SKIPS_MAX};
+use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, RecordedSkip, Revision, SKIPS_MAX};
 use crate::store::members::FORMER_NAMES_MAX;
 use crate::store::notifications::NotificationEntry;
+use crate::store::record::RestorePart;
 use crate::store::record::codec::OF_JOB;
 use crate::store::record::condition::Condition;
-use crate::store::record::{RestorePart, Skip};
 use crate::store::runs::fires::{Fire, FireKind, Queue};
 use crate::store::runs::lost::LOST_MAX;
 use crate::store::runs::summary::Summary;
@@ -316,10 +316,10 @@ impl SnapshotLoader {
         Ok(())
     }
 
-    fn add_skips(&mut self, skips: Vec<(Index, Wall, Skip)>) -> Result<(), SnapshotError> {
+    fn add_skips(&mut self, skips: Vec<RecordedSkip>) -> Result<(), SnapshotError> {
         let past = self.past(LoadPosition::Skips)?;
         for skip in skips {
-            if past.skips.back().is_some_and(|last| last.0 >= skip.0) {
+            if past.skips.back().is_some_and(|last| last.index >= skip.index) {
                 return Err(SnapshotError::Order("skips out of order"));
             }
             past.skips.push_back(skip);

@@ -225,7 +225,8 @@ fn beyond_the_limits_on_waiters_a_claim_is_missed() {
         let change =
             apply_quickly(world, &format!("claim {job} due={}", world.state.applied().0 + 500));
         let skip = world.state.job(JobId(job as u64)).unwrap().skips().last();
-        let is_full = skip.is_some_and(|it| it.2.reason == SkipReason::Lock(LockMiss::QueueFull));
+        let is_full =
+            skip.is_some_and(|it| it.skip.reason == SkipReason::Lock(LockMiss::QueueFull));
         matches!(change, StateChange::Skipped(_)) && is_full
     };
     for job in 1..=locks {

@@ -270,7 +270,7 @@ fn fires_that_one_record_takes_from_the_queue_share_one_skip() {
             world.line(line);
         }
         let skips: Vec<u32> =
-            world.state.job(JobId(4)).unwrap().skips().map(|(.., skip)| skip.count).collect();
+            world.state.job(JobId(4)).unwrap().skips().map(|entry| entry.skip.count).collect();
         assert_eq!(skips, wanted, "{edit}: {}", world.line("show 4"));
         assert!(load(&chunks(&world.state)).unwrap() == world.state, "{edit}");
     }

@@ -35,7 +35,7 @@ fn a_job_keeps_its_newest_100_skips() {
     }
     let job = world.state.job(JobId(1)).unwrap();
     assert_eq!(job.skips().count(), SKIPS_KEPT);
-    assert_eq!(job.skips().next().unwrap().2.after, Second(1001), "the oldest skip is dropped");
+    assert_eq!(job.skips().next().unwrap().skip.after, Second(1001), "the oldest skip is dropped");
     assert_eq!(job.counts().missed_count, SKIPS_KEPT as u64 + 1, "dropped skips stay counted");
 }
 
@@ -47,7 +47,7 @@ fn check_skips(world: &mut World, lines: &[&str], wanted: &str) {
     let responses: Vec<String> = lines.iter().map(|line| world.line(line)).collect();
     assert!(load(&chunks(&world.state)).unwrap() == world.state);
     let skips = world.state.job(JobId(3)).into_iter().flat_map(Job::skips);
-    let shown = skips.map(|(index, wall, skip)| {
+    let shown = skips.map(|RecordedSkip { index, wall, skip }| {
         let Skip { first, until, count, reason, .. } = skip;
         let [first, until, wall] = [*first, *until, wall.second()].map(|second| second.0);
         format!("{index}: {count} {reason:?} {first}-{until} at {wall}")

@@ -240,7 +240,7 @@ fn inconsistent_snapshots_are_refused() {
             let skips = &mut job_one(state).past_mut().skips;
             let mut skip = skips[0].clone();
             for _ in 0..SKIPS_KEPT {
-                skip.0.0 += 1;
+                skip.index.0 += 1;
                 skips.push_back(skip.clone());
             }
         }),

@@ -72,7 +72,7 @@ fn a_fire_goes_to_reachable_nodes() {
         assert_eq!(chosen.len(), count, "{what}: {chosen:?}");
         let is_away = |node: &NodeId| away.contains(&(node.get() as usize - 1));
         assert!(run_on == r#""all""# || !chosen.iter().any(is_away), "{what}: {chosen:?}");
-        let reasons: Vec<_> = job(&world, "a").skips().map(|(.., skip)| skip.reason).collect();
+        let reasons: Vec<_> = job(&world, "a").skips().map(|entry| entry.skip.reason).collect();
         let wanted = if count == 0 { vec![SkipReason::Unreachable] } else { Vec::new() };
         assert_eq!(reasons, wanted, "{what}");
         // A manual run is answered at once.

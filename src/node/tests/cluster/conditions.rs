@@ -265,7 +265,7 @@ fn a_missed_due_time_names_what_its_node_lacked() {
     add(&mut world, "a", job);
     world.pass(20 * SECOND);
     let job = world.watch.oracle.state.job_named("a").expect("it exists");
-    let reasons: Vec<SkipReason> = job.skips().map(|(.., skip)| skip.reason).collect();
+    let reasons: Vec<SkipReason> = job.skips().map(|entry| entry.skip.reason).collect();
     assert_eq!(reasons, [SkipReason::Unable(Impairment::NoLauncher)]);
     world.heal();
 }
