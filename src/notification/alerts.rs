@@ -482,7 +482,7 @@ impl Examined<'_> {
     /// The run that has succeeded last, which may be that of an older due time.
     fn last_success(&self) -> Option<RunId> {
         let good = self.job.ended_due_times().filter(|due| due.verdict() == Some(Status::Success));
-        let runs = good.flat_map(|due| due.runs).map(|(execution, _)| execution);
+        let runs = good.flat_map(|due| due.runs).map(|run| run.execution);
         let has_succeeded = |execution: &Execution| {
             execution.run.outcome().is_some_and(|ending| ending.end == FinalState::Succeeded)
         };

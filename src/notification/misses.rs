@@ -101,7 +101,8 @@ pub(super) fn missed_in_silence(job: &Job, since: Wall) -> Vec<MissEvent> {
     let mut events = Vec::new();
     for due in job.due_times().filter(|due| !due.is_open() || due.reruns() == 0) {
         let mut has_runs = false;
-        for (execution, _) in due.runs.iter().filter(|(_, role)| *role != Role::Superseded) {
+        for run in due.runs.iter().filter(|run| run.role != Role::Superseded) {
+            let execution = &run.execution;
             has_runs = true;
             if let Some(ending) = execution.run.outcome()
                 && let Some(event) = MissEvent::of_run(ending.finished, execution)

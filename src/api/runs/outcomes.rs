@@ -56,7 +56,7 @@ pub(crate) fn newest_runs<'d>(due: &'d DueTime<'_>) -> impl Iterator<Item = &'d 
 }
 
 fn runs_in<'d>(due: &'d DueTime<'_>, wanted: Role) -> impl Iterator<Item = &'d Execution> {
-    due.runs.iter().filter(move |(_, role)| *role == wanted).map(|(run, _)| run)
+    due.runs.iter().filter(move |run| run.role == wanted).map(|run| &run.execution)
 }
 
 pub(crate) fn has_succeeded(execution: &Execution) -> bool {
@@ -174,8 +174,8 @@ impl<'a> Selection<'a> {
 }
 
 fn standing<'a>(due: &DueTime<'a>) -> Vec<HistoryEntry<'a>> {
-    let runs = due.runs.iter().filter(|(_, role)| *role != Role::Superseded);
-    let mut found: Vec<_> = runs.map(|(run, _)| HistoryEntry::Run(*run)).collect();
+    let runs = due.runs.iter().filter(|run| run.role != Role::Superseded);
+    let mut found: Vec<_> = runs.map(|run| HistoryEntry::Run(run.execution)).collect();
     if due.worst().is_none()
         && let Some(entry) = due.skip
     {

@@ -85,8 +85,8 @@ impl RecentRuns {
             if searched >= SEARCHED_MAX {
                 break;
             }
-            searched += due.runs.iter().filter(|(_, role)| *role != Role::Pending).count();
-            counted += due.runs.iter().filter(|(execution, _)| is_counted(execution)).count();
+            searched += due.runs.iter().filter(|run| run.role != Role::Pending).count();
+            counted += due.executions().filter(|execution| is_counted(execution)).count();
             if verdict.is_some() && recent.failures == 0 {
                 recent.last = due.worst_started();
             }

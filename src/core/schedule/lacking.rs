@@ -131,5 +131,5 @@ pub fn is_open(job: &Job, due: &DueTime<'_>) -> bool {
 pub fn next_of_second<'a>(state: &State, job: &'a Job, at: Second) -> Option<DueTime<'a>> {
     let ended = after_parent(state, job).filter(|due| due.at == at && !is_open(job, due));
     let lacking = ended.filter(|due| !Unsuccessful::of(job, due).lacking.is_empty());
-    lacking.min_by_key(|due| (due.runs.last().map(|(run, _)| run.group), job.original_of(due)))
+    lacking.min_by_key(|due| (due.runs.last().map(|run| run.execution.group), job.original_of(due)))
 }

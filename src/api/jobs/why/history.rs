@@ -96,8 +96,9 @@ impl<'a> WhyQuestion<'a> {
         };
         let mut account = self.of_run(&run, &[]);
         account.executions = vec![execution_id(self.view.state, run.id())];
-        let role = |due: &DueTime<'_>| due.runs.iter().find(|(it, _)| it.id() == run.id()).copied();
-        let found = self.job.due_times().find_map(|due| Some((role(&due)?.1, due)));
+        let role =
+            |due: &DueTime<'_>| due.runs.iter().find(|it| it.execution.id() == run.id()).copied();
+        let found = self.job.due_times().find_map(|due| Some((role(&due)?.role, due)));
         let Some((role, due)) = found else { return account };
         if role == Role::Superseded {
             let is_idle = due.worst().is_some_and(|(_, ending)| ending.is_idle());
@@ -116,7 +117,7 @@ impl<'a> WhyQuestion<'a> {
             Some(HistoryEntry::Skip(_, wall, skip)) => self.of_skip(due.at, wall, skip),
             None => self.forgotten(),
         };
-        let ids = due.runs.iter().map(|(run, _)| execution_id(self.view.state, run.id()));
+        let ids = due.executions().map(|run| execution_id(self.view.state, run.id()));
         account.executions = ids.collect();
         if let Some(catchup) = self.awaited_catchup(due) {
             self.add_catchup(&mut account, &catchup);

@@ -11,8 +11,8 @@ use bellwether_base::time::{Second, Wall};
 use crate::job::{Catchup, Spec};
 use crate::schedule::PastTimes;
 use crate::store::{
-    DueTime, Execution, FinalState, FireTrigger, Hindrance, Job, OWED_WAITING_MAX, Reason, Role,
-    RunState, SkipReason, State,
+    DueRun, DueTime, Execution, FinalState, FireTrigger, Hindrance, Job, OWED_WAITING_MAX, Reason,
+    Role, RunState, SkipReason, State,
 };
 
 /// A node, or with `None` the cluster.
@@ -87,9 +87,9 @@ pub(super) fn owed<'a>(
         let mut misses = Vec::new();
         for (place, runs) in by_place(past.state, job, &due) {
             let newer = places.entry(place).or_default();
-            let is_open = runs.iter().any(|(_, role)| *role == Role::Pending);
+            let is_open = runs.iter().any(|run| run.role == Role::Pending);
             let is_done =
-                runs.iter().any(|(it, _)| it.run.outcome().is_some_and(|it| it.is_done()));
+                runs.iter().any(|it| it.execution.run.outcome().is_some_and(|it| it.is_done()));
             if was_missed(past.state, job, &due, &runs) {
                 newer.misses += 1;
                 let is_outdated = is_latest && (newer.has_success || is_forgotten(job, &due));
@@ -101,7 +101,7 @@ pub(super) fn owed<'a>(
                     miss.must_wait |= newer.misses + newer.unstarted > max;
                     misses.push(miss);
                 }
-            } else if runs.iter().any(|(it, _)| is_unstarted(it)) {
+            } else if runs.iter().any(|it| is_unstarted(&it.execution)) {
                 newer.unstarted += 1;
             }
             // A skip that names no node stands for all of them.
@@ -154,13 +154,9 @@ fn newest_first<'a>(
 }
 
 /// The runs of `due` by their place. A skipped due time has its place even without runs.
-fn by_place(
-    state: &State,
-    job: &Job,
-    due: &DueTime<'_>,
-) -> BTreeMap<Place, Vec<(Execution, Role)>> {
+fn by_place(state: &State, job: &Job, due: &DueTime<'_>) -> BTreeMap<Place, Vec<DueRun>> {
     let place_of = |node| job.facts.per_node.then(|| state.successor(node));
-    let mut places = BTreeMap::<Place, Vec<(Execution, Role)>>::new();
+    let mut places = BTreeMap::<Place, Vec<DueRun>>::new();
     match due.skip {
         // Until a rerun has started, it is not known which nodes owe it.
         Some(entry) if due.worst().is_none() => {
@@ -168,7 +164,7 @@ fn by_place(
         }
         Some(_) | None => {
             for run in &due.runs {
-                places.entry(place_of(run.0.run.node)).or_default().push(*run);
+                places.entry(place_of(run.execution.run.node)).or_default().push(*run);
             }
         }
     }
@@ -176,12 +172,12 @@ fn by_place(
 }
 
 /// Whether the place with these `runs` has missed `due` because of its nodes.
-fn was_missed(state: &State, job: &Job, due: &DueTime<'_>, runs: &[(Execution, Role)]) -> bool {
+fn was_missed(state: &State, job: &Job, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
     if let Some(entry) = due.skip {
         return is_node_skip(entry.skip.reason) && state.may_catch_up(entry.index);
     }
-    let Some((first, _)) = due.runs.first() else { return false };
-    let has_others = || due.runs.iter().any(|(other, _)| other.run.node != first.run.node);
+    let Some(first) = due.first_execution() else { return false };
+    let has_others = || due.executions().any(|other| other.run.node != first.run.node);
     let is_owed = |run: &Execution| {
         let is_drained = run.run.outcome().is_some_and(|it| it.reason == Some(Reason::Drained));
         let is_excused = is_drained && has_others() && !job.runs_on_parent();
@@ -189,23 +185,21 @@ fn was_missed(state: &State, job: &Job, due: &DueTime<'_>, runs: &[(Execution, R
     };
     !first.trigger.is_requested()
         && state.may_catch_up(first.group)
-        && runs.iter().any(|(run, _)| is_owed(run))
+        && runs.iter().any(|run| is_owed(&run.execution))
 }
 
 /// The miss of `due` at `place`, unless a rerun has been tried there, or a process may have been at
 /// work at that time.
-fn still_owed(
-    job: &Job,
-    (due, place): (&DueTime<'_>, Place),
-    runs: &[(Execution, Role)],
-) -> Option<Miss> {
-    let mut reruns = runs.iter().filter(|(run, _)| run.trigger == FireTrigger::Rerun).peekable();
+fn still_owed(job: &Job, (due, place): (&DueTime<'_>, Place), runs: &[DueRun]) -> Option<Miss> {
+    let mut reruns =
+        runs.iter().filter(|run| run.execution.trigger == FireTrigger::Rerun).peekable();
     let is_dropped = due.skip.is_some_and(|entry| job.was_rerun_in(entry, due.at));
-    if is_dropped && reruns.peek().is_none() || reruns.any(|(run, _)| !is_node_miss(run)) {
+    if is_dropped && reruns.peek().is_none() || reruns.any(|run| !is_node_miss(&run.execution)) {
         return None;
     }
-    let standing = runs.iter().filter(|(run, role)| *role != Role::Superseded && is_node_miss(run));
-    let runs: Vec<Execution> = standing.map(|(run, _)| *run).collect();
+    let standing =
+        runs.iter().filter(|run| run.role != Role::Superseded && is_node_miss(&run.execution));
+    let runs: Vec<Execution> = standing.map(|run| run.execution).collect();
     let endings = runs.iter().filter_map(|run| run.run.outcome());
     let stuck = Hindrance::StuckRun;
     let mut is_behind_run = endings.clone().any(|it| it.reason == Some(Reason::Hindered(stuck)));

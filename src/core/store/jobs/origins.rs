@@ -67,7 +67,7 @@ impl Sequel {
             origin.nodes.retain(|node| !self.missed_on.contains(node));
         }
         let has_followed = |due: &DueTime<'_>| {
-            due.runs.first().is_some_and(|(first, _)| Some(first.group) > self.completed_since)
+            due.first_execution().is_some_and(|first| Some(first.group) > self.completed_since)
                 && child.parent_due_of(due) == Some(self.origin.due)
                 && (due.is_open() || due.is_done())
         };
@@ -75,7 +75,7 @@ impl Sequel {
             && let Some(due) = child.due_times().find(has_followed)
         {
             is_addition = true;
-            origin.nodes.retain(|node| due.runs.iter().all(|(it, _)| it.run.node != *node));
+            origin.nodes.retain(|node| due.executions().all(|it| it.run.node != *node));
         }
         let has_work = !is_addition || child.runs_on_parent() && !origin.nodes.is_empty();
         has_work.then_some(origin)
@@ -116,7 +116,7 @@ impl State {
                     && self.last_origin(child, Some(entry)).is_some_and(|it| it.due == parent_due)
             }
             None => {
-                let reason = due.runs.first().and_then(|(it, _)| it.run.outcome()?.reason);
+                let reason = due.first_execution().and_then(|it| it.run.outcome()?.reason);
                 reason == Some(Reason::Hindered(Hindrance::PartialParent))
                     && child.parent_due_of(due) == Some(parent_due)
             }
@@ -151,7 +151,7 @@ impl State {
         if done == 0 || !is_owed && done < fire.targets() {
             return None;
         }
-        let has_fire = |due: &DueTime<'_>| due.runs.iter().any(|(it, _)| it.group == fire.group);
+        let has_fire = |due: &DueTime<'_>| due.executions().any(|it| it.group == fire.group);
         let due = job.ended_due_times().find(has_fire)?;
         let mut sequel = self.sequel_of(job, &due)?;
         if !is_owed {
@@ -161,8 +161,8 @@ impl State {
         let earlier = due.without_fire(job, fire.group);
         let Some(before) = self.sequel_of(job, &earlier) else {
             let has_succeeded = |node| {
-                let mut ends = earlier.runs.iter().filter(|(it, _)| it.run.node == node);
-                ends.any(|(it, _)| it.run.outcome().is_some_and(|it| it.is_done()))
+                let mut ends = earlier.executions().filter(|it| it.run.node == node);
+                ends.any(|it| it.run.outcome().is_some_and(|it| it.is_done()))
             };
             // If the job has followed its own parent twice, a child may belong to either time.
             let has_twin = || {
@@ -171,7 +171,7 @@ impl State {
             };
             let is_first_success = !fire.results().any(|(node, _)| has_succeeded(node));
             if job.facts.per_node && is_first_success && !has_twin() {
-                sequel.completed_since = earlier.runs.first().map(|(first, _)| first.group);
+                sequel.completed_since = earlier.first_execution().map(|first| first.group);
             }
             return Some(sequel);
         };
@@ -207,7 +207,7 @@ impl State {
             let at = parent.due_for_children(&due);
             if results.clone().any(|result| is_excused(&result))
                 && let Some(sequel) = self.sequel_of_results(parent, at, others)
-                && let Some((first, _)) = due.runs.first()
+                && let Some(first) = due.first_execution()
             {
                 settled.push((first.group, due.finished(), sequel.origin));
             }
@@ -222,7 +222,7 @@ impl State {
 
     /// What followed the successes of `due`, although reruns may have replaced them.
     fn former_sequel(&self, job: &Job, due: &DueTime<'_>) -> Option<Sequel> {
-        let ends = due.runs.iter().filter_map(|(it, _)| Some((it.run.node, it.run.outcome()?)));
+        let ends = due.executions().filter_map(|it| Some((it.run.node, it.run.outcome()?)));
         let successes = ends.filter(|(_, ending)| ending.end == FinalState::Succeeded);
         self.sequel_of_results(job, job.due_for_children(due), successes)
     }
@@ -273,7 +273,7 @@ fn is_waived(ending: &Ending) -> bool {
 impl DueTime<'_> {
     /// Whether the record at `index` has claimed or ended one of its runs.
     fn has_record(&self, index: Index) -> bool {
-        self.runs.iter().any(|(it, _)| it.group == index || it.run.record == index)
+        self.executions().any(|it| it.group == index || it.run.record == index)
     }
 }
 
@@ -294,12 +294,12 @@ impl Job {
 
     /// The due time that `run` belongs to.
     pub fn due_time_of(&self, run: RunId) -> Option<DueTime<'_>> {
-        self.due_times().find(|due| due.runs.iter().any(|(it, _)| it.id() == run))
+        self.due_times().find(|due| due.executions().any(|it| it.id() == run))
     }
 
     /// The inputs of the oldest fire of `due` that has any.
     pub fn inputs_of(&self, due: &DueTime<'_>) -> Option<&Inputs> {
-        due.runs.iter().find_map(|(execution, _)| self.inputs(execution.group))
+        due.executions().find_map(|execution| self.inputs(execution.group))
     }
 
     /// The due time of the parent that `due` follows, if that is known.

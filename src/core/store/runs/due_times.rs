@@ -24,7 +24,16 @@ pub struct DueTime<'a> {
     /// The entry that has skipped it.
     pub skip: Option<&'a RecordedSkip>,
     /// All its runs that the history keeps, in order of claim, node and attempt.
-    pub runs: Vec<(Execution, Role)>,
+    pub runs: Vec<DueRun>,
+}
+
+/// One run of a due time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DueRun {
+    /// The run.
+    pub execution: Execution,
+    /// What it means for the outcome.
+    pub role: Role,
 }
 
 /// What a run means for the outcome of its due time.
@@ -39,15 +48,25 @@ pub enum Role {
 }
 
 impl<'a> DueTime<'a> {
+    /// All its runs, whatever their role.
+    pub fn executions(&self) -> impl Iterator<Item = &Execution> + Clone {
+        self.runs.iter().map(|run| &run.execution)
+    }
+
+    /// The first run of its oldest fire in the history.
+    pub fn first_execution(&self) -> Option<&Execution> {
+        self.executions().next()
+    }
+
     /// Whether one of its runs has not ended, or needs a retry.
     pub fn is_open(&self) -> bool {
-        self.runs.iter().any(|(_, role)| *role == Role::Pending)
+        self.runs.iter().any(|run| run.role == Role::Pending)
     }
 
     /// The result for each node. While a rerun is open, these are the results before it.
     pub fn results(&self) -> impl Iterator<Item = (&Execution, Ending)> + Clone {
-        let results = self.runs.iter().filter(|(_, role)| *role == Role::Result);
-        results.filter_map(|(execution, _)| Some((execution, execution.run.outcome()?)))
+        let results = self.runs.iter().filter(|run| run.role == Role::Result);
+        results.filter_map(|run| Some((&run.execution, run.execution.run.outcome()?)))
     }
 
     /// The results, and the retries that did not start after them.
@@ -55,8 +74,9 @@ impl<'a> DueTime<'a> {
         let retries = self
             .runs
             .iter()
-            .filter(|(it, role)| *role == Role::Superseded && it.run.is_unstarted_retry());
-        self.results().chain(retries.filter_map(|(it, _)| Some((it, it.run.outcome()?))))
+            .filter(|it| it.role == Role::Superseded && it.execution.run.is_unstarted_retry());
+        self.results()
+            .chain(retries.filter_map(|it| Some((&it.execution, it.execution.run.outcome()?))))
     }
 
     /// The result that says most: a failure, else a run that did not start, else a success, else a
@@ -111,29 +131,29 @@ impl<'a> DueTime<'a> {
 
     /// When it first failed on a node, after all attempts there.
     pub fn first_failure(&self) -> Option<Wall> {
-        let last_attempts = self.runs.iter().filter(|(execution, _)| !execution.run.retried);
-        let ends = last_attempts.filter_map(|(execution, _)| execution.run.outcome());
+        let last_attempts = self.executions().filter(|execution| !execution.run.retried);
+        let ends = last_attempts.filter_map(|execution| execution.run.outcome());
         ends.filter(Ending::is_error).map(|ending| ending.finished).min()
     }
 
     /// What has caused it. That is a rerun if the history has dropped the original.
     pub fn trigger(&self) -> FireTrigger {
-        match (self.skip, self.runs.first()) {
+        match (self.skip, self.first_execution()) {
             (Some(entry), _) if entry.skip.parent.is_some() => FireTrigger::Parent,
-            (None, Some((first, _))) => first.trigger,
+            (None, Some(first)) => first.trigger,
             (Some(_), _) | (None, None) => FireTrigger::Schedule,
         }
     }
 
     /// The time that its processes get. A manual run has milliseconds, which its reruns keep.
     pub fn scheduled_for(&self) -> Wall {
-        self.runs.first().map_or(self.at.wall(), |(first, _)| first.scheduled_for())
+        self.first_execution().map_or(self.at.wall(), Execution::scheduled_for)
     }
 
     /// The number of its reruns.
     pub fn reruns(&self) -> usize {
-        let fires = self.runs.chunk_by(|(one, _), (next, _)| one.group == next.group);
-        fires.filter(|fire| fire[0].0.trigger == FireTrigger::Rerun).count()
+        let fires = self.runs.chunk_by(|one, next| one.execution.group == next.execution.group);
+        fires.filter(|fire| fire[0].execution.trigger == FireTrigger::Rerun).count()
     }
 
     /// A due time without runs.
@@ -147,7 +167,7 @@ impl<'a> DueTime<'a> {
     pub(super) fn add_rerun(&mut self, rerun: FireRuns) {
         let has_failed = self.results().any(|(_, ending)| ending.is_error());
         let unstarted = if has_failed { self.unstarted_nodes() } else { Default::default() };
-        let nodes: BTreeSet<NodeId> = rerun.iter().map(|(it, _)| it.run.node).collect();
+        let nodes: BTreeSet<NodeId> = rerun.iter().map(|it| it.execution.run.node).collect();
         let mut former = BTreeSet::new();
         if self.results().all(|(it, _)| nodes.contains(&it.run.node)) {
             former.extend(self.results().map(|(it, _)| it.run.node));
@@ -171,9 +191,9 @@ impl<'a> DueTime<'a> {
         counts: &dyn Fn(&Execution) -> bool,
         bound: &BTreeSet<NodeId>,
     ) {
-        let has_work = rerun.iter().any(|(it, role)| *role == Role::Result && counts(it));
+        let has_work = rerun.iter().any(|it| it.role == Role::Result && counts(&it.execution));
         if self.worst().is_some() || self.skip.is_some() && !has_work {
-            for (execution, role) in &mut rerun {
+            for DueRun { execution, role } in &mut rerun {
                 if *role == Role::Result && !counts(execution) {
                     *role = Role::Superseded;
                 }
@@ -186,8 +206,8 @@ impl<'a> DueTime<'a> {
     /// The due time of `job` as it was without its fire `group`.
     pub(in crate::store) fn without_fire(&self, job: &Job, group: Index) -> Self {
         let mut before = Self::new(self.at, self.skip);
-        for fire in self.runs.chunk_by(|(one, _), (next, _)| one.group == next.group) {
-            if fire[0].0.group != group {
+        for fire in self.runs.chunk_by(|one, next| one.execution.group == next.execution.group) {
+            if fire[0].execution.group != group {
                 before.add_rerun(with_roles(job, fire.to_vec()));
             }
         }
@@ -196,9 +216,9 @@ impl<'a> DueTime<'a> {
 
     /// Each result of `rerun` replaces the one on its node, or else one that is no success.
     fn supersede(&mut self, rerun: &FireRuns, bound: &BTreeSet<NodeId>) {
-        let results = rerun.iter().filter(|(_, role)| *role == Role::Result);
-        let mut nodes: Vec<_> = results.map(|(execution, _)| execution.run.node).collect();
-        for (execution, role) in &mut self.runs {
+        let results = rerun.iter().filter(|run| run.role == Role::Result);
+        let mut nodes: Vec<_> = results.map(|run| run.execution.run.node).collect();
+        for DueRun { execution, role } in &mut self.runs {
             if *role == Role::Result
                 && let Ok(at) = nodes.binary_search(&execution.run.node)
             {
@@ -207,11 +227,13 @@ impl<'a> DueTime<'a> {
             }
         }
         let mut left: Vec<_> =
-            self.runs.iter_mut().filter(|(_, role)| *role == Role::Result).collect();
+            self.runs.iter_mut().filter(|run| run.role == Role::Result).collect();
         let rank = |execution: &Execution| execution.run.outcome().map_or(0, |it| severity(&it));
-        left.retain(|(execution, _)| rank(execution) > 0 && !bound.contains(&execution.run.node));
-        left.sort_by_key(|(execution, _)| std::cmp::Reverse(rank(execution)));
-        for (_, role) in left.into_iter().take(nodes.len()) {
+        left.retain(|DueRun { execution, .. }| {
+            rank(execution) > 0 && !bound.contains(&execution.run.node)
+        });
+        left.sort_by_key(|DueRun { execution, .. }| std::cmp::Reverse(rank(execution)));
+        for DueRun { role, .. } in left.into_iter().take(nodes.len()) {
             *role = Role::Superseded;
         }
     }
@@ -230,22 +252,22 @@ fn severity(ending: &Ending) -> u8 {
 }
 
 /// The runs of one fire, in order of node and attempt; at least one.
-pub(super) type FireRuns = Vec<(Execution, Role)>;
+pub(super) type FireRuns = Vec<DueRun>;
 
 /// Gives each run of one fire of `job` its role in that fire.
 pub(super) fn with_roles(job: &Job, mut runs: FireRuns) -> FireRuns {
-    let is_open = runs.first().is_some_and(|(run, _)| job.fire(run.group).is_some());
+    let is_open = runs.first().is_some_and(|run| job.fire(run.execution.group).is_some());
     let last_role = if is_open { Role::Pending } else { Role::Result };
-    for (execution, role) in &mut runs {
+    for DueRun { execution, role } in &mut runs {
         *role = if execution.run.retried { Role::Superseded } else { last_role };
     }
     for at in 0..runs.len() {
-        if runs[at].1 == Role::Result
-            && runs[at].0.run.is_unstarted_retry()
+        if runs[at].role == Role::Result
+            && runs[at].execution.run.is_unstarted_retry()
             && let Some(before) = attempt_before(&runs, at)
         {
-            runs[before].1 = Role::Result;
-            runs[at].1 = Role::Superseded;
+            runs[before].role = Role::Result;
+            runs[at].role = Role::Superseded;
         }
     }
     runs
@@ -254,13 +276,13 @@ pub(super) fn with_roles(job: &Job, mut runs: FireRuns) -> FireRuns {
 /// The position of the attempt that the retry at `retry` follows: the one on its own node, or else
 /// one that has no next attempt on its node.
 fn attempt_before(runs: &FireRuns, retry: usize) -> Option<usize> {
-    let attempt = runs[retry].0.run.attempt;
+    let attempt = runs[retry].execution.run.attempt;
     let is_continued = |at: usize| {
-        let next = RunId { attempt, ..runs[at].0.id() };
-        runs.get(at + 1).is_some_and(|(it, _)| it.id() == next)
+        let next = RunId { attempt, ..runs[at].execution.id() };
+        runs.get(at + 1).is_some_and(|it| it.execution.id() == next)
     };
     let is_earlier = |at: &usize| {
-        let (execution, role) = &runs[*at];
+        let DueRun { execution, role } = &runs[*at];
         *role == Role::Superseded && execution.run.retried && execution.run.attempt + 1 == attempt
     };
     let own = retry.checked_sub(1).filter(|at| is_earlier(at) && is_continued(*at));
@@ -282,13 +304,11 @@ impl Job {
 
     /// The entry of the history that has decided `due`, which its reruns name.
     pub fn original_of(&self, due: &DueTime<'_>) -> Original {
-        match (due.skip, due.runs.first()) {
+        match (due.skip, due.first_execution()) {
             (Some(entry), _) => Original::Skip(entry.index),
-            (None, Some((run, _))) if run.trigger != FireTrigger::Rerun => {
-                Original::Fire(run.group)
-            }
+            (None, Some(run)) if run.trigger != FireTrigger::Rerun => Original::Fire(run.group),
             (None, _) => {
-                let named = due.runs.iter().find_map(|(run, _)| self.repeat_of(run.group));
+                let named = due.executions().find_map(|run| self.repeat_of(run.group));
                 named.map_or(Original::Absent, |repeat| repeat.original)
             }
         }

@@ -52,12 +52,12 @@ impl<'a> Candidates<'a> {
         reruns: Vec<FireRuns>,
     ) -> Vec<FireRuns> {
         let job = self.job;
-        let Execution { group, trigger, .. } = due.runs[0].0;
+        let Execution { group, trigger, .. } = due.runs[0].execution;
         let older = self.at(due.at).iter().filter(|it| it.group < group);
         let (older, others): (Vec<Candidate>, Vec<Candidate>) =
             older.partition(|it| job.inputs(it.group) == job.inputs(group));
         let (mut of_others, mut reruns): (Vec<_>, Vec<_>) = reruns.into_iter().partition(|rerun| {
-            let repeats = |group| job.has_inputs_of(rerun[0].0.group, group);
+            let repeats = |group| job.has_inputs_of(rerun[0].execution.group, group);
             !repeats(group) && others.iter().any(|it| repeats(it.group))
         });
         let were_due = older.iter().filter(|it| it.trigger != FireTrigger::Manual);
@@ -112,7 +112,7 @@ impl DueTime<'_> {
             let ending = execution.run.outcome();
             ending.is_some_and(|ending| ending.was_tried() && !(has_failed && ending.is_idle()))
         };
-        let has_work = rerun.iter().any(|(it, role)| *role == Role::Result && has_started(it));
+        let has_work = rerun.iter().any(|it| it.role == Role::Result && has_started(&it.execution));
         let is_outdated = |execution: &Execution| {
             execution.run.outcome().is_some_and(|it| it.end == FinalState::Missed)
                 && succeeded.contains(&execution.run.node)

@@ -5,7 +5,7 @@ use std::iter::Peekable;
 
 use bellwether_base::time::Second;
 
-use super::due_times::{DueTime, FireRuns, Role, with_roles};
+use super::due_times::{DueRun, DueTime, FireRuns, Role, with_roles};
 use super::fires::Execution;
 use super::guessed::Candidates;
 use super::summary::Summary;
@@ -94,9 +94,9 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
 
     /// All runs of the fire whose `last` run was just taken.
     fn fire_of(&mut self, last: Execution) -> FireRuns {
-        let mut runs = vec![(last, Role::Result)];
+        let mut runs = vec![DueRun { execution: last, role: Role::Result }];
         while let Some(run) = self.runs.next_if(|run| run.group == last.group) {
-            runs.push((run, Role::Result));
+            runs.push(DueRun { execution: run, role: Role::Result });
         }
         runs.reverse();
         with_roles(self.job, runs)
@@ -173,12 +173,12 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         if !left.is_empty() {
             let reruns = self.reruns.entry(at).or_default();
             reruns.append(&mut left);
-            reruns.sort_by_key(|rerun| std::cmp::Reverse(rerun[0].0.group));
+            reruns.sort_by_key(|rerun| std::cmp::Reverse(rerun[0].execution.group));
         }
     }
 }
 
 fn named_original(job: &Job, rerun: &FireRuns) -> Option<Original> {
-    let repeat = job.repeat_of(rerun[0].0.group)?;
+    let repeat = job.repeat_of(rerun[0].execution.group)?;
     rules::original_is_read().then_some(repeat.original)
 }

@@ -80,7 +80,7 @@ impl Job {
             return false;
         };
         let record = success.last_record();
-        let claim = success.runs.last().map(|(execution, _)| execution.group);
+        let claim = success.runs.last().map(|run| run.execution.group);
         let mut later = past.history.summaries().filter(|run| run.record() > record);
         later.any(|run| Some(run.group()) < claim || run.execution().trigger == FireTrigger::Rerun)
     }

@@ -235,7 +235,7 @@ impl World {
     fn outcomes(&self, id: JobId) -> String {
         let mut names = Vec::new();
         for due in self.state.job(id).unwrap().due_times() {
-            let is_waiting = due.runs.iter().any(|(it, _)| it.run.is_queued());
+            let is_waiting = due.executions().any(|it| it.run.is_queued());
             names.push(match due.outcome() {
                 _ if is_waiting => "waits",
                 _ if due.is_open() => "open",
