@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
-use bellwether_base::codec::Codec;
 use bellwether_base::exec::order::{AbnormalEnd, StartStage};
 use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::Index;
@@ -18,7 +17,8 @@ use bellwether_core::job::warnings::lasting;
 use bellwether_core::run::last_line::with_last_line;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{
-    Ending, Execution, FinalState, Hindrance, Job, LockMiss, Reason, RunState, SkipReason, State,
+    Ending, Execution, FinalState, Hindrance, Job, LockMiss, ProcessFailure, Reason, RunState,
+    SkipReason, State,
 };
 
 /// Most bytes of output that a cause quotes.
@@ -231,14 +231,15 @@ impl Cause {
 
 /// Whether the program of the run was never executed.
 pub fn is_failed_start(ending: &Ending) -> bool {
-    let Some(Reason::StartFailed(stage, errno)) = ending.reason else { return false };
-    let has_run = AbnormalEnd::from_numbers(stage, errno).is_some();
+    let Some(Reason::Process(failure)) = ending.reason else { return false };
+    let has_run = matches!(failure, ProcessFailure::End(_));
     ending.end == FinalState::Failed && !has_run
 }
 
 /// The errno(3) with which the start of a run failed, if it has one.
 pub(crate) fn start_errno(ending: &Ending) -> Option<i32> {
-    let Some(Reason::StartFailed(_, errno)) = ending.reason else { return None };
+    let Some(Reason::Process(failure)) = ending.reason else { return None };
+    let (_, errno) = failure.to_numbers();
     (errno != 0 && is_failed_start(ending)).then_some(errno)
 }
 
@@ -321,15 +322,9 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::StoreReplaced) => {
             "the node's data directory was replaced, so the outcome is unknown".into()
         }
-        Some(Reason::StartFailed(stage, errno)) => {
-            if let Some(how) = AbnormalEnd::from_numbers(stage, errno) {
-                return of_end(how);
-            }
-            match StartStage::from_bytes(&[stage]) {
-                Ok(stage) => of_start(stage, errno),
-                Err(_) => "it could not be started".into(),
-            }
-        }
+        Some(Reason::Process(ProcessFailure::Start { stage, errno })) => of_start(stage, errno),
+        Some(Reason::Process(ProcessFailure::End(how))) => of_end(how),
+        Some(Reason::Process(ProcessFailure::Unknown { .. })) => "it could not be started".into(),
     }
 }
 
@@ -500,12 +495,12 @@ mod tests {
             (Refused, EAGAIN, None, "the launcher has too many runs"),
             (Exec, ENOENT, Some("no x"), "no x (no such file or directory)"),
         ] {
-            let reason = Some(Reason::StartFailed(stage.kind(), errno));
+            let reason = Some(Reason::start_failed(stage, errno));
             let cause = cause("", Ending { reason, ..failed(None) });
             assert_eq!(cause.describe(output.map(str::as_bytes)), wanted);
         }
-        let (stage, errno) = AbnormalEnd::LauncherStopped.to_numbers();
-        let stopped = Ending { reason: Some(Reason::StartFailed(stage, errno)), ..failed(None) };
+        let reason = Some(Reason::abnormal_end(AbnormalEnd::LauncherStopped));
+        let stopped = Ending { reason, ..failed(None) };
         let described = cause("", stopped).describe(Some(b"output of the job"));
         assert_eq!(described, "the launcher was stopped, and ended it");
     }
@@ -531,7 +526,7 @@ mod tests {
 
     #[test]
     fn each_end_but_success_has_a_reason() {
-        let starts = |errno| Some(Reason::StartFailed(StartStage::Exec.to_bytes()[0], errno));
+        let starts = |errno| Some(Reason::start_failed(StartStage::Exec, errno));
         for (end, reason, exit_code, signal, wanted) in [
             (FinalState::Succeeded, None, Some(0), None, ""),
             (FinalState::Failed, None, Some(3), None, "it exited with status 3"),

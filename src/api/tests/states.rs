@@ -361,10 +361,8 @@ fn a_child_starts_once_when_the_whole_due_time_of_its_parent_has_succeeded() {
 fn a_rerun_selects_what_a_shutdown_has_ended_and_takes_days() {
     let mut world = world();
     world.talk(&[(&hourly(""), "201")]);
-    let (stage, errno) = AbnormalEnd::LauncherStopped.to_numbers();
-    for (hour, end, reason) in
-        [(1, Killed, Some(Reason::StartFailed(stage, errno))), (2, Killed, None), (3, Lost, None)]
-    {
+    let stopped = Reason::abnormal_end(AbnormalEnd::LauncherStopped);
+    for (hour, end, reason) in [(1, Killed, Some(stopped)), (2, Killed, None), (3, Lost, None)] {
         let run = claim(&mut world, hour);
         finish(&mut world, run, end, reason);
     }

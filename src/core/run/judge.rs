@@ -51,7 +51,7 @@ pub(super) fn readable_in(ending: Ending, schema: u16) -> Ending {
         return ending;
     }
     if ending.is_shutdown() {
-        let stopped = Reason::in_place_of_status(AbnormalEnd::LauncherStopped);
+        let stopped = Reason::abnormal_end(AbnormalEnd::LauncherStopped);
         return Ending { reason: Some(stopped), ..ending };
     }
     if ending.reason.is_some_and(Reason::explains_status) {

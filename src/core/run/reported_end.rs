@@ -6,7 +6,7 @@
 use bellwether_base::codec::{Decoded, Decoder, Encoder};
 use bellwether_base::exec::order::AbnormalEnd;
 
-use crate::store::{Ending, FinalState, Reason};
+use crate::store::{Ending, FinalState, ProcessFailure, Reason};
 
 pub(super) fn encode(ending: &Ending, out: &mut Encoder) {
     out.put(&packed(*ending));
@@ -24,12 +24,13 @@ fn packed(ending: Ending) -> Ending {
         _ => return ending,
     };
     let status = ending.exit_code.or(ending.signal.map(i32::saturating_neg)).unwrap_or(0);
-    let reason = Some(Reason::StartFailed(stage, status));
+    let reason = Some(Reason::Process(ProcessFailure::from_numbers(stage, status)));
     Ending { reason, exit_code: None, signal: None, ..ending }
 }
 
 fn unpacked(ending: Ending) -> Ending {
-    let Some(Reason::StartFailed(stage, status)) = ending.reason else { return ending };
+    let Some(Reason::Process(failure)) = ending.reason else { return ending };
+    let (stage, status) = failure.to_numbers();
     let reason = match AbnormalEnd::from_numbers(stage, 0) {
         Some(AbnormalEnd::MemoryLimit) => Some(Reason::MemoryLimit),
         Some(AbnormalEnd::OutOfMemory) => Some(Reason::OutOfMemory),
@@ -56,6 +57,10 @@ mod tests {
     use crate::run::judge::readable_in;
     use crate::store::{Feature, Finished, Record};
 
+    fn stored_as(stage: u8, errno: i32) -> Reason {
+        Reason::Process(ProcessFailure::from_numbers(stage, errno))
+    }
+
     #[test]
     fn the_status_is_kept_and_the_reason_is_recorded_only_if_all_servers_read_it() {
         let failed = Ending::decided(FinalState::Failed, Reason::Killed, Wall(0));
@@ -75,7 +80,7 @@ mod tests {
                 encode(&ending, &mut out);
                 let bytes = out.into_bytes();
                 let sent = Ending::from_bytes(&bytes).unwrap();
-                assert_eq!(sent.reason, Some(Reason::StartFailed(stage, status)));
+                assert_eq!(sent.reason, Some(stored_as(stage, status)));
                 assert_eq!(schema_of(sent), 1);
                 assert_eq!(decode(&mut Decoder::new(&bytes)), Ok(ending));
                 let for_old = readable_in(ending, schema - 1);
@@ -84,7 +89,7 @@ mod tests {
                 assert_eq!(schema_of(ending), schema);
             }
         }
-        let other = Ending { reason: Some(Reason::StartFailed(7, 2)), ..failed };
+        let other = Ending { reason: Some(stored_as(7, 2)), ..failed };
         assert_eq!(unpacked(packed(other)), other);
         let lost = Ending::decided(FinalState::Lost, Reason::Unit(UnitFailure::Unknown), Wall(0));
         assert_eq!(unpacked(packed(lost)), lost);
@@ -92,8 +97,7 @@ mod tests {
 
     #[test]
     fn older_servers_take_a_shutdown_for_a_stop_of_the_launcher() {
-        let ending =
-            |stage| Ending::decided(FinalState::Killed, Reason::StartFailed(stage, 0), Wall(0));
+        let ending = |stage| Ending::decided(FinalState::Killed, stored_as(stage, 0), Wall(0));
         assert_eq!(readable_in(ending(15), Feature::Units.schema()), ending(10));
         assert_eq!(readable_in(ending(15), Feature::SystemdReasons.schema()), ending(15));
         assert!(ending(15).is_interrupted() && ending(10).is_interrupted());

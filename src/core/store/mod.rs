@@ -58,6 +58,7 @@ pub use problems::PROBLEMS_KEPT_MAX;
 pub use record::change::{ChainError, EndedRun, Restored, SkippedTimes, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, output_in};
 pub use record::condition::{Condition, Impairment};
+pub use record::failure::ProcessFailure;
 pub use record::hindrance::Hindrance;
 pub use record::inputs::{Inputs, Original, Repeat};
 pub use record::problem::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem};

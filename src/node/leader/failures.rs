@@ -81,6 +81,7 @@ fn skip_line(
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::exec::order::StartStage;
     use bellwether_base::ident::{Index, JobId, NodeId, RunId};
     use bellwether_core::store::{
         Claim, Ending, Finished, FireTrigger, Inputs, Member, Operation, Overlap, Reason, Record,
@@ -180,7 +181,7 @@ mod tests {
                 Some("WARN run failed: ?, reason=it exited with status 1, output=L…"),
             ),
             (
-                decided(FinalState::Failed, Reason::StartFailed(1, 0)),
+                decided(FinalState::Failed, Reason::start_failed(StartStage::Fork, 0)),
                 "there is no program x",
                 Some("WARN run failed: ?, reason=there is no program x"),
             ),

@@ -294,6 +294,7 @@ fn last_line(output: &[u8]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::exec::order::StartStage;
     use bellwether_base::time::Wall;
     use bellwether_core::store::Reason;
 
@@ -397,7 +398,7 @@ mod tests {
             ),
             (
                 &named,
-                decided(Failed, Reason::StartFailed(1, 0)),
+                decided(Failed, Reason::start_failed(StartStage::Fork, 0)),
                 "there is no user u",
                 "WARN run failed: job=a run=5-n-1 node=n result=failed reason=there is no user u",
             ),

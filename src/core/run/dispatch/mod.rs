@@ -513,7 +513,7 @@ impl Dispatch {
         self.note(run, RunContact::Ordered);
         match spec.and_then(|spec| launch::spawn_order(state, job, run, spec)) {
             Some(spawn) if !launch::can_be_read(state, &spawn) => {
-                let reason = Reason::StartFailed(StartStage::Refused.kind(), 0);
+                let reason = Reason::start_failed(StartStage::Refused, 0);
                 let output_bytes = TOO_OLD.len() as u64;
                 let decided = Ending::decided(FinalState::Failed, reason, now.wall);
                 self.finish(run, Ending { output_bytes, ..decided }, TOO_OLD.into());

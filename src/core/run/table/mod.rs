@@ -345,7 +345,7 @@ fn ended_abnormally(run: RunId, exit: Exit, how: AbnormalEnd) -> Transition {
         },
         AbnormalEnd::Unit(failure) => failed(Reason::Unit(failure)),
         AbnormalEnd::SignalRefused(_) | AbnormalEnd::LauncherStopped | AbnormalEnd::Shutdown => {
-            let reason = Some(Reason::in_place_of_status(how));
+            let reason = Some(Reason::abnormal_end(how));
             Ending { reason, exit_code: None, signal: None, ..ending }
         }
     };
@@ -402,7 +402,7 @@ fn ending_of_exit(exit: &Exit) -> Ending {
 
 /// The end that the journal records for a run whose process could not be started.
 fn ending_of_failure(failure: &StartFailure) -> Ending {
-    let reason = Reason::StartFailed(failure.stage.kind(), failure.errno);
+    let reason = Reason::start_failed(failure.stage, failure.errno);
     Ending::decided(FinalState::Failed, reason, failure.at)
 }
 

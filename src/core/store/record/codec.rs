@@ -345,7 +345,7 @@ variants!(FinalState "end" {
 variants!(Reason "reason" {
     DeadlinePassed = 1 "deadline_passed",
     Overlap = 2 "overlap",
-    StartFailed = 3 "start_failed" (stage as "start_failed", errno),
+    Process = 3 "start_failed" (failure as ..),
     LauncherGone = 4 "launcher_gone",
     Untraceable = 5 "untraceable",
     StoreReplaced = 6 "store_replaced",
@@ -574,8 +574,8 @@ impl SetBack {
 impl Ending {
     /// A run has at most one of exit code, signal and errno.
     fn check(&self) -> Result<(), &'static str> {
-        let failed_start = matches!(self.reason, Some(Reason::StartFailed(..)));
-        let numbers = [failed_start, self.exit_code.is_some(), self.signal.is_some()];
+        let has_errno = matches!(self.reason, Some(Reason::Process(_)));
+        let numbers = [has_errno, self.exit_code.is_some(), self.signal.is_some()];
         match numbers.iter().filter(|&&has| has).count() {
             0 | 1 => Ok(()),
             _ => Err("outcome"),

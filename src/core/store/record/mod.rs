@@ -8,12 +8,13 @@ pub(super) mod added;
 pub(super) mod change;
 pub(super) mod codec;
 pub(super) mod condition;
+pub(super) mod failure;
 pub(super) mod hindrance;
 pub(super) mod inputs;
 pub(super) mod problem;
 pub(super) mod report;
 
-use bellwether_base::exec::order::AbnormalEnd;
+use bellwether_base::exec::order::{AbnormalEnd, StartStage};
 use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::{
     Boot, ClusterId, Digest, Epoch, Index, JobId, NodeId, RunId, StoreId,
@@ -26,6 +27,7 @@ use super::jobs::facts::{Facts, JobTiming};
 use super::notifications::NotificationChanges;
 use crate::job::Counts;
 use condition::{Condition, Impairment};
+use failure::ProcessFailure;
 use hindrance::Hindrance;
 use inputs::Inputs;
 use problem::{Finding, StandingProblem};
@@ -463,8 +465,8 @@ pub enum Reason {
     /// Another run of the job was open. In the journal, this is the end of a run that was queued
     /// for too long; it has no effect on a run whose turn has come.
     Overlap,
-    /// The process could not be started: the launcher's stage and the errno(3).
-    StartFailed(u8, i32),
+    /// The process could not be started, or its end was abnormal. The run has no exit status.
+    Process(ProcessFailure),
     /// The launcher process that ran the job is gone.
     LauncherGone,
     /// The launcher's process table does not match the runs log.
@@ -530,10 +532,14 @@ impl Reason {
         self.is_memory() || matches!(self, Self::Unit(_))
     }
 
-    /// The reason with which the journal stores `how` in place of the exit status.
-    pub fn in_place_of_status(how: AbnormalEnd) -> Self {
-        let (stage, errno) = how.to_numbers();
-        Self::StartFailed(stage, errno)
+    /// The reason of a run whose start has failed at `stage`, with this errno(3).
+    pub fn start_failed(stage: StartStage, errno: i32) -> Self {
+        Self::Process(ProcessFailure::Start { stage, errno })
+    }
+
+    /// The reason of a run that has ended as `how` says, without an exit status.
+    pub fn abnormal_end(how: AbnormalEnd) -> Self {
+        Self::Process(ProcessFailure::End(how))
     }
 }
 
@@ -643,13 +649,13 @@ impl Ending {
 
     /// Whether the launcher has ended the run because it was stopped, as at a shutdown.
     pub fn is_interrupted(&self) -> bool {
-        let stopped = Reason::in_place_of_status(AbnormalEnd::LauncherStopped);
+        let stopped = Reason::abnormal_end(AbnormalEnd::LauncherStopped);
         self.reason == Some(stopped) || self.is_shutdown()
     }
 
     /// Whether the run was ended because its host was shut down.
     pub fn is_shutdown(&self) -> bool {
-        self.reason == Some(Reason::in_place_of_status(AbnormalEnd::Shutdown))
+        self.reason == Some(Reason::abnormal_end(AbnormalEnd::Shutdown))
     }
 
     /// The exit code that decides whether the run has succeeded. `None` if there is none, or if the

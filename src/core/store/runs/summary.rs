@@ -56,7 +56,7 @@ impl Summary {
         let Execution { group, due, claimed, trigger, run } = *execution;
         let reason = ending.reason.map_or(0, |reason| reason.kind());
         let stage = match ending.reason {
-            Some(Reason::StartFailed(stage, _)) => stage,
+            Some(Reason::Process(failure)) => failure.to_numbers().0,
             Some(Reason::Lock(miss)) => miss.kind(),
             Some(Reason::Unable(cause)) => cause.kind(),
             Some(Reason::Hindered(cause)) => cause.kind(),
@@ -64,7 +64,7 @@ impl Summary {
             _ => 0,
         };
         let (kind, number) = match (ending.reason, ending.signal, ending.exit_code) {
-            (Some(Reason::StartFailed(_, errno)), ..) => (0, errno),
+            (Some(Reason::Process(failure)), ..) => (0, failure.to_numbers().1),
             (Some(Reason::Lock(_) | Reason::Unable(_) | Reason::Hindered(_)), ..) => (0, 0),
             (_, Some(signal), _) => (SIGNAL, signal),
             (_, None, Some(code)) => (EXIT_CODE, code),
@@ -256,6 +256,8 @@ impl Reader<'_> {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::exec::order::StartStage;
+
     use super::*;
     use crate::store::{Hindrance, Impairment, LockMiss};
 
@@ -289,7 +291,11 @@ mod tests {
             Ending { end: FinalState::Succeeded, exit_code: Some(0), ..usual() },
             Ending { exit_code: None, signal: Some(9), end: FinalState::Killed, ..usual() },
             Ending { exit_code: None, started: Wall(-5), end: FinalState::Lost, ..usual() },
-            Ending::decided(FinalState::Failed, Reason::StartFailed(7, -2), Wall(9)),
+            Ending::decided(
+                FinalState::Failed,
+                Reason::start_failed(StartStage::Exec, -2),
+                Wall(9),
+            ),
             Ending::decided(FinalState::Missed, Reason::DeadlinePassed, Wall(9)),
             Ending::decided(FinalState::Skipped, Reason::Overlap, Wall(9)),
             Ending::decided(FinalState::Lost, Reason::LauncherGone, Wall(9)),

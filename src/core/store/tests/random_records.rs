@@ -1,7 +1,9 @@
 //! Random records of every kind, which need not fit any state.
 
 use super::*;
-use crate::store::{Finding, Inputs, ProblemCause, ProblemSubject, StandingProblem};
+use crate::store::{
+    Finding, Inputs, ProblemCause, ProblemSubject, ProcessFailure, StandingProblem,
+};
 
 pub(super) fn any_text(rng: &mut Rng, longest: u64) -> String {
     let length = rng.below(longest + 1);
@@ -47,7 +49,7 @@ fn any_ending(rng: &mut Rng) -> Ending {
     let reasons = [
         Reason::DeadlinePassed,
         Reason::Overlap,
-        Reason::StartFailed(rng.next_u64() as u8, rng.next_u64() as i32),
+        Reason::Process(ProcessFailure::from_numbers(rng.next_u64() as u8, rng.next_u64() as i32)),
         Reason::LauncherGone,
         Reason::Untraceable,
         Reason::StoreReplaced,
@@ -59,7 +61,7 @@ fn any_ending(rng: &mut Rng) -> Ending {
         Reason::Hindered(Hindrance::StuckRun),
     ];
     let reason = maybe(rng, |rng| any(rng, &reasons));
-    let number = (!matches!(reason, Some(Reason::StartFailed(..)))).then(|| rng.next_u64() as i32);
+    let number = (!matches!(reason, Some(Reason::Process(_)))).then(|| rng.next_u64() as i32);
     let by_signal = rng.chance(1, 2);
     Ending {
         end: any(rng, &ENDS),
