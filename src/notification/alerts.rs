@@ -492,7 +492,7 @@ impl Examined<'_> {
     /// How often the job has changed between failures and successes within a day.
     fn changes(&self) -> usize {
         let from = Wall(self.now.wall().0.saturating_sub(DAY.as_millis() as i64));
-        let verdicts = self.job.verdicts().map(|(due, verdict)| (verdict, due.finished()));
+        let verdicts = self.job.verdicts().map(|it| (it.verdict, it.due.finished()));
         let streak: Vec<_> = verdicts.take_while(|(it, _)| *it != Some(Status::Success)).collect();
         let older = self.job.due_times().skip(streak.len());
         let all = streak.into_iter().chain(older.map(|due| (due.verdict(), due.finished())));

@@ -14,8 +14,8 @@ use super::{Scheduler, rules, timeline, whole_seconds};
 
 use crate::job::{Feature, SpecReader, Spread};
 use crate::store::{
-    DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger, Job, Overlap, Reason,
-    Role, RunState, SkipReason, State, Status,
+    DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger, Job, JudgedDueTime,
+    Overlap, Reason, Role, RunState, SkipReason, State, Status,
 };
 
 /// How many of the last successful runs say how long a run takes.
@@ -81,7 +81,7 @@ impl RecentRuns {
         let mut counted = 0;
         let mut unsettled = Vec::new();
         let mut is_rerun = false;
-        for (due, verdict) in job.verdicts() {
+        for JudgedDueTime { due, verdict } in job.verdicts() {
             if searched >= SEARCHED_MAX {
                 break;
             }

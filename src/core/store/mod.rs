@@ -74,6 +74,7 @@ pub use runs::due_times::{DueRun, DueTime, Role};
 pub use runs::fires::{Execution, Fire, FireKind, Killed, Queue, Run, RunState};
 pub use runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX, LockUse};
 pub use runs::lost::LOST_MAX;
+pub use runs::verdicts::JudgedDueTime;
 pub use snapshot::Piece;
 pub use snapshot::load::{SnapshotError, SnapshotLoader};
 pub use snapshot::walk::{BACKUPS_MAX, Backup, BackupStep};

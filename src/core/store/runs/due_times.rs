@@ -3,12 +3,13 @@
 //! This is the only place that decides an outcome. The API, the metrics and the notifications read
 //! a [`DueTime`]. A manual run and a run after a parent job count as due when they were claimed.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
-use super::fires::{Execution, success_of, verdict_of};
+use super::fires::{Execution, verdict_of};
 use crate::job::Status;
 use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::inputs::Original;
@@ -21,7 +22,7 @@ pub struct DueTime<'a> {
     pub at: Second,
     /// The number of due times. That of a range leaves out those that were rerun.
     pub count: u32,
-    /// The entry that has skipped it.
+    /// The skip that contains it, if it was skipped.
     pub skip: Option<&'a RecordedSkip>,
     /// All its runs that the history keeps, in order of claim, node and attempt.
     pub runs: Vec<DueRun>,
@@ -41,13 +42,25 @@ pub struct DueRun {
 pub enum Role {
     /// It is the result for one of the nodes.
     Result,
-    /// A retry or a rerun has taken its place, or it is one that never started.
+    /// A retry or a rerun has replaced it, or it is a retry or a rerun that does not count.
     Superseded,
     /// Its fire is still open.
     Pending,
 }
 
+impl DueRun {
+    /// The run with its outcome, if it has one.
+    fn with_outcome(&self) -> Option<(&Execution, Ending)> {
+        Some((&self.execution, self.execution.run.outcome()?))
+    }
+}
+
 impl<'a> DueTime<'a> {
+    /// A due time without runs.
+    pub fn new(at: Second, skip: Option<&'a RecordedSkip>) -> Self {
+        Self { at, count: 1, skip, runs: Vec::new() }
+    }
+
     /// All its runs, whatever their role.
     pub fn executions(&self) -> impl Iterator<Item = &Execution> + Clone {
         self.runs.iter().map(|run| &run.execution)
@@ -65,38 +78,54 @@ impl<'a> DueTime<'a> {
 
     /// The result for each node. While a rerun is open, these are the results before it.
     pub fn results(&self) -> impl Iterator<Item = (&Execution, Ending)> + Clone {
-        let results = self.runs.iter().filter(|run| run.role == Role::Result);
-        results.filter_map(|run| Some((&run.execution, run.execution.run.outcome()?)))
+        self.runs.iter().filter(|run| run.role == Role::Result).filter_map(DueRun::with_outcome)
+    }
+
+    /// Whether one of its results is an error.
+    pub(super) fn has_error(&self) -> bool {
+        self.results().any(|(_, ending)| ending.is_error())
+    }
+
+    /// The nodes whose result fulfils `is_wanted`.
+    pub(super) fn nodes_with(&self, is_wanted: impl Fn(&Ending) -> bool) -> BTreeSet<NodeId> {
+        let results = self.results().filter(|(_, ending)| is_wanted(ending));
+        results.map(|(execution, _)| execution.run.node).collect()
+    }
+
+    /// The nodes whose result is a run that did not start.
+    pub(super) fn unstarted_nodes(&self) -> BTreeSet<NodeId> {
+        self.nodes_with(|ending| !ending.was_tried())
     }
 
     /// The results, and the retries that did not start after them.
     pub(super) fn last_attempts(&self) -> impl Iterator<Item = (&Execution, Ending)> {
-        let retries = self
-            .runs
-            .iter()
-            .filter(|it| it.role == Role::Superseded && it.execution.run.is_unstarted_retry());
-        self.results()
-            .chain(retries.filter_map(|it| Some((&it.execution, it.execution.run.outcome()?))))
+        let superseded = self.runs.iter().filter(|run| run.role == Role::Superseded);
+        let unstarted_retries = superseded.filter(|run| run.execution.run.is_unstarted_retry());
+        self.results().chain(unstarted_retries.filter_map(DueRun::with_outcome))
     }
 
-    /// The result that says most: a failure, else a run that did not start, else a success, else a
-    /// run that has had nothing to do.
+    /// The most severe result: a failure, else a run that did not start, else a success, else a run
+    /// that has had nothing to do.
     pub fn worst(&self) -> Option<(&Execution, Ending)> {
-        self.results()
-            .max_by_key(|(it, ending)| (severity(ending), !ending.is_idle(), it.run.attempt))
+        self.results().max_by_key(|(execution, ending)| {
+            (severity(ending), !ending.is_idle(), execution.run.attempt)
+        })
     }
 
-    /// The same among the runs that may have had a process.
+    /// The most severe result among the runs that may have had a process.
     pub fn worst_started(&self) -> Option<(RunId, Ending)> {
         let started = self.results().filter(|(_, ending)| ending.end.may_have_started());
-        let (execution, ending) = started.max_by_key(|(_, it)| (it.is_error(), severity(it)))?;
+        let (execution, ending) =
+            started.max_by_key(|(_, ending)| (ending.is_error(), severity(ending)))?;
         Some((execution.id(), ending))
     }
 
     /// The range that it stands for, if it is the part of a skip that was not rerun.
     pub fn range(&self) -> Option<&'a Skip> {
-        let skip = &self.skip?.skip;
-        self.runs.is_empty().then_some(skip)
+        match self.skip {
+            Some(entry) if self.runs.is_empty() => Some(&entry.skip),
+            Some(_) | None => None,
+        }
     }
 
     /// How it has ended; `None` until its first fire has.
@@ -112,10 +141,23 @@ impl<'a> DueTime<'a> {
         self.worst().is_some_and(|(_, ending)| ending.is_done())
     }
 
-    /// The nodes on which it has succeeded. `None` unless that is its outcome.
+    /// The nodes on which it has succeeded, in order. `None` if there is none, or if another node
+    /// has work that is not done.
     pub fn success(&self) -> Option<Vec<NodeId>> {
-        let results = self.results().map(|(execution, ending)| (execution.run.node, Some(ending)));
-        success_of(results).filter(|nodes| !nodes.is_empty())
+        let mut nodes = Vec::new();
+        for (execution, ending) in self.results() {
+            if ending.end == FinalState::Succeeded {
+                nodes.push(execution.run.node);
+            } else if !ending.is_idle() {
+                return None;
+            }
+        }
+        if nodes.is_empty() {
+            return None;
+        }
+        nodes.sort_unstable();
+        nodes.dedup();
+        Some(nodes)
     }
 
     /// The status that it gives its job; `None` if no process can have started.
@@ -125,8 +167,10 @@ impl<'a> DueTime<'a> {
 
     /// When its outcome was reached.
     pub fn finished(&self) -> Option<Wall> {
-        let of_runs = self.last_attempts().map(|(_, ending)| ending.finished).max();
-        of_runs.or(self.skip.map(|entry| entry.wall))
+        match self.last_attempts().map(|(_, ending)| ending.finished).max() {
+            Some(last_end) => Some(last_end),
+            None => self.skip.map(|entry| entry.wall),
+        }
     }
 
     /// When it first failed on a node, after all attempts there.
@@ -152,61 +196,50 @@ impl<'a> DueTime<'a> {
 
     /// The number of its reruns.
     pub fn reruns(&self) -> usize {
-        let fires = self.runs.chunk_by(|one, next| one.execution.group == next.execution.group);
-        fires.filter(|fire| fire[0].execution.trigger == FireTrigger::Rerun).count()
+        self.fires().filter(|fire| fire[0].execution.trigger == FireTrigger::Rerun).count()
     }
 
-    /// A due time without runs.
-    pub fn new(at: Second, skip: Option<&'a RecordedSkip>) -> Self {
-        Self { at, count: 1, skip, runs: Vec::new() }
+    /// The runs of each of its fires, in order of claim. No slice is empty.
+    fn fires(&self) -> impl Iterator<Item = &[DueRun]> {
+        self.runs.chunk_by(|run, next| run.execution.group == next.execution.group)
     }
 
-    /// A run of `rerun` that has not started replaces no result. One with nothing to do ends no
-    /// failure, so it counts only where the due time was missed. If the rerun has all former nodes,
-    /// each further one has a result of its own.
+    /// Adds the runs of the next rerun. [`EarlierResults::accepts`] says which of them count.
     pub(super) fn add_rerun(&mut self, rerun: FireRuns) {
-        let has_failed = self.results().any(|(_, ending)| ending.is_error());
-        let unstarted = if has_failed { self.unstarted_nodes() } else { Default::default() };
-        let nodes: BTreeSet<NodeId> = rerun.iter().map(|it| it.execution.run.node).collect();
-        let mut former = BTreeSet::new();
-        if self.results().all(|(it, _)| nodes.contains(&it.run.node)) {
-            former.extend(self.results().map(|(it, _)| it.run.node));
-        }
-        let counts = |execution: &Execution| {
-            let Some(ending) = execution.run.outcome() else { return false };
-            if !former.is_empty() && !former.contains(&execution.run.node) {
-                return true;
-            }
-            let may_be_idle = !has_failed || unstarted.contains(&execution.run.node);
-            ending.was_tried() && (may_be_idle || !ending.is_idle())
-        };
-        self.add_results(rerun, &counts, &nodes);
+        let rerun_nodes: BTreeSet<NodeId> =
+            rerun.iter().map(|run| run.execution.run.node).collect();
+        let earlier = EarlierResults::of(self, &rerun_nodes);
+        self.add_results(rerun, &|execution| earlier.accepts(execution), &rerun_nodes);
     }
 
-    /// Adds the runs of `rerun`. Those for which `counts` is true replace earlier results, but
-    /// no other node takes the place of one in `bound`.
+    /// Adds the runs of `rerun`. Those for which `counts` is true replace earlier results. A result
+    /// on one of the `pinned` nodes is replaced only by a run on the same node.
     pub(super) fn add_results(
         &mut self,
         mut rerun: FireRuns,
         counts: &dyn Fn(&Execution) -> bool,
-        bound: &BTreeSet<NodeId>,
+        pinned: &BTreeSet<NodeId>,
     ) {
-        let has_work = rerun.iter().any(|it| it.role == Role::Result && counts(&it.execution));
-        if self.worst().is_some() || self.skip.is_some() && !has_work {
-            for DueRun { execution, role } in &mut rerun {
-                if *role == Role::Result && !counts(execution) {
-                    *role = Role::Superseded;
+        let has_counting_run =
+            rerun.iter().any(|run| run.role == Role::Result && counts(&run.execution));
+        let has_results = self.worst().is_some();
+        let stays_skipped = self.skip.is_some() && !has_counting_run;
+        // Otherwise there is no earlier outcome to keep, and all results of the rerun count.
+        if has_results || stays_skipped {
+            for run in &mut rerun {
+                if run.role == Role::Result && !counts(&run.execution) {
+                    run.role = Role::Superseded;
                 }
             }
         }
-        self.supersede(&rerun, bound);
+        self.supersede(&rerun, pinned);
         self.runs.append(&mut rerun);
     }
 
     /// The due time of `job` as it was without its fire `group`.
     pub(in crate::store) fn without_fire(&self, job: &Job, group: Index) -> Self {
         let mut before = Self::new(self.at, self.skip);
-        for fire in self.runs.chunk_by(|one, next| one.execution.group == next.execution.group) {
+        for fire in self.fires() {
             if fire[0].execution.group != group {
                 before.add_rerun(with_roles(job, fire.to_vec()));
             }
@@ -214,31 +247,73 @@ impl<'a> DueTime<'a> {
         before
     }
 
-    /// Each result of `rerun` replaces the one on its node, or else one that is no success.
-    fn supersede(&mut self, rerun: &FireRuns, bound: &BTreeSet<NodeId>) {
-        let results = rerun.iter().filter(|run| run.role == Role::Result);
-        let mut nodes: Vec<_> = results.map(|run| run.execution.run.node).collect();
-        for DueRun { execution, role } in &mut self.runs {
-            if *role == Role::Result
-                && let Ok(at) = nodes.binary_search(&execution.run.node)
-            {
-                nodes.remove(at);
-                *role = Role::Superseded;
+    /// Each result of `rerun` replaces the earlier one on its node. If its node has none, it
+    /// replaces the most severe one on another node, unless that node is `pinned`.
+    fn supersede(&mut self, rerun: &FireRuns, pinned: &BTreeSet<NodeId>) {
+        let new_results = rerun.iter().filter(|run| run.role == Role::Result);
+        let mut unmatched_nodes: Vec<NodeId> =
+            new_results.map(|run| run.execution.run.node).collect();
+        let mut replaceable = Vec::new();
+        for earlier in &mut self.runs {
+            if earlier.role != Role::Result {
+                continue;
+            }
+            let node = earlier.execution.run.node;
+            if let Ok(at) = unmatched_nodes.binary_search(&node) {
+                unmatched_nodes.remove(at);
+                earlier.role = Role::Superseded;
+            } else if severity_of_run(earlier) > 0 && !pinned.contains(&node) {
+                replaceable.push(earlier);
             }
         }
-        let mut left: Vec<_> =
-            self.runs.iter_mut().filter(|run| run.role == Role::Result).collect();
-        let rank = |execution: &Execution| execution.run.outcome().map_or(0, |it| severity(&it));
-        left.retain(|DueRun { execution, .. }| {
-            rank(execution) > 0 && !bound.contains(&execution.run.node)
-        });
-        left.sort_by_key(|DueRun { execution, .. }| std::cmp::Reverse(rank(execution)));
-        for DueRun { role, .. } in left.into_iter().take(nodes.len()) {
-            *role = Role::Superseded;
+        replaceable.sort_by_key(|earlier| Reverse(severity_of_run(earlier)));
+        for earlier in replaceable.into_iter().take(unmatched_nodes.len()) {
+            earlier.role = Role::Superseded;
         }
     }
 }
 
+/// The results of a due time before a rerun, as far as they decide which of its runs count.
+struct EarlierResults {
+    has_error: bool,
+    /// The nodes whose run did not start. Only needed, and only filled, if there is an error.
+    unstarted_nodes: BTreeSet<NodeId>,
+    /// The nodes that have a result, if the rerun is on all of them. Otherwise empty.
+    repeated_nodes: BTreeSet<NodeId>,
+}
+
+impl EarlierResults {
+    fn of(due: &DueTime<'_>, rerun_nodes: &BTreeSet<NodeId>) -> Self {
+        let has_error = due.has_error();
+        let unstarted_nodes = if has_error { due.unstarted_nodes() } else { BTreeSet::new() };
+        let mut repeated_nodes = BTreeSet::new();
+        if due.results().all(|(execution, _)| rerun_nodes.contains(&execution.run.node)) {
+            repeated_nodes.extend(due.results().map(|(execution, _)| execution.run.node));
+        }
+        Self { has_error, unstarted_nodes, repeated_nodes }
+    }
+
+    /// Whether `execution`, a run of the rerun, becomes a result.
+    fn accepts(&self, execution: &Execution) -> bool {
+        let Some(ending) = execution.run.outcome() else { return false };
+        let node = execution.run.node;
+        // An additional node replaces no other one, so it has a result of its own.
+        if !self.repeated_nodes.is_empty() && !self.repeated_nodes.contains(&node) {
+            return true;
+        }
+        // A run with nothing to do makes up for a miss, but does not end a failure.
+        if ending.is_idle() && self.has_error {
+            return self.unstarted_nodes.contains(&node);
+        }
+        ending.was_tried()
+    }
+}
+
+fn severity_of_run(run: &DueRun) -> u8 {
+    run.execution.run.outcome().map_or(0, |ending| severity(&ending))
+}
+
+/// 0 if the work is done, and higher the more an operator must know of the end.
 fn severity(ending: &Ending) -> u8 {
     match ending.end {
         FinalState::Succeeded => 0,
@@ -257,17 +332,18 @@ pub(super) type FireRuns = Vec<DueRun>;
 /// Gives each run of one fire of `job` its role in that fire.
 pub(super) fn with_roles(job: &Job, mut runs: FireRuns) -> FireRuns {
     let is_open = runs.first().is_some_and(|run| job.fire(run.execution.group).is_some());
-    let last_role = if is_open { Role::Pending } else { Role::Result };
-    for DueRun { execution, role } in &mut runs {
-        *role = if execution.run.retried { Role::Superseded } else { last_role };
+    let role_of_last_attempts = if is_open { Role::Pending } else { Role::Result };
+    for run in &mut runs {
+        run.role = if run.execution.run.retried { Role::Superseded } else { role_of_last_attempts };
     }
-    for at in 0..runs.len() {
-        if runs[at].role == Role::Result
-            && runs[at].execution.run.is_unstarted_retry()
-            && let Some(before) = attempt_before(&runs, at)
+    // If a retry never started, the attempt before it is the result.
+    for retry in 0..runs.len() {
+        if runs[retry].role == Role::Result
+            && runs[retry].execution.run.is_unstarted_retry()
+            && let Some(before) = attempt_before(&runs, retry)
         {
             runs[before].role = Role::Result;
-            runs[at].role = Role::Superseded;
+            runs[retry].role = Role::Superseded;
         }
     }
     runs
@@ -277,16 +353,20 @@ pub(super) fn with_roles(job: &Job, mut runs: FireRuns) -> FireRuns {
 /// one that has no next attempt on its node.
 fn attempt_before(runs: &FireRuns, retry: usize) -> Option<usize> {
     let attempt = runs[retry].execution.run.attempt;
-    let is_continued = |at: usize| {
-        let next = RunId { attempt, ..runs[at].execution.id() };
-        runs.get(at + 1).is_some_and(|it| it.execution.id() == next)
-    };
-    let is_earlier = |at: &usize| {
-        let DueRun { execution, role } = &runs[*at];
+    let is_candidate = |at: usize| {
+        let DueRun { execution, role } = &runs[at];
         *role == Role::Superseded && execution.run.retried && execution.run.attempt + 1 == attempt
     };
-    let own = retry.checked_sub(1).filter(|at| is_earlier(at) && is_continued(*at));
-    own.or_else(|| (0..runs.len()).filter(is_earlier).find(|at| !is_continued(*at)))
+    if retry > 0 && is_candidate(retry - 1) && is_retried_on_own_node(runs, retry - 1) {
+        return Some(retry - 1);
+    }
+    (0..runs.len()).find(|&at| is_candidate(at) && !is_retried_on_own_node(runs, at))
+}
+
+fn is_retried_on_own_node(runs: &FireRuns, at: usize) -> bool {
+    let run = runs[at].execution.id();
+    let retry = RunId { attempt: run.attempt + 1, ..run };
+    runs.get(at + 1).is_some_and(|next| next.execution.id() == retry)
 }
 
 impl Job {
@@ -302,15 +382,19 @@ impl Job {
         }
     }
 
-    /// The entry of the history that has decided `due`, which its reruns name.
+    /// The fire or the skip that has decided `due`, which its reruns name.
     pub fn original_of(&self, due: &DueTime<'_>) -> Original {
-        match (due.skip, due.first_execution()) {
-            (Some(entry), _) => Original::Skip(entry.index),
-            (None, Some(run)) if run.trigger != FireTrigger::Rerun => Original::Fire(run.group),
-            (None, _) => {
-                let named = due.executions().find_map(|run| self.repeat_of(run.group));
-                named.map_or(Original::Absent, |repeat| repeat.original)
-            }
+        if let Some(entry) = due.skip {
+            return Original::Skip(entry.index);
+        }
+        if let Some(first) = due.first_execution()
+            && first.trigger != FireTrigger::Rerun
+        {
+            return Original::Fire(first.group);
+        }
+        match due.executions().find_map(|rerun| self.repeat_of(rerun.group)) {
+            Some(repeat) => repeat.original,
+            None => Original::Absent,
         }
     }
 

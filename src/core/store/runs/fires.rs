@@ -380,21 +380,6 @@ impl Fire {
     }
 }
 
-/// The nodes with a success. `None` unless all others have had nothing to do.
-pub(super) fn success_of(
-    results: impl Iterator<Item = (NodeId, Option<Ending>)>,
-) -> Option<Vec<NodeId>> {
-    let mut nodes = Vec::new();
-    for (node, ending) in results {
-        if !ending.filter(Ending::is_done)?.is_idle() {
-            nodes.push(node);
-        }
-    }
-    nodes.sort_unstable();
-    nodes.dedup();
-    Some(nodes)
-}
-
 /// The status that follows from the result on each node; `None` if no run can have started.
 pub(super) fn verdict_of(results: impl Iterator<Item = Ending>) -> Option<Status> {
     let mut has_success = false;

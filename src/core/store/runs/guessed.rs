@@ -15,11 +15,12 @@ use crate::store::State;
 use crate::store::jobs::Job;
 use crate::store::record::{FinalState, FireTrigger};
 
-/// A fire that is no rerun.
+/// A fire that is no rerun, and may be the original of one.
 #[derive(Clone, Copy)]
 struct Candidate {
     group: Index,
     trigger: FireTrigger,
+    /// Whether the work of one of its targets is still wanted.
     needs_rerun: bool,
 }
 
@@ -35,13 +36,13 @@ impl<'a> Candidates<'a> {
         Self { job, fires: None }
     }
 
-    /// Whether the history has only reruns in the second `at`.
-    pub(super) fn is_empty_at(&mut self, at: Second) -> bool {
-        self.at(at).is_empty()
+    /// Whether the history has a fire in the second `at` that is no rerun.
+    pub(super) fn has_any_at(&mut self, at: Second) -> bool {
+        !self.at(at).is_empty()
     }
 
-    /// Adds those of `reruns` to `due`, which is a fire of their second, that repeat it. Returns
-    /// the others.
+    /// Adds those of `reruns` to `due` that repeat it, and returns the others. `due` is a fire of
+    /// their second. `reruns` are newest first.
     ///
     /// Several fires may have the same second. A rerun then belongs to one whose inputs it has.
     /// Among those it belongs to one that needed it, else to one without a success, and to a manual
@@ -52,41 +53,52 @@ impl<'a> Candidates<'a> {
         reruns: Vec<FireRuns>,
     ) -> Vec<FireRuns> {
         let job = self.job;
-        let Execution { group, trigger, .. } = due.runs[0].execution;
-        let older = self.at(due.at).iter().filter(|it| it.group < group);
-        let (older, others): (Vec<Candidate>, Vec<Candidate>) =
-            older.partition(|it| job.inputs(it.group) == job.inputs(group));
-        let (mut of_others, mut reruns): (Vec<_>, Vec<_>) = reruns.into_iter().partition(|rerun| {
-            let repeats = |group| job.has_inputs_of(rerun[0].execution.group, group);
-            !repeats(group) && others.iter().any(|it| repeats(it.group))
-        });
-        let were_due = older.iter().filter(|it| it.trigger != FireTrigger::Manual);
-        let was_due = were_due.clone().next().is_some() || job.was_rerun(due.at);
-        let left = if trigger == FireTrigger::Manual && was_due {
-            reruns.len()
-        } else if due.results().any(|(_, ending)| job.needs_rerun(&ending)) {
-            0
-        } else {
-            were_due.filter(|it| it.needs_rerun).count()
-        };
-        let mut left = reruns.split_off(reruns.len().saturating_sub(left));
-        while (older.is_empty() || due.outcome() != Some(FinalState::Succeeded))
-            && let Some(rerun) = reruns.pop()
-        {
-            due.add_guessed_rerun(rerun);
+        let group = due.runs[0].execution.group;
+
+        let mut older_with_same_inputs = Vec::new();
+        let mut older_with_other_inputs = Vec::new();
+        for &fire in self.at(due.at).iter().filter(|fire| fire.group < group) {
+            if job.inputs(fire.group) == job.inputs(group) {
+                older_with_same_inputs.push(fire);
+            } else {
+                older_with_other_inputs.push(fire);
+            }
         }
-        reruns.append(&mut left);
-        reruns.append(&mut of_others);
-        reruns
+
+        let mut eligible = Vec::new();
+        let mut for_other_inputs = Vec::new();
+        for rerun in reruns {
+            let repeats = |original| job.has_inputs_of(rerun[0].execution.group, original);
+            if !repeats(group) && older_with_other_inputs.iter().any(|fire| repeats(fire.group)) {
+                for_other_inputs.push(rerun);
+            } else {
+                eligible.push(rerun);
+            }
+        }
+
+        let reserved_count = reserved_reruns(job, due, &older_with_same_inputs).min(eligible.len());
+        let mut reserved = eligible.split_off(eligible.len() - reserved_count);
+        // After a success, further reruns belong to an older fire, if there is one.
+        while (older_with_same_inputs.is_empty() || due.outcome() != Some(FinalState::Succeeded))
+            && let Some(oldest) = eligible.pop()
+        {
+            due.add_guessed_rerun(oldest);
+        }
+
+        let mut remaining = eligible;
+        remaining.append(&mut reserved);
+        remaining.append(&mut for_other_inputs);
+        remaining
     }
 
-    /// The same if `due` was skipped: it gets all, unless a fire was due in that second.
+    /// Like [`Self::add_to_fire`] for a skipped `due`. It gets all reruns, unless a fire was due in
+    /// that second.
     pub(super) fn add_to_skip(
         &mut self,
         due: &mut DueTime<'a>,
         reruns: Vec<FireRuns>,
     ) -> Vec<FireRuns> {
-        if self.at(due.at).iter().any(|it| it.trigger != FireTrigger::Manual) {
+        if self.at(due.at).iter().any(|fire| fire.trigger != FireTrigger::Manual) {
             return reruns;
         }
         for rerun in reruns.into_iter().rev() {
@@ -102,22 +114,42 @@ impl<'a> Candidates<'a> {
     }
 }
 
+/// How many of the oldest reruns belong not to the fire `due`, but to what came before it in the
+/// same second: the `older` fires with the same inputs, or a skip. `usize::MAX` means all.
+fn reserved_reruns(job: &Job, due: &DueTime<'_>, older: &[Candidate]) -> usize {
+    let was_due = |fire: &Candidate| fire.trigger != FireTrigger::Manual;
+    let is_manual = due.runs[0].execution.trigger == FireTrigger::Manual;
+    if is_manual && (older.iter().any(was_due) || job.was_rerun(due.at)) {
+        return usize::MAX;
+    }
+    if due.results().any(|(_, ending)| job.needs_rerun(&ending)) {
+        return 0;
+    }
+    older.iter().filter(|fire| was_due(fire) && fire.needs_rerun).count()
+}
+
+/// Whether `execution` has done the work again. After an error, one with nothing to do has not.
+fn has_worked(execution: &Execution, follows_error: bool) -> bool {
+    let Some(ending) = execution.run.outcome() else { return false };
+    if ending.is_idle() { !follows_error } else { ending.was_tried() }
+}
+
 impl DueTime<'_> {
-    /// The miss of such a rerun replaces a success, if other nodes have done their work again.
+    /// Like [`DueTime::add_rerun`], by the rules of those schemas: the runs that have worked count.
+    /// If there are any, the miss of another node also replaces that node's success.
     pub(super) fn add_guessed_rerun(&mut self, rerun: FireRuns) {
-        let succeeded = self.results().filter(|(_, it)| it.end == FinalState::Succeeded);
-        let succeeded: BTreeSet<_> = succeeded.map(|(it, _)| it.run.node).collect();
-        let has_failed = self.results().any(|(_, ending)| ending.is_error());
-        let has_started = |execution: &Execution| {
-            let ending = execution.run.outcome();
-            ending.is_some_and(|ending| ending.was_tried() && !(has_failed && ending.is_idle()))
+        let succeeded_nodes = self.nodes_with(|ending| ending.end == FinalState::Succeeded);
+        let follows_error = self.has_error();
+        let any_has_worked = rerun
+            .iter()
+            .any(|run| run.role == Role::Result && has_worked(&run.execution, follows_error));
+        let counts = |execution: &Execution| {
+            let is_missed =
+                execution.run.outcome().is_some_and(|ending| ending.end == FinalState::Missed);
+            let outdates_success =
+                any_has_worked && is_missed && succeeded_nodes.contains(&execution.run.node);
+            has_worked(execution, follows_error) || outdates_success
         };
-        let has_work = rerun.iter().any(|it| it.role == Role::Result && has_started(&it.execution));
-        let is_outdated = |execution: &Execution| {
-            execution.run.outcome().is_some_and(|it| it.end == FinalState::Missed)
-                && succeeded.contains(&execution.run.node)
-        };
-        let counts = |run: &Execution| has_started(run) || has_work && is_outdated(run);
         self.add_results(rerun, &counts, &BTreeSet::new());
     }
 }
@@ -130,9 +162,10 @@ impl State {
         let Some(job) = self.jobs.get_mut(&id) else { return };
         // A range of skips may reach across a pause, whose due times are none of its own.
         let is_of_pause = was_paused && job.timing.parent.is_empty();
-        if !(has_outcomes && (is_of_pause || job.has_unsuccessful_child_fire(due))) {
-            job.note_rerun(due);
+        if has_outcomes && (is_of_pause || job.has_unsuccessful_child_fire(due)) {
+            return;
         }
+        job.note_rerun(due);
     }
 }
 
@@ -150,20 +183,26 @@ impl Job {
 
     /// Whether the fire `rerun` has the inputs of `original`. The job may have got more parameters.
     fn has_inputs_of(&self, rerun: Index, original: Index) -> bool {
-        let (Some(rerun), Some(original)) = (self.inputs(rerun), self.inputs(original)) else {
-            return self.inputs(rerun) == self.inputs(original);
-        };
-        let mut params = original.params().iter();
-        rerun.parent_due == original.parent_due
-            && params.all(|(name, value)| rerun.params().get(name) == Some(value))
+        match (self.inputs(rerun), self.inputs(original)) {
+            (Some(new), Some(old)) => {
+                new.parent_due == old.parent_due
+                    && old
+                        .params()
+                        .iter()
+                        .all(|(name, value)| new.params().get(name) == Some(value))
+            }
+            (None, None) => true,
+            (Some(_), None) | (None, Some(_)) => false,
+        }
     }
 }
 
 fn candidates_of(job: &Job) -> BTreeMap<Second, Vec<Candidate>> {
     let mut candidates = BTreeMap::<Second, Vec<Candidate>>::new();
-    for execution in job.executions().filter(|it| it.trigger != FireTrigger::Rerun) {
+    for execution in job.executions().filter(|run| run.trigger != FireTrigger::Rerun) {
         let Execution { group, trigger, run, .. } = execution;
-        let needs_rerun = !run.retried && run.outcome().is_some_and(|it| job.needs_rerun(&it));
+        let needs_rerun =
+            !run.retried && run.outcome().is_some_and(|ending| job.needs_rerun(&ending));
         let fires = candidates.entry(execution.due_second()).or_default();
         match fires.last_mut() {
             Some(fire) if fire.group == group => fire.needs_rerun |= needs_rerun,

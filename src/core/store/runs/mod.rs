@@ -18,7 +18,7 @@ mod offsets;
 mod reader;
 mod skips;
 pub(super) mod summary;
-mod verdicts;
+pub(super) mod verdicts;
 
 use std::rc::Rc;
 

@@ -1,5 +1,10 @@
 //! Joins the fires, the reruns and the skips in the history of a job into its due times.
+//!
+//! The history is read from the newest claim to the oldest, so a rerun comes before its original.
+//! It is set aside until that is reached. A rerun whose original is not in the history is an
+//! *orphan*, and forms a due time of its own.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::iter::Peekable;
 
@@ -21,7 +26,7 @@ impl Job {
         DueTimes::new(self, self.newest_executions())
     }
 
-    /// The same without the open fires, of which a job may have thousands.
+    /// Like [`Job::due_times`], without the open fires, of which a job may have thousands.
     pub fn ended_due_times(&self) -> impl Iterator<Item = DueTime<'_>> {
         let ended = self.past.iter().flat_map(|past| past.history.summaries().rev());
         DueTimes::new(self, ended.map(Summary::execution))
@@ -37,7 +42,7 @@ struct DueTimes<'a, R: Iterator> {
     /// The reruns whose original has not been reached, by due time, newest first.
     reruns: BTreeMap<Second, Vec<FireRuns>>,
     candidates: Candidates<'a>,
-    /// The rest of a skip, some of whose due times were rerun.
+    /// The due times of the last skip that are still to be returned, newest first.
     ready: VecDeque<DueTime<'a>>,
 }
 
@@ -46,18 +51,16 @@ impl<'a, R: Iterator<Item = Execution>> Iterator for DueTimes<'a, R> {
 
     fn next(&mut self) -> Option<DueTime<'a>> {
         while self.ready.is_empty() {
-            while let Some(run) = self.runs.next_if(|run| run.trigger == FireTrigger::Rerun) {
-                let fire = self.fire_of(run);
-                self.reruns.entry(run.due_second()).or_default().push(fire);
-            }
-            if let Some(at) = self.next_without_original() {
+            self.set_reruns_aside();
+            if let Some(at) = self.next_orphan() {
                 return Some(self.read_orphan(at));
-            } else if let Some(entry) = self.next_skip() {
-                self.read_skip(entry);
-            } else {
-                let run = self.runs.next()?;
-                return Some(self.read_fire(run));
             }
+            if let Some(entry) = self.take_skip() {
+                self.read_skip(entry);
+                continue;
+            }
+            let last_run = self.runs.next()?;
+            return Some(self.read_fire(last_run));
         }
         self.ready.pop_front()
     }
@@ -65,7 +68,7 @@ impl<'a, R: Iterator<Item = Execution>> Iterator for DueTimes<'a, R> {
 
 impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     fn new(job: &'a Job, newest_first: R) -> Self {
-        // A fire that waits in vain becomes a skip only when it ends, so the index does not tell.
+        // A missed fire becomes a skip only when it ends, so the indexes are not in this order.
         let mut skips: Vec<&RecordedSkip> = job.skips().collect();
         skips.sort_by_key(|entry| (entry.skip.clock_era, entry.skip.until));
         let runs = newest_first.peekable();
@@ -73,27 +76,42 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         Self { job, runs, skips, reruns: BTreeMap::new(), candidates, ready: VecDeque::new() }
     }
 
+    /// Moves the next fires to `self.reruns`, as long as they are reruns.
+    fn set_reruns_aside(&mut self) {
+        while let Some(last_run) = self.runs.next_if(|run| run.trigger == FireTrigger::Rerun) {
+            let fire = self.take_fire(last_run);
+            self.reruns.entry(last_run.due_second()).or_default().push(fire);
+        }
+    }
+
     /// The next due time, if it has only reruns: the history has dropped its original, or it never
     /// had one.
-    fn next_without_original(&mut self) -> Option<Second> {
-        let at = *self.reruns.last_key_value()?.0;
+    fn next_orphan(&mut self) -> Option<Second> {
+        let (&at, _) = self.reruns.last_key_value()?;
         if self.skips.iter().any(|entry| entry.skip.until >= at) {
             return None;
         }
-        let Some(fire) = self.runs.peek() else { return Some(at) };
-        (fire.due_second() < at && self.candidates.is_empty_at(at)).then_some(at)
+        if let Some(next_run) = self.runs.peek()
+            && (next_run.due_second() >= at || self.candidates.has_any_at(at))
+        {
+            return None;
+        }
+        Some(at)
     }
 
-    /// The next skip, unless a fire is newer.
-    fn next_skip(&mut self) -> Option<&'a RecordedSkip> {
-        let fire = self.runs.peek().map(|run| (run.group, run.due_second()));
-        self.skips.pop_if(|RecordedSkip { index, skip, .. }| {
-            fire.is_none_or(|(group, at)| *index > group && skip.until >= at)
-        })
+    /// Takes the next skip, unless the next fire is newer by its claim or by its due time.
+    fn take_skip(&mut self) -> Option<&'a RecordedSkip> {
+        let entry = self.skips.last()?;
+        if let Some(next_run) = self.runs.peek()
+            && (next_run.group >= entry.index || next_run.due_second() > entry.skip.until)
+        {
+            return None;
+        }
+        self.skips.pop()
     }
 
-    /// All runs of the fire whose `last` run was just taken.
-    fn fire_of(&mut self, last: Execution) -> FireRuns {
+    /// Takes the other runs of the fire whose `last` run was just taken, and returns all of them.
+    fn take_fire(&mut self, last: Execution) -> FireRuns {
         let mut runs = vec![DueRun { execution: last, role: Role::Result }];
         while let Some(run) = self.runs.next_if(|run| run.group == last.group) {
             runs.push(DueRun { execution: run, role: Role::Result });
@@ -104,29 +122,30 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
 
     fn read_fire(&mut self, last: Execution) -> DueTime<'a> {
         let at = last.due_second();
-        let mut due = DueTime { runs: self.fire_of(last), ..DueTime::new(at, None) };
+        let mut due = DueTime { runs: self.take_fire(last), ..DueTime::new(at, None) };
         let unnamed = self.take_reruns(at, None);
         if !unnamed.is_empty() {
-            let left = self.candidates.add_to_fire(&mut due, unnamed);
-            self.put_back(at, left);
+            let remaining = self.candidates.add_to_fire(&mut due, unnamed);
+            self.put_back(at, remaining);
         }
         self.add_named(&mut due, Original::Fire(last.group));
         due
     }
 
-    /// Makes a due time of each one in the range that was rerun, and one of all others.
+    /// Fills `self.ready`: each due time in the range that was rerun stands alone, and all others
+    /// together form one [`DueTime`].
     fn read_skip(&mut self, entry: &'a RecordedSkip) {
-        let RecordedSkip { index, skip, .. } = entry;
-        let rerun = self.reruns.range(skip.first..).map(|(at, _)| *at);
-        let rerun: Vec<Second> = rerun.take_while(|at| *at <= skip.until).collect();
-        for at in rerun {
+        let skip = &entry.skip;
+        let from_first = self.reruns.range(skip.first..).map(|(at, _)| *at);
+        let rerun_times: Vec<Second> = from_first.take_while(|at| *at <= skip.until).collect();
+        for at in rerun_times {
             let mut due = DueTime::new(at, Some(entry));
             let unnamed = self.take_reruns(at, None);
             if !unnamed.is_empty() {
-                let left = self.candidates.add_to_skip(&mut due, unnamed);
-                self.put_back(at, left);
+                let remaining = self.candidates.add_to_skip(&mut due, unnamed);
+                self.put_back(at, remaining);
             }
-            self.add_named(&mut due, Original::Skip(*index));
+            self.add_named(&mut due, Original::Skip(entry.index));
             if !due.runs.is_empty() {
                 self.ready.push_front(due);
             }
@@ -135,7 +154,8 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
             if rules::rerun_settles_skip() { self.job.not_rerun(entry) } else { skip.count };
         if count > 0 {
             let rest = DueTime { count, ..DueTime::new(skip.until, Some(entry)) };
-            self.ready.insert(self.ready.partition_point(|due| due.at == skip.until), rest);
+            let position = self.ready.partition_point(|due| due.at == skip.until);
+            self.ready.insert(position, rest);
         }
     }
 
@@ -145,20 +165,24 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         for rerun in self.take_reruns(at, None).into_iter().rev() {
             due.add_guessed_rerun(rerun);
         }
-        let newest = self.reruns.get(&at).and_then(|reruns| reruns.first());
-        if let Some(original) = newest.and_then(|rerun| named_original(self.job, rerun)) {
+        if let Some(reruns) = self.reruns.get(&at)
+            && let Some(newest) = reruns.first()
+            && let Some(original) = named_original(self.job, newest)
+        {
             self.add_named(&mut due, original);
         }
         due
     }
 
+    /// Adds the reruns that name `original` to `due`, oldest first.
     fn add_named(&mut self, due: &mut DueTime<'a>, original: Original) {
         for rerun in self.take_reruns(due.at, Some(original)).into_iter().rev() {
             due.add_rerun(rerun);
         }
     }
 
-    /// Takes the reruns of the second `at` that name `original`, or none; newest first.
+    /// Takes the reruns of the second `at` that name `original`, newest first. With `None`, takes
+    /// those that name no original.
     fn take_reruns(&mut self, at: Second, original: Option<Original>) -> Vec<FireRuns> {
         let Some(reruns) = self.reruns.get_mut(&at) else { return Vec::new() };
         let job = self.job;
@@ -169,16 +193,18 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         taken
     }
 
-    fn put_back(&mut self, at: Second, mut left: Vec<FireRuns>) {
-        if !left.is_empty() {
+    /// Sets reruns aside again that belong to an older original.
+    fn put_back(&mut self, at: Second, mut remaining: Vec<FireRuns>) {
+        if !remaining.is_empty() {
             let reruns = self.reruns.entry(at).or_default();
-            reruns.append(&mut left);
-            reruns.sort_by_key(|rerun| std::cmp::Reverse(rerun[0].execution.group));
+            reruns.append(&mut remaining);
+            reruns.sort_by_key(|rerun| Reverse(rerun[0].execution.group));
         }
     }
 }
 
+/// `None` if the claim of `rerun` has an older schema, which does not name the original.
 fn named_original(job: &Job, rerun: &FireRuns) -> Option<Original> {
     let repeat = job.repeat_of(rerun[0].execution.group)?;
-    rules::original_is_read().then_some(repeat.original)
+    if rules::original_is_read() { Some(repeat.original) } else { None }
 }

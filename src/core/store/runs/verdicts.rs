@@ -1,7 +1,8 @@
 //! Whether a job is failing, according to its due times.
 //!
 //! A failure stands until a newer due time succeeds. That success must end after the failure, and
-//! must not have left out a node on which the job fails.
+//! must not have left out a node on which the job fails. A success that ends before the failure of
+//! an older due time has *overtaken* it.
 
 use std::collections::BTreeSet;
 
@@ -10,16 +11,24 @@ use bellwether_base::ident::{Index, NodeId};
 use super::due_times::DueTime;
 use crate::job::Status;
 use crate::store::jobs::Job;
-use crate::store::record::{FinalState, FireTrigger};
+use crate::store::record::{Ending, FinalState, FireTrigger};
 
 /// How many due times are searched for a failure that newer successes have not ended.
 const SEARCHED_MAX: usize = 100;
 
+/// A due time, and what it says about its job.
+#[derive(Debug)]
+pub struct JudgedDueTime<'a> {
+    /// The due time.
+    pub due: DueTime<'a>,
+    /// `None` if no process can have started, or if a success has left out a failing node.
+    pub verdict: Option<Status>,
+}
+
 impl Job {
     /// The due times since the last success that counts, that success, and the older failures that
-    /// have ended after it; newest first. Each has its verdict, unless that says nothing about the
-    /// job.
-    pub fn verdicts(&self) -> impl Iterator<Item = (DueTime<'_>, Option<Status>)> {
+    /// have ended after it; newest first.
+    pub fn verdicts(&self) -> impl Iterator<Item = JudgedDueTime<'_>> {
         Verdicts::new(self, self.due_times())
     }
 
@@ -27,7 +36,7 @@ impl Job {
     /// it.
     pub fn last_result(&self) -> Option<DueTime<'_>> {
         let mut success = None;
-        for (due, verdict) in Verdicts::new(self, self.ended_due_times()) {
+        for JudgedDueTime { due, verdict } in Verdicts::new(self, self.ended_due_times()) {
             match verdict {
                 Some(Status::Success) => success = Some(due),
                 Some(_) => return Some(due),
@@ -39,7 +48,12 @@ impl Job {
 
     /// The verdict of [`Job::last_result`], even if the history has dropped that.
     pub fn status(&self) -> Status {
-        self.last_result().and_then(|last| last.verdict()).unwrap_or(self.counts().status)
+        if let Some(last) = self.last_result()
+            && let Some(verdict) = last.verdict()
+        {
+            return verdict;
+        }
+        self.counts().status
     }
 
     /// Whether the job is enabled, and its last result is a failure on some node.
@@ -47,28 +61,31 @@ impl Job {
         !self.facts.disabled && self.status().is_failure()
     }
 
-    /// Whether `due` is only the rerun of a due time before the last result.
-    fn has_dropped_newer_than(&self, due: &DueTime<'_>) -> bool {
-        let has_original = due.skip.is_none() && due.trigger() != FireTrigger::Rerun;
-        !has_original && self.past.as_ref().is_some_and(|past| due.at < past.judged_due)
+    /// Whether `due` has only reruns, and a later due time has had a result.
+    fn is_outdated_rerun(&self, due: &DueTime<'_>) -> bool {
+        let has_original_fire = due.skip.is_none() && due.trigger() != FireTrigger::Rerun;
+        !has_original_fire && self.last_judged_due().is_some_and(|judged| due.at < judged)
     }
 
     /// The nodes of the newest failure, unless the job has since succeeded on all of them or no
     /// longer needs them.
     fn failing_nodes(&self) -> BTreeSet<NodeId> {
-        let mut silent: Option<BTreeSet<NodeId>> = None;
+        // The nodes that all newer results have left out. `None` stands for all nodes.
+        let mut left_out: Option<BTreeSet<NodeId>> = None;
         let results = self.ended_due_times().filter(|due| due.verdict().is_some());
         for due in results.take(SEARCHED_MAX) {
-            let failed = due.failed_nodes();
-            if failed.iter().any(|node| silent.as_ref().is_none_or(|it| it.contains(node))) {
+            let is_left_out =
+                |node: &NodeId| left_out.as_ref().is_none_or(|all| all.contains(node));
+            let failed = due.nodes_with(Ending::is_error);
+            if failed.iter().any(is_left_out) {
                 return failed;
             }
             let mut unstarted = due.unstarted_nodes();
-            unstarted.retain(|node| silent.as_ref().is_none_or(|it| it.contains(node)));
+            unstarted.retain(is_left_out);
             if unstarted.is_empty() {
                 break;
             }
-            silent = Some(unstarted);
+            left_out = Some(unstarted);
         }
         BTreeSet::new()
     }
@@ -76,13 +93,15 @@ impl Job {
     /// Whether a run of an older due time may have ended after `success`. Most never do, and this
     /// costs far less than reading the due times.
     fn may_have_overtaken(&self, success: &DueTime<'_>) -> bool {
-        let Some(past) = self.past.as_ref().filter(|past| past.counts.error_count > 0) else {
+        let Some(past) = &self.past else { return false };
+        if past.counts.error_count == 0 {
             return false;
-        };
-        let record = success.last_record();
+        }
+        let end = success.last_record();
         let claim = success.runs.last().map(|run| run.execution.group);
-        let mut later = past.history.summaries().filter(|run| run.record() > record);
-        later.any(|run| Some(run.group()) < claim || run.execution().trigger == FireTrigger::Rerun)
+        let mut ended_later = past.history.summaries().filter(|run| run.record() > end);
+        ended_later
+            .any(|run| Some(run.group()) < claim || run.execution().trigger == FireTrigger::Rerun)
     }
 }
 
@@ -90,56 +109,66 @@ impl Job {
 struct Verdicts<'a, D> {
     job: &'a Job,
     due_times: D,
+    /// Whether a due time with a verdict has been read.
     has_result: bool,
     /// [`Job::failing_nodes`], which only a success on some of the nodes needs.
     failing_nodes: Option<BTreeSet<NodeId>>,
     /// The last record that has ended a success, once one counts.
-    succeeded: Option<Index>,
+    success_record: Option<Index>,
     /// How many due times before that success are still to be searched.
-    left: usize,
+    searches_left: usize,
 }
 
 impl<'a, D: Iterator<Item = DueTime<'a>>> Iterator for Verdicts<'a, D> {
-    type Item = (DueTime<'a>, Option<Status>);
+    type Item = JudgedDueTime<'a>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.succeeded.is_some() {
+        if self.success_record.is_some() {
             return self.next_overtaken();
         }
         let due = self.due_times.next()?;
-        let Some(verdict) = due.verdict() else { return Some((due, None)) };
-        if !self.has_result && self.job.has_dropped_newer_than(&due) {
+        let Some(verdict) = due.verdict() else {
+            return Some(JudgedDueTime { due, verdict: None });
+        };
+        if !self.has_result && self.job.is_outdated_rerun(&due) {
             return None;
         }
         self.has_result = true;
         if verdict == Status::Success {
             if self.lacks_failing_node(&due) {
-                return Some((due, None));
+                return Some(JudgedDueTime { due, verdict: None });
             }
-            self.succeeded = Some(due.last_record());
+            self.success_record = Some(due.last_record());
             if self.job.may_have_overtaken(&due) {
-                self.left = SEARCHED_MAX;
+                self.searches_left = SEARCHED_MAX;
             }
         }
-        Some((due, Some(verdict)))
+        Some(JudgedDueTime { due, verdict: Some(verdict) })
     }
 }
 
 impl<'a, D: Iterator<Item = DueTime<'a>>> Verdicts<'a, D> {
     fn new(job: &'a Job, due_times: D) -> Self {
-        Self { job, due_times, has_result: false, failing_nodes: None, succeeded: None, left: 0 }
+        Self {
+            job,
+            due_times,
+            has_result: false,
+            failing_nodes: None,
+            success_record: None,
+            searches_left: 0,
+        }
     }
 
     /// The next failure that has ended after all newer successes.
-    fn next_overtaken(&mut self) -> Option<(DueTime<'a>, Option<Status>)> {
-        while self.left > 0 {
-            self.left -= 1;
+    fn next_overtaken(&mut self) -> Option<JudgedDueTime<'a>> {
+        while self.searches_left > 0 {
+            self.searches_left -= 1;
             let due = self.due_times.next()?;
             let verdict = due.verdict();
             if verdict == Some(Status::Success) {
-                self.succeeded = self.succeeded.max(Some(due.last_record()));
-            } else if self.succeeded.is_some_and(|record| due.has_failed_after(record)) {
-                return Some((due, verdict));
+                self.success_record = self.success_record.max(Some(due.last_record()));
+            } else if self.success_record.is_some_and(|record| due.has_failed_after(record)) {
+                return Some(JudgedDueTime { due, verdict });
             }
         }
         None
@@ -156,18 +185,8 @@ impl<'a, D: Iterator<Item = DueTime<'a>>> Verdicts<'a, D> {
 }
 
 impl DueTime<'_> {
-    pub(super) fn unstarted_nodes(&self) -> BTreeSet<NodeId> {
-        let unstarted = self.results().filter(|(_, ending)| !ending.was_tried());
-        unstarted.map(|(execution, _)| execution.run.node).collect()
-    }
-
-    fn failed_nodes(&self) -> BTreeSet<NodeId> {
-        let failed = self.results().filter(|(_, ending)| ending.is_error());
-        failed.map(|(execution, _)| execution.run.node).collect()
-    }
-
-    /// The record that has ended its last run. The clocks of the nodes can't tell the order. That
-    /// of a lost run may be a late report.
+    /// The record that has ended its last run. Records give the order, because the clocks of
+    /// nodes differ. Lost runs do not count: their record may be a late report.
     pub(in crate::store) fn last_record(&self) -> Index {
         let known = self.last_attempts().filter(|(_, ending)| ending.end != FinalState::Lost);
         known.map(|(execution, _)| execution.run.record).max().unwrap_or(Index(0))
