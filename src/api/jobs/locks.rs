@@ -19,7 +19,11 @@ pub(crate) fn check_agreement(
     (name, lock): (&str, &Lock),
     is_replaced: &dyn Fn(&Job) -> bool,
 ) -> Result<(), ApiError> {
-    match view.state.disagreeing(lock).find(|(_, job)| *job.name != *name && !is_replaced(job)) {
+    match view
+        .state
+        .conflicting_locks(lock)
+        .find(|(_, job)| *job.name != *name && !is_replaced(job))
+    {
         None => Ok(()),
         Some((other, job)) if view.scope.contains(job) => {
             Err(disagreement((name, lock), (&format!("the job \"{}\"", job.name), other)))

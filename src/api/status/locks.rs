@@ -41,8 +41,8 @@ struct LockInstance<'a> {
 
 fn instances_of<'a>(name: &'a str, used: &'a LockUse) -> impl Iterator<Item = LockInstance<'a>> {
     let mut instances = BTreeMap::<_, Vec<_>>::new();
-    for (node, run, slots) in used.holders() {
-        instances.entry(node).or_default().push((run, slots));
+    for holder in used.holders() {
+        instances.entry(holder.node).or_default().push((holder.run, holder.slots));
     }
     instances.into_iter().map(move |(node, holders)| LockInstance { name, used, node, holders })
 }

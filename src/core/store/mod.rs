@@ -72,7 +72,7 @@ pub use replay::Replay;
 pub use runs::admission::OWED_WAITING_MAX;
 pub use runs::due_times::{DueRun, DueTime, Role};
 pub use runs::fires::{Execution, Fire, FireKind, Killed, Queue, Run, RunState};
-pub use runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX, LockUse};
+pub use runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX, LockRequest, LockUse};
 pub use runs::lost::LOST_MAX;
 pub use runs::verdicts::JudgedDueTime;
 pub use snapshot::Piece;

@@ -445,7 +445,8 @@ impl State {
 
     pub(super) fn put_job(&mut self, put: JobPut, index: Index, wall: Wall) -> StateChange {
         let is_itself = |(_, job): (_, &Job)| *job.name == put.name;
-        let agrees = Lock::of(&put.spec).is_none_or(|lock| self.disagreeing(&lock).all(is_itself));
+        let agrees =
+            Lock::of(&put.spec).is_none_or(|lock| self.conflicting_locks(&lock).all(is_itself));
         // The jobs of a file change their lock one after another. The leader has checked the end.
         let may_differ = || Source::of(&put.spec).is_some();
         if !agrees && !may_differ() || !self.is_linked(&put) {

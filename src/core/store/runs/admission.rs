@@ -18,7 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
-use super::fires::{Fire, FireKind, Killed, Queue, Run, RunState};
+use super::fires::{Fire, FireKind, Killed, Place, Queue, Run, RunState};
+use super::locks::RequestState;
 use crate::job::node_files::Source;
 use crate::job::{Feature, Lock, SpecReader};
 use crate::store::jobs::Job;
@@ -26,9 +27,6 @@ use crate::store::jobs::facts::{Facts, Overlap};
 use crate::store::record::hindrance::Hindrance;
 use crate::store::record::{Ending, FinalState, Finished, LockMiss, Reason};
 use crate::store::{State, rules};
-
-/// Where runs exclude each other: on a node, or with `None` everywhere.
-pub(super) type Place = Option<NodeId>;
 
 /// Most fires of one job that are owed work and wait for their turn. Further ones are missed.
 pub const OWED_WAITING_MAX: usize = 1_000;
@@ -380,7 +378,7 @@ impl State {
     /// The state of `run`, which has just got its place, after it has requested `lock`.
     pub(super) fn admit(&mut self, id: JobId, run: RunId, lock: Option<&Lock>) -> RunState {
         let Some(lock) = lock else { return RunState::Open };
-        if !rules::needs_lock(run) || self.locks.request(run, lock) {
+        if !rules::needs_lock(run) || self.locks.request(run, lock) == RequestState::Holding {
             return RunState::Open;
         }
         self.events.enqueued.push((id, run));

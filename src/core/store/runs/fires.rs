@@ -9,6 +9,9 @@ use crate::job::Status;
 use crate::store::record::report::RunReport;
 use crate::store::record::{Ending, FinalState, FireTrigger, Reason, SkipReason};
 
+/// Where runs exclude each other: on a node, or with `None` everywhere.
+pub(super) type Place = Option<NodeId>;
+
 /// A decided fire: a group of runs, one for each target node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Fire {

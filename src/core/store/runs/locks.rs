@@ -12,8 +12,7 @@ use std::rc::Rc;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
-use super::admission::Place;
-use super::fires::{Queue, RunState};
+use super::fires::{Place, Queue, RunState};
 use crate::job::{Lock, LockScope};
 use crate::store::jobs::Job;
 use crate::store::{State, rules};
@@ -23,8 +22,33 @@ pub const LOCK_WAITERS_MAX: usize = 16_384;
 /// A claim whose lock is held is missed if this many runs wait for all locks together.
 pub const ALL_LOCK_WAITERS_MAX: usize = 8 * LOCK_WAITERS_MAX;
 
-/// Runs by place and in order of claim, each with the number of slots in its definition.
-type Runs = BTreeMap<(Place, RunId), u16>;
+/// A run that holds a lock or waits for it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LockRequest {
+    /// The node whose lock it is; `None` for the lock of the cluster.
+    pub node: Place,
+    /// The run.
+    pub run: RunId,
+    /// The number of slots that the lock has in the run's definition.
+    pub slots: u16,
+}
+
+/// The slots of each [`LockRequest`], by place and in order of claim.
+type Requests = BTreeMap<(Place, RunId), u16>;
+
+/// The lock of one node, or of the cluster.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct LockInstance {
+    name: Rc<str>,
+    place: Place,
+}
+
+/// What has become of a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum RequestState {
+    Holding,
+    Waiting,
+}
 
 /// The locks of all jobs.
 #[derive(PartialEq, Eq, Debug, Default)]
@@ -33,90 +57,103 @@ pub(in crate::store) struct Locks {
     jobs: BTreeSet<(Lock, JobId)>,
     /// The locks that a run holds or waits for.
     used: BTreeMap<Rc<str>, LockUse>,
-    /// The lock of each of these runs, and its place there.
-    runs: BTreeMap<RunId, (Rc<str>, Place)>,
+    /// The lock of each of these runs.
+    runs: BTreeMap<RunId, LockInstance>,
+    /// The number of waiters of all locks.
     waiters: usize,
-    /// Where a run has left a lock during the current record.
-    left: BTreeSet<(Rc<str>, Place)>,
+    /// The locks in which the current record may have made room for a waiter.
+    changed: BTreeSet<LockInstance>,
 }
 
 /// The runs that hold a lock or wait for it. While its definition changes, they can differ in
 /// their slots and their scope. The strictest definition among the holders applies then.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub struct LockUse {
-    holders: Runs,
-    waiters: Runs,
+    holders: Requests,
+    waiters: Requests,
 }
 
 impl LockUse {
-    /// The holders, each with its node if the lock is that node's, and its number of slots.
-    pub fn holders(&self) -> impl Iterator<Item = (Option<NodeId>, RunId, u16)> + '_ {
-        self.holders.iter().map(|(&(place, run), &slots)| (place, run, slots))
+    /// The holders, by node and in order of claim.
+    pub fn holders(&self) -> impl Iterator<Item = LockRequest> + '_ {
+        self.holders.iter().map(request_of)
     }
 
     /// The runs that wait for the lock of `node`, or for that of the cluster, the next one first.
     pub fn waiters(&self, node: Option<NodeId>) -> impl Iterator<Item = RunId> + '_ {
-        at(&self.waiters, node).map(|(_, run, _)| run)
+        requests_at(&self.waiters, node).map(|waiter| waiter.run)
     }
 
-    /// The holders that a run at `place` must wait for.
-    fn rivals(&self, place: Place) -> impl Iterator<Item = (Place, RunId, u16)> + '_ {
-        // For a run of the cluster, `others` has all holders.
-        let of_cluster = if place.is_some() { Some(at(&self.holders, None)) } else { None };
-        let from = self.holders.range((place, FIRST)..);
-        let others = from.take_while(move |((other, _), _)| place.is_none() || *other == place);
-        of_cluster
-            .into_iter()
-            .flatten()
-            .chain(others.map(|(&(place, run), &slots)| (place, run, slots)))
+    /// The holders that a run at `place` competes with: those of the cluster's lock, and those on
+    /// its node. A run that needs the cluster's lock competes with those on all nodes.
+    fn competing_holders(&self, place: Place) -> impl Iterator<Item = LockRequest> + '_ {
+        let of_nodes = match place {
+            Some(_) => self.holders.range((place, FIRST)..=(place, LAST)),
+            None => self.holders.range((Some(NodeId::MIN), FIRST)..),
+        };
+        requests_at(&self.holders, None).chain(of_nodes.map(request_of))
     }
 
     /// Whether a run at `place` whose definition has `slots` can hold the lock now.
     fn has_room(&self, place: Place, slots: u16) -> bool {
         let mut taken = 0;
-        let mut slots = slots;
-        for (other, _, allowed) in self.rivals(place) {
-            if other != place {
+        let mut allowed = slots;
+        for holder in self.competing_holders(place) {
+            // A holder of the other scope needs the whole lock.
+            if holder.node != place {
                 return false;
             }
             taken += 1;
-            slots = slots.min(allowed);
+            allowed = allowed.min(holder.slots);
         }
-        taken < slots
+        taken < allowed
     }
 
     /// Whether the runs at `place` that hold the lock are as few as each of them allows, and no
     /// run of the other scope holds it.
     fn is_within_slots(&self, place: Place) -> bool {
-        let holders = self.rivals(place).count();
-        self.rivals(place).all(|(other, _, slots)| other == place && holders <= usize::from(slots))
+        let count = self.competing_holders(place).count();
+        self.competing_holders(place)
+            .all(|holder| holder.node == place && count <= usize::from(holder.slots))
+    }
+
+    fn first_waiter(&self, place: Place) -> Option<LockRequest> {
+        requests_at(&self.waiters, place).next()
     }
 
     /// The first waiter at `place`, if there is room for it.
-    fn next(&self, place: Place) -> Option<(RunId, u16)> {
-        let (_, run, slots) = at(&self.waiters, place).next()?;
-        self.has_room(place, slots).then_some((run, slots))
+    fn next_holder(&self, place: Place) -> Option<LockRequest> {
+        self.first_waiter(place).filter(|waiter| self.has_room(place, waiter.slots))
     }
 
     /// The places with waiters.
     fn places(&self) -> impl Iterator<Item = Place> + '_ {
         let first = self.waiters.keys().next().map(|&(place, _)| place);
         std::iter::successors(first, |&place| {
-            let after = self.waiters.range((Excluded((place, LAST)), Unbounded));
-            after.map(|(&(place, _), _)| place).next()
+            let mut later = self.waiters.range((Excluded((place, LAST)), Unbounded));
+            later.next().map(|entry| request_of(entry).node)
         })
     }
 }
 
+/// Bounds for the runs at one place.
 const FIRST: RunId = RunId { group: Index(0), node: NodeId::MIN, attempt: 0 };
 const LAST: RunId = RunId { group: Index(u64::MAX), ..FIRST };
 
-fn at(runs: &Runs, place: Place) -> impl Iterator<Item = (Place, RunId, u16)> + '_ {
-    runs.range((place, FIRST)..=(place, LAST)).map(|(&(place, run), &slots)| (place, run, slots))
+fn requests_at(requests: &Requests, place: Place) -> impl Iterator<Item = LockRequest> + '_ {
+    requests.range((place, FIRST)..=(place, LAST)).map(request_of)
+}
+
+/// Converts an entry of [`Requests`].
+fn request_of((&(node, run), &slots): (&(Place, RunId), &u16)) -> LockRequest {
+    LockRequest { node, run, slots }
 }
 
 fn place_of(lock: &Lock, run: RunId) -> Place {
-    (lock.scope == LockScope::Node).then_some(run.node)
+    match lock.scope {
+        LockScope::Node => Some(run.node),
+        LockScope::Cluster => None,
+    }
 }
 
 impl Locks {
@@ -138,42 +175,44 @@ impl Locks {
         for fire in job.open_fires() {
             let Some(lock) = Lock::of(&fire.spec) else { continue };
             for run in &fire.runs {
-                match run.state {
-                    RunState::Open => self.add(fire.run_id(run), &lock, true),
-                    RunState::Queued(Queue::Lock) => self.add(fire.run_id(run), &lock, false),
-                    RunState::Queued(Queue::Offset | Queue::Job) | RunState::Ended(_) => {}
-                }
+                let state = match run.state {
+                    RunState::Open => RequestState::Holding,
+                    RunState::Queued(Queue::Lock) => RequestState::Waiting,
+                    RunState::Queued(Queue::Offset | Queue::Job) | RunState::Ended(_) => continue,
+                };
+                self.add(fire.run_id(run), &lock, state);
             }
         }
     }
 
     /// Lets `run` hold `lock` if there is room and no other run waits, and otherwise wait for it.
-    /// Returns whether it holds the lock.
-    pub(super) fn request(&mut self, run: RunId, lock: &Lock) -> bool {
+    pub(super) fn request(&mut self, run: RunId, lock: &Lock) -> RequestState {
         let place = place_of(lock, run);
-        let is_free = |used: &LockUse| {
-            at(&used.waiters, place).next().is_none() && used.has_room(place, lock.slots)
+        let is_free = match self.used.get(&lock.name) {
+            Some(used) => used.first_waiter(place).is_none() && used.has_room(place, lock.slots),
+            None => true,
         };
-        let holds = self.used.get(&lock.name).is_none_or(is_free);
-        self.add(run, lock, holds);
-        debug_assert!(
-            !holds || self.used[&lock.name].is_within_slots(place),
-            "invariant: a lock has no more holders than slots"
-        );
-        if !holds {
-            // A retry can be ahead of a waiter that needs more room than it does.
-            self.left.insert((Rc::clone(&lock.name), place));
+        if is_free {
+            self.add(run, lock, RequestState::Holding);
+            debug_assert!(
+                self.used[&lock.name].is_within_slots(place),
+                "invariant: a lock has no more holders than slots"
+            );
+            return RequestState::Holding;
         }
-        holds
+        self.add(run, lock, RequestState::Waiting);
+        // A retry can be ahead of a waiter that needs more room than it does.
+        self.changed.insert(LockInstance { name: Rc::clone(&lock.name), place });
+        RequestState::Waiting
     }
 
-    fn add(&mut self, run: RunId, lock: &Lock, holds: bool) {
+    fn add(&mut self, run: RunId, lock: &Lock, state: RequestState) {
         let place = place_of(lock, run);
         let entry = self.used.entry(Rc::clone(&lock.name));
-        let other = self.runs.insert(run, (Rc::clone(entry.key()), place));
+        let other = self.runs.insert(run, LockInstance { name: Rc::clone(entry.key()), place });
         debug_assert!(other.is_none(), "invariant: a run requests its lock once");
         let used = entry.or_default();
-        if holds {
+        if state == RequestState::Holding {
             used.holders.insert((place, run), lock.slots);
         } else {
             used.waiters.insert((place, run), lock.slots);
@@ -183,7 +222,7 @@ impl Locks {
 
     /// Ends the hold or the wait of `run`, if it has one.
     pub(in crate::store) fn release(&mut self, run: RunId) {
-        let Some((name, place)) = self.runs.remove(&run) else { return };
+        let Some(LockInstance { name, place }) = self.runs.remove(&run) else { return };
         let Some(used) = self.used.get_mut(&name) else { unreachable!("the lock has this run") };
         used.holders.remove(&(place, run));
         if used.waiters.remove(&(place, run)).is_some() {
@@ -192,21 +231,21 @@ impl Locks {
         if *used == LockUse::default() {
             self.used.remove(&name);
         } else {
-            self.left.insert((name, place));
+            self.changed.insert(LockInstance { name, place });
         }
     }
 
     /// Gives the slots that the current record has freed to waiters, and returns these.
     fn grant(&mut self) -> Vec<RunId> {
         let mut granted = Vec::new();
-        while let Some((name, freed)) = self.left.pop_first() {
+        while let Some(LockInstance { name, place: freed }) = self.changed.pop_first() {
             let Some(used) = self.used.get_mut(&name) else { continue };
             // Waiters of the other scope need the whole lock, and the oldest one gets it.
             let is_whole = freed.is_none() || used.holders.is_empty();
             let mut places = if is_whole { used.places().collect() } else { vec![freed] };
-            places.sort_by_key(|&place| at(&used.waiters, place).next().map(|(_, run, _)| run));
+            places.sort_by_key(|&place| used.first_waiter(place).map(|waiter| waiter.run));
             for place in places {
-                while let Some((run, slots)) = used.next(place) {
+                while let Some(LockRequest { run, slots, .. }) = used.next_holder(place) {
                     used.waiters.remove(&(place, run));
                     used.holders.insert((place, run), slots);
                     granted.push(run);
@@ -223,16 +262,17 @@ impl Locks {
 
     /// Checks the table after a record that has left `open` runs open.
     pub(in crate::store) fn assert_counts(&self, open: usize) {
-        assert!(self.left.is_empty(), "invariant: the record that frees a slot also grants it");
+        assert!(self.changed.is_empty(), "invariant: the record that frees a slot also grants it");
         debug_assert!(self.runs.len() <= open, "invariant: only open runs hold or await a lock");
         debug_assert!(self.waiters <= self.runs.len(), "invariant: waiters are counted once");
     }
 
     /// Whether no run waits although there is room for it.
     pub(in crate::store) fn is_settled(&self) -> bool {
-        self.used.values().all(|used| used.places().all(|place| used.next(place).is_none()))
+        self.used.values().all(|used| used.places().all(|place| used.next_holder(place).is_none()))
     }
 
+    /// Whether `run` holds a lock or waits for one.
     pub(in crate::store) fn knows(&self, run: RunId) -> bool {
         self.runs.contains_key(&run)
     }
@@ -246,17 +286,21 @@ impl State {
 
     /// The name of the lock that `run` waits for, and the runs that hold it.
     pub fn awaited_lock(&self, run: RunId) -> Option<(&str, impl Iterator<Item = RunId>)> {
-        let (name, place) = self.locks.runs.get(&run)?;
-        let used =
-            self.locks.used.get(name).filter(|it| it.waiters.contains_key(&(*place, run)))?;
-        Some((name, used.rivals(*place).map(|(_, holder, _)| holder)))
+        let LockInstance { name, place } = self.locks.runs.get(&run)?;
+        let used = self.locks.used.get(name)?;
+        if !used.waiters.contains_key(&(*place, run)) {
+            return None;
+        }
+        Some((name, used.competing_holders(*place).map(|holder| holder.run)))
     }
 
     /// The name of the lock that `run` holds, and the runs that wait for it.
     pub fn held_lock(&self, run: RunId) -> Option<(&str, impl Iterator<Item = RunId>)> {
-        let (name, place) = self.locks.runs.get(&run)?;
-        let used =
-            self.locks.used.get(name).filter(|it| it.holders.contains_key(&(*place, run)))?;
+        let LockInstance { name, place } = self.locks.runs.get(&run)?;
+        let used = self.locks.used.get(name)?;
+        if !used.holders.contains_key(&(*place, run)) {
+            return None;
+        }
         Some((name, used.waiters(*place)))
     }
 
@@ -276,29 +320,32 @@ impl State {
     }
 
     /// The jobs that give the name of `lock` other slots or another scope, with their definition.
-    pub fn disagreeing(&self, lock: &Lock) -> impl Iterator<Item = (&Lock, &Job)> {
+    pub fn conflicting_locks(&self, lock: &Lock) -> impl Iterator<Item = (&Lock, &Job)> {
+        // The set is in order of name first, so they are next to the jobs with this very lock.
         let before = self.locks.jobs.range(..(lock.clone(), JobId(0))).rev();
         let after = self.locks.jobs.range((lock.clone(), JobId(u64::MAX))..);
         let name = Rc::clone(&lock.name);
-        let is_named = move |(other, _): &&(Lock, JobId)| other.name == name;
-        let others = before.take_while(is_named.clone()).chain(after.take_while(is_named));
-        others.filter_map(|(lock, id)| Some((lock, self.job(*id)?)))
+        let has_same_name = move |(other, _): &&(Lock, JobId)| other.name == name;
+        let before = before.take_while(has_same_name.clone());
+        let after = after.take_while(has_same_name);
+        before.chain(after).filter_map(|(lock, id)| Some((lock, self.job(*id)?)))
     }
 
     /// Whether so many runs wait that a new fire of `job` can't wait for its lock.
     pub(super) fn is_lock_full(&self, job: &Job) -> bool {
-        let Locks { used, waiters, .. } = &self.locks;
-        let is_full = |used: &LockUse| {
-            used.waiters.len() >= LOCK_WAITERS_MAX || *waiters >= ALL_LOCK_WAITERS_MAX
-        };
-        *waiters >= LOCK_WAITERS_MAX
-            && Lock::of(&job.spec).and_then(|lock| used.get(&lock.name)).is_some_and(is_full)
+        // This saves reading the definition.
+        if self.locks.waiters < LOCK_WAITERS_MAX {
+            return false;
+        }
+        let Some(lock) = Lock::of(&job.spec) else { return false };
+        let Some(used) = self.locks.used.get(&lock.name) else { return false };
+        used.waiters.len() >= LOCK_WAITERS_MAX || self.locks.waiters >= ALL_LOCK_WAITERS_MAX
     }
 
     /// Starts the waiters for which the record that is being applied has made room.
     pub(in crate::store) fn grant_locks(&mut self, wall: Wall) {
         if !rules::waiters_are_woken() {
-            self.locks.left.clear();
+            self.locks.changed.clear();
             return;
         }
         for run in self.locks.grant() {

@@ -250,7 +250,7 @@ impl World {
     fn locks(&self) -> String {
         let shown = |(name, used): (&str, &LockUse)| {
             let holders =
-                used.holders().map(|(_, run, _)| format!("{}.{} ", run.group, run.node.get()));
+                used.holders().map(|it| format!("{}.{} ", it.run.group, it.run.node.get()));
             let waits = |(run, _): &(RunId, _)| {
                 self.state.awaited_lock(*run).is_some_and(|it| it.0 == name)
             };
