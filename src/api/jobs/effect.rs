@@ -82,8 +82,8 @@ impl Consequences {
         if claim.trigger == FireTrigger::Rerun {
             self.repeat(view, job, claim);
         } else {
-            let (queued, active) = job.replaced_runs(None, &claim.targets);
-            let replaced = queued.len() + active.len();
+            let runs = job.replaced_runs(None, &claim.targets);
+            let replaced = runs.queued.len() + runs.active.len();
             self.count_runs(replaced, "open run", "will be replaced");
             let others = job.open_runs().count().saturating_sub(replaced);
             self.count_runs(others, "earlier run", "will go on as well");

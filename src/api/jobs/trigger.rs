@@ -205,7 +205,7 @@ fn claim(
         RunState::Open | RunState::Queued(_) => None,
     };
     let kind = if rerun.is_some() { FireKind::Rerun } else { FireKind::Ordinary };
-    let runs = view.state.admission(job, (kind, &targets), view.now.wall);
+    let runs = view.state.admission(job, kind, &targets, view.now.wall);
     if let Some(reasons) = runs.into_iter().map(refusal).collect::<Option<Vec<_>>>() {
         let is_overlap =
             |it: &Option<Reason>| matches!(it, Some(Reason::Overlap | Reason::Hindered(_)));
@@ -213,7 +213,7 @@ fn claim(
             format!("{OWED_WAITING_MAX} runs of the job wait for their turn, which is the limit")
         } else if !reasons.iter().any(is_overlap) {
             "the lock of the job is held, and too many runs wait for a lock already".into()
-        } else if let Some(run) = view.state.predecessor_runs(job).next() {
+        } else if let Some(&run) = view.state.predecessor_runs(job).first() {
             let run = execution_id(view.state, run);
             format!("the run {run} of a deleted job with this name is still open")
         } else {

@@ -69,7 +69,7 @@ pub use record::{
     Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
 pub use replay::Replay;
-pub use runs::admission::OWED_WAITING_MAX;
+pub use runs::admission::{OWED_WAITING_MAX, ReplacedRuns};
 pub use runs::due_times::{DueRun, DueTime, Role};
 pub use runs::fires::{Execution, Fire, FireKind, Killed, Queue, Run, RunState};
 pub use runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX, LockRequest, LockUse};

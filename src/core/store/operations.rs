@@ -9,7 +9,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::interruptions::Paused;
-use super::record::{FinalState, Operation, Reason};
+use super::record::{Ending, FinalState, Operation, Reason};
 use super::runs::fires::{Fire, Killed, RunState};
 use super::{State, StateChange, rules};
 use crate::job::Feature;
@@ -140,7 +140,8 @@ impl State {
             return lost.map_or(StateChange::Void(None), |id| StateChange::Killed(id, run));
         };
         if self.is_queued(run) {
-            self.end_queued(vec![run], (FinalState::Skipped, Reason::Killed), index, wall);
+            let skipped = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
+            self.end_queued(vec![run], skipped, index, wall);
         } else {
             self.end_retries(id, run, index, wall);
         }

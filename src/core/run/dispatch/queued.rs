@@ -76,17 +76,18 @@ impl Dispatch {
     pub(super) fn end_late_waits(&mut self, state: &State, now: Now) {
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some(run) = self.queued.pop_due(now.mono) else { return };
-            let (end, reason) = match state.queue_of(run) {
+            let ending = match state.queue_of(run) {
                 Some(Queue::Offset) => {
                     self.append(Record::Release(run));
                     continue;
                 }
-                Some(Queue::Job) => state.refusal(Some(state.why_unreplaced(run))),
-                Some(Queue::Lock) => (FinalState::Missed, Reason::Lock(LockMiss::Timeout)),
+                Some(Queue::Job) => state.refusal(Some(state.why_unreplaced(run)), now.wall),
+                Some(Queue::Lock) => {
+                    Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::Timeout), now.wall)
+                }
                 None => continue,
             };
             // The run may leave the queue before this record, which then has no effect.
-            let ending = Ending::decided(end, reason, now.wall);
             self.append(Record::Finished(Finished { run, ending, tail: Vec::new() }));
         }
     }

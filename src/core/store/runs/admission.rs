@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
-use super::fires::{Fire, FireKind, Killed, Place, Queue, Run, RunState};
+use super::fires::{Fire, FireKind, Killed, Place, Queue, RunState};
 use super::locks::RequestState;
 use crate::job::node_files::Source;
 use crate::job::{Feature, Lock, SpecReader};
@@ -31,7 +31,24 @@ use crate::store::{State, rules};
 /// Most fires of one job that are owed work and wait for their turn. Further ones are missed.
 pub const OWED_WAITING_MAX: usize = 1_000;
 
-/// The places that are taken.
+/// The runs that a new fire replaces.
+#[derive(Debug, Default)]
+pub struct ReplacedRuns {
+    /// Those that wait for their place or their lock.
+    pub queued: Vec<RunId>,
+    /// Those that may have a process, or need a retry.
+    pub active: Vec<RunId>,
+}
+
+/// Whether a new run gets its place.
+enum Admission {
+    Start,
+    Wait,
+    /// With what hinders it; `None` if `concurrency` waives the run.
+    Refuse(Option<Hindrance>),
+}
+
+/// The places of one job that are taken.
 struct TakenPlaces {
     facts: Facts,
     places: BTreeMap<Place, Occupants>,
@@ -44,6 +61,7 @@ struct Occupants {
     queued: usize,
     has_ordinary_holder: bool,
     has_rerun_holder: bool,
+    /// Whether a holder is on a node that is stuck: see [`State::is_stuck`].
     has_stuck_holder: bool,
     has_caught_up_waiter: bool,
 }
@@ -67,12 +85,12 @@ impl Occupants {
 
 impl Facts {
     fn place(&self, node: NodeId) -> Place {
-        self.per_node.then_some(node)
+        if self.per_node { Some(node) } else { None }
     }
 }
 
 impl TakenPlaces {
-    /// Those that the fires of `job` have taken, except the fire `own`.
+    /// The places that the open fires of `job` have taken, except the fire `own`.
     fn of(state: &State, job: &Job, own: Option<Index>) -> Self {
         let mut places = BTreeMap::<Place, Occupants>::new();
         if job.facts.overlap == Overlap::Allow {
@@ -80,11 +98,12 @@ impl TakenPlaces {
             return Self { facts: job.facts, places };
         }
         for fire in job.open_fires().filter(|fire| Some(fire.group) != own) {
-            let mut queued = BTreeSet::new();
+            let mut counted_places = BTreeSet::new();
             for run in fire.unfinished() {
                 // A queued rerun may wait for an earlier one on another node, while its place is
                 // free.
-                if run.awaits_offset() || !run.has_place() && fire.kind.is_serial() {
+                let is_queued_rerun = fire.kind.is_serial() && !run.has_place();
+                if run.awaits_offset() || is_queued_rerun {
                     continue;
                 }
                 let place = job.facts.place(run.node);
@@ -95,7 +114,8 @@ impl TakenPlaces {
                     occupants.has_stuck_holder |= state.is_stuck(run.node);
                 } else if fire.kind == FireKind::CaughtUp {
                     occupants.has_caught_up_waiter = true;
-                } else if queued.insert(place) {
+                } else if !counted_places.contains(&place) {
+                    counted_places.insert(place);
                     occupants.queued += 1;
                 }
             }
@@ -103,24 +123,21 @@ impl TakenPlaces {
         Self { facts: job.facts, places }
     }
 
-    /// The state of a new run on `node`, before its lock is requested.
-    ///
-    /// # Errors
-    /// If the run is refused: what hinders it, unless `concurrency` waives it.
-    fn admit(&self, node: NodeId, kind: FireKind) -> Result<RunState, Option<Hindrance>> {
+    /// Whether a new run on `node` gets its place, as far as `concurrency` decides that.
+    fn admission(&self, node: NodeId, kind: FireKind) -> Admission {
         let Some(occupants) = self.places.get(&self.facts.place(node)) else {
-            return Ok(RunState::Open);
+            return Admission::Start;
         };
         let may_wait = match self.facts.overlap {
-            Overlap::Allow => return Ok(RunState::Open),
+            Overlap::Allow => return Admission::Start,
             Overlap::Forbid => false,
             Overlap::Queue(max) => occupants.queued < usize::from(max),
             Overlap::Replace => true,
         };
         if may_wait || kind != FireKind::Ordinary {
-            Ok(RunState::Queued(Queue::Job))
+            Admission::Wait
         } else {
-            Err(occupants.hindrance())
+            Admission::Refuse(occupants.hindrance())
         }
     }
 }
@@ -140,7 +157,8 @@ impl EarlierReruns {
         }
     }
 
-    fn delay(&self, kind: FireKind, place: Place) -> bool {
+    /// Whether a run of a fire of this `kind` at `place` must wait for them.
+    fn block(&self, kind: FireKind, place: Place) -> bool {
         match kind {
             FireKind::Ordinary | FireKind::CaughtUp => false,
             FireKind::Rerun => self.has_any,
@@ -155,11 +173,11 @@ impl Job {
         self.open_fires().filter(|fire| fire.is_rerun())
     }
 
-    /// The queued and the other runs that a fire on `nodes` replaces, unless it is a rerun. `own`
-    /// is its group, if it has one yet.
-    pub fn replaced_runs(&self, own: Option<Index>, nodes: &[NodeId]) -> (Vec<RunId>, Vec<RunId>) {
+    /// The runs that a fire on `nodes` replaces, unless it is a rerun. `own` is its group, if it
+    /// has one yet.
+    pub fn replaced_runs(&self, own: Option<Index>, nodes: &[NodeId]) -> ReplacedRuns {
         if self.facts.overlap != Overlap::Replace {
-            return (Vec::new(), Vec::new());
+            return ReplacedRuns::default();
         }
         let places: BTreeSet<Place> = nodes.iter().map(|&node| self.facts.place(node)).collect();
         let is_replaced =
@@ -167,47 +185,59 @@ impl Job {
         // In this order, no run that is to end gets the place of another one.
         let queued = self.skippable_runs(Queue::Job).chain(self.skippable_runs(Queue::Lock));
         let active = self.skippable_fires().flat_map(Fire::active_runs);
-        (queued.filter(is_replaced).collect(), active.filter(is_replaced).collect())
+        ReplacedRuns {
+            queued: queued.filter(is_replaced).collect(),
+            active: active.filter(is_replaced).collect(),
+        }
     }
 
     /// The queued runs whose place is free, in order of claim. If only the end of a run on the node
     /// `freed` can have caused that, the other nodes of a job that runs on each are not searched.
     fn next_runs(&self, freed: Option<NodeId>) -> Vec<RunId> {
         let Facts { overlap, per_node, .. } = self.facts;
-        let is_active = |fire: &&Fire| fire.unfinished().any(|run| run.has_place());
-        let holds_all = |fire: &Fire| fire.runs_in(Queue::Job).next().is_none();
-        let is_held = || self.open_fires().find(is_active).is_some_and(holds_all);
-        if !per_node && overlap != Overlap::Allow && is_held() {
+        if !per_node && overlap != Overlap::Allow && self.is_only_place_taken() {
             return Vec::new();
         }
-        let searched = if per_node { freed } else { None };
+        let searched_node = if per_node { freed } else { None };
+        // The places that are taken, each with the claim of a fire that has it.
         let mut taken = BTreeSet::new();
-        let mut queued = Vec::new();
-        let mut reruns = EarlierReruns::default();
+        let mut waiting = Vec::new();
+        let mut earlier_reruns = EarlierReruns::default();
         for fire in self.open_fires() {
             let may_start = fire.kind != FireKind::Ordinary || overlap != Overlap::Forbid;
-            for run in fire.runs_on(searched) {
-                let at = self.facts.place(run.node);
-                if !run.has_place() {
-                    if may_start && !run.awaits_offset() && !reruns.delay(fire.kind, at) {
-                        queued.push((at, fire.run_id(run)));
+            for run in fire.runs_on(searched_node) {
+                let place = self.facts.place(run.node);
+                if run.has_place() {
+                    if fire.is_unfinished(run) {
+                        taken.insert((place, fire.group));
                     }
-                } else if run.is_open() || fire.owes_retry(run) {
-                    taken.insert((at, fire.group));
+                } else if may_start
+                    && !run.awaits_offset()
+                    && !earlier_reruns.block(fire.kind, place)
+                {
+                    waiting.push(fire.run_id(run));
                 }
             }
-            reruns.add(self.facts, fire);
+            earlier_reruns.add(self.facts, fire);
         }
         let mut next = Vec::new();
-        for (at, run) in queued {
-            let mut holders = taken.range((at, Index(0))..=(at, Index(u64::MAX)));
+        for run in waiting {
+            let place = self.facts.place(run.node);
+            let mut holders = taken.range((place, Index(0))..=(place, Index(u64::MAX)));
             // The runs of one fire may overlap.
-            if overlap == Overlap::Allow || holders.all(|&(_, fire)| fire == run.group) {
-                taken.insert((at, run.group));
+            if overlap == Overlap::Allow || holders.all(|&(_, group)| group == run.group) {
+                taken.insert((place, run.group));
                 next.push(run);
             }
         }
         next
+    }
+
+    /// For a job with one place: whether a fire has it, and no run of that fire still waits for it.
+    /// No queued run can start then, so the queue need not be searched.
+    fn is_only_place_taken(&self) -> bool {
+        let holder = self.open_fires().find(|fire| fire.has_place());
+        holder.is_some_and(|fire| !fire.has_run_in(Queue::Job))
     }
 
     /// The open fires that `concurrency` may end, in order of claim.
@@ -219,15 +249,15 @@ impl Job {
         })
     }
 
-    /// Their runs in `queue`.
+    /// The runs in `queue` that `concurrency` may end.
     fn skippable_runs(&self, queue: Queue) -> impl Iterator<Item = RunId> + '_ {
         self.skippable_fires().flat_map(move |fire| fire.runs_in(queue))
     }
 
-    /// Whether as much owed work waits for its turn as may.
+    /// Whether [`OWED_WAITING_MAX`] fires of owed work wait for their turn.
     fn is_owed_queue_full(&self) -> bool {
         let owed = self.open_fires().filter(|fire| fire.kind != FireKind::Ordinary);
-        owed.filter(|fire| fire.runs_in(Queue::Job).next().is_some()).count() >= OWED_WAITING_MAX
+        owed.filter(|fire| fire.has_run_in(Queue::Job)).count() >= OWED_WAITING_MAX
     }
 
     /// Whether each run that waits for its place waits for another one.
@@ -254,117 +284,146 @@ impl State {
     pub fn admission(
         &self,
         job: &Job,
-        (kind, targets): (FireKind, &[NodeId]),
+        kind: FireKind,
+        targets: &[NodeId],
         wall: Wall,
     ) -> Vec<RunState> {
-        self.admission_among(&TakenPlaces::of(self, job, None), job, (kind, targets), wall)
+        let taken = TakenPlaces::of(self, job, None);
+        self.admission_among(&taken, job, kind, targets, wall)
     }
 
-    /// The end of a run that gets no place because of `hindrance`, or else by a waiver.
-    pub fn refusal(&self, hindrance: Option<Hindrance>) -> (FinalState, Reason) {
+    /// The end of a run that gets no place at `wall` because of `hindrance`, or else by a waiver.
+    pub fn refusal(&self, hindrance: Option<Hindrance>, wall: Wall) -> Ending {
         match hindrance {
             Some(cause) if self.supports(Feature::OwedWork) && rules::hindered_run_is_missed() => {
-                (FinalState::Missed, Reason::Hindered(cause))
+                Ending::decided(FinalState::Missed, Reason::Hindered(cause), wall)
             }
-            Some(_) | None => (FinalState::Skipped, Reason::Overlap),
+            Some(_) | None => Ending::decided(FinalState::Skipped, Reason::Overlap, wall),
         }
     }
 
-    /// Why `run` has waited in vain for the end of the runs that it replaces.
+    /// Why the runs that `run` replaces have not ended in time.
     pub fn why_unreplaced(&self, run: RunId) -> Hindrance {
-        let job = self.open_run(run).and_then(|id| self.job(id));
-        let is_stuck = job.is_some_and(|job| {
-            let taken = TakenPlaces::of(self, job, Some(run.group));
-            taken.places.get(&job.facts.place(run.node)).is_some_and(|it| it.has_stuck_holder)
-        });
-        if is_stuck { Hindrance::StuckRun } else { Hindrance::Unreplaced }
+        let Some(job) = self.job_of_open_run(run) else { return Hindrance::Unreplaced };
+        let taken = TakenPlaces::of(self, job, Some(run.group));
+        match taken.places.get(&job.facts.place(run.node)) {
+            Some(occupants) if occupants.has_stuck_holder => Hindrance::StuckRun,
+            Some(_) | None => Hindrance::Unreplaced,
+        }
+    }
+
+    /// `None` if `run` is not open, or its job is deleted.
+    pub(super) fn job_of_open_run(&self, run: RunId) -> Option<&Job> {
+        self.job(self.open_run(run)?)
     }
 
     /// The state of `run` of the job `id`, whose offset has passed. The runs of one fire may
     /// overlap, so it has the place that another one of them has taken for all nodes.
     pub(super) fn late_admission(&self, id: JobId, run: RunId, wall: Wall) -> RunState {
-        let found = self.job(id).and_then(|job| Some((job, job.fire(run.group)?)));
-        let Some((job, fire)) = found else { unreachable!("a deleted job has no queue") };
+        let Some(job) = self.job(id) else { unreachable!("a deleted job has no queue") };
+        let Some(fire) = job.fire(run.group) else { unreachable!("a queued run has an open fire") };
         let mut taken = TakenPlaces::of(self, job, Some(fire.group));
-        // After a change of the job, several fires may have that place.
-        let holders = job.open_fires().filter(|it| it.unfinished().any(Run::has_place));
-        if !job.facts.per_node && holders.map(|it| it.group).eq([fire.group]) {
-            taken.places.clear();
+        if !job.facts.per_node {
+            // After a change of the job, several fires may have that place.
+            let holders = job.open_fires().filter(|other| other.has_place());
+            let is_only_holder = holders.map(|holder| holder.group).eq([fire.group]);
+            if is_only_holder {
+                taken.places.clear();
+            }
         }
-        self.admission_among(&taken, job, (fire.kind, &[run.node]), wall)[0]
+        self.admission_among(&taken, job, fire.kind, &[run.node], wall)[0]
     }
 
     fn admission_among(
         &self,
         taken: &TakenPlaces,
         job: &Job,
-        (kind, targets): (FireKind, &[NodeId]),
+        kind: FireKind,
+        targets: &[NodeId],
         wall: Wall,
     ) -> Vec<RunState> {
-        let missed = |reason| RunState::Ended(Ending::decided(FinalState::Missed, reason, wall));
         let is_lock_full = self.is_lock_full(job);
-        let mut reruns = EarlierReruns::default();
+        let exceeds_owed_limit = self.exceeds_owed_limit(job, kind);
+        let mut earlier_reruns = EarlierReruns::default();
         if kind.is_serial() {
             for fire in job.open_fires() {
-                reruns.add(job.facts, fire);
+                earlier_reruns.add(job.facts, fire);
             }
         }
-        let may_wait = kind == FireKind::Ordinary
-            || !self.supports(Feature::OwedWork)
-            || job.facts.overlap == Overlap::Allow && !kind.is_serial()
-            || !job.is_owed_queue_full();
-        let held: BTreeSet<Place> =
-            self.predecessor_runs(job).map(|run| job.facts.place(run.node)).collect();
+        let mut predecessor_places = BTreeSet::new();
+        for run in self.predecessor_runs(job) {
+            predecessor_places.insert(job.facts.place(run.node));
+        }
+
+        let missed = |reason| RunState::Ended(Ending::decided(FinalState::Missed, reason, wall));
         let mut states = Vec::with_capacity(targets.len());
         for &node in targets {
+            if self.is_drained(node) {
+                states.push(missed(Reason::Drained));
+                continue;
+            }
             let place = job.facts.place(node);
-            let mut admitted = taken.admit(node, kind);
-            if reruns.delay(kind, place) {
-                admitted = Ok(RunState::Queued(Queue::Job));
-            }
-            if held.contains(&place) {
-                admitted = Err(Some(Hindrance::DeletedJob));
-            }
-            states.push(match admitted {
-                _ if self.is_drained(node) => missed(Reason::Drained),
-                Ok(RunState::Open) if is_lock_full => missed(Reason::Lock(LockMiss::QueueFull)),
-                Ok(RunState::Queued(_)) if !may_wait => missed(Reason::Hindered(Hindrance::Limit)),
-                Ok(state) => state,
-                Err(hindrance) => {
-                    let (end, reason) = self.refusal(hindrance);
-                    RunState::Ended(Ending::decided(end, reason, wall))
-                }
+            let admission = if predecessor_places.contains(&place) {
+                Admission::Refuse(Some(Hindrance::DeletedJob))
+            } else if earlier_reruns.block(kind, place) {
+                Admission::Wait
+            } else {
+                taken.admission(node, kind)
+            };
+            states.push(match admission {
+                Admission::Start if is_lock_full => missed(Reason::Lock(LockMiss::QueueFull)),
+                Admission::Start => RunState::Open,
+                Admission::Wait if exceeds_owed_limit => missed(Reason::Hindered(Hindrance::Limit)),
+                Admission::Wait => RunState::Queued(Queue::Job),
+                Admission::Refuse(hindrance) => RunState::Ended(self.refusal(hindrance, wall)),
             });
         }
         states
     }
 
-    /// The open runs of deleted jobs with the name and the user of `job`, if its runs must not
-    /// overlap. No run can queue behind them, so one that would overlap is refused.
-    pub fn predecessor_runs(&self, job: &Job) -> impl Iterator<Item = RunId> {
-        let counts = job.facts.overlap != Overlap::Allow && self.supports(Feature::Outcomes);
-        let deleted = if counts { Some(self.deleted.values()) } else { None };
-        let user = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
-        let is_same = move |other: &Job| {
-            (other.name == job.name || self.is_renamed(other, job)) && user(other) == user(job)
-        };
-        let predecessors = deleted.into_iter().flatten().filter(move |other| is_same(other));
-        predecessors.flat_map(|other| other.open_runs())
+    /// Whether a new fire of this `kind` must not wait, because too much owed work of `job` does.
+    fn exceeds_owed_limit(&self, job: &Job, kind: FireKind) -> bool {
+        if kind == FireKind::Ordinary || !self.supports(Feature::OwedWork) {
+            return false;
+        }
+        // Such a fire never waits, so the open ones need not be counted.
+        if job.facts.overlap == Overlap::Allow && !kind.is_serial() {
+            return false;
+        }
+        job.is_owed_queue_full()
     }
 
-    /// Whether `new` is the job of a file that was named `old` before its node was renamed.
+    /// The open runs of deleted jobs with the name and the user of `job`, if its runs must not
+    /// overlap. No run can queue behind them, so one that would overlap is refused.
+    pub fn predecessor_runs(&self, job: &Job) -> Vec<RunId> {
+        let mut runs = Vec::new();
+        if job.facts.overlap == Overlap::Allow || !self.supports(Feature::Outcomes) {
+            return runs;
+        }
+        let user = |job: &Job| SpecReader::new(&job.spec).run_as_user().get();
+        for deleted in self.deleted.values() {
+            let has_same_name = deleted.name == job.name || self.is_renamed(deleted, job);
+            if has_same_name && user(deleted) == user(job) {
+                runs.extend(deleted.open_runs());
+            }
+        }
+        runs
+    }
+
+    /// Whether `new` is the job of a file that was named `old` before its node was renamed. The
+    /// name of such a job ends in that of its node.
     fn is_renamed(&self, old: &Job, new: &Job) -> bool {
-        let node = old.open_runs().next().and_then(|run| self.member(run.node));
-        let Some(start) = node.and_then(|node| new.name.strip_suffix(&*node.name)) else {
-            return false;
-        };
-        let Some(former) = old.name.strip_prefix(start) else { return false };
-        Source::of(&old.spec).is_some_and(|source| source.node == former)
+        let Some(run) = old.open_runs().next() else { return false };
+        let Some(node) = self.member(run.node) else { return false };
+        let Some(stem) = new.name.strip_suffix(&*node.name) else { return false };
+        let Some(former_node_name) = old.name.strip_prefix(stem) else { return false };
+        Source::of(&old.spec).is_some_and(|source| source.node == former_node_name)
     }
 
     /// What `run` waits for; `None` if it is not queued.
     pub fn queue_of(&self, run: RunId) -> Option<Queue> {
-        match self.fire(self.open_run(run)?, run.group)?.run(run)?.state {
+        let fire = self.fire(self.open_run(run)?, run.group)?;
+        match fire.run(run)?.state {
             RunState::Queued(queue) => Some(queue),
             RunState::Open | RunState::Ended(_) => None,
         }
@@ -375,24 +434,32 @@ impl State {
         self.queue_of(run).is_some()
     }
 
-    /// The state of `run`, which has just got its place, after it has requested `lock`.
-    pub(super) fn admit(&mut self, id: JobId, run: RunId, lock: Option<&Lock>) -> RunState {
+    /// Requests the lock that the open fire of `run` was claimed with: see [`State::request_lock`].
+    pub(super) fn request_lock_of_fire(&mut self, id: JobId, run: RunId) -> RunState {
+        let (fire, _) = self.fire_of(id, run);
+        let lock = Lock::of(&fire.spec);
+        self.request_lock(id, run, lock.as_ref())
+    }
+
+    /// Requests `lock` for `run`, which has just got its place. Returns the state that the run is
+    /// to get.
+    pub(super) fn request_lock(&mut self, id: JobId, run: RunId, lock: Option<&Lock>) -> RunState {
         let Some(lock) = lock else { return RunState::Open };
-        if !rules::needs_lock(run) || self.locks.request(run, lock) == RequestState::Holding {
+        if !rules::needs_lock(run) {
             return RunState::Open;
         }
-        self.events.enqueued.push((id, run));
-        RunState::Queued(Queue::Lock)
+        match self.locks.request(run, lock) {
+            RequestState::Holding => RunState::Open,
+            RequestState::Waiting => {
+                self.events.enqueued.push((id, run));
+                RunState::Queued(Queue::Lock)
+            }
+        }
     }
 
     /// Admits the queued runs of the job whose place is free because a run of a fire of this
     /// `kind` has ended on the node `freed`.
-    pub(super) fn start_queued(
-        &mut self,
-        id: JobId,
-        (kind, freed): (FireKind, NodeId),
-        wall: Wall,
-    ) {
+    pub(super) fn start_queued(&mut self, id: JobId, kind: FireKind, freed: NodeId, wall: Wall) {
         let Some(job) = self.job(id) else { return };
         if kind.is_serial() {
             self.start(id, job.next_runs(None), wall);
@@ -403,8 +470,7 @@ impl State {
 
     fn start(&mut self, id: JobId, runs: Vec<RunId>, wall: Wall) {
         for run in runs {
-            let lock = Lock::of(&self.fire_of(id, run).0.spec);
-            let state = self.admit(id, run, lock.as_ref());
+            let state = self.request_lock_of_fire(id, run);
             self.dequeue(id, run, state, wall);
         }
     }
@@ -412,16 +478,18 @@ impl State {
     /// Takes `run` from its queue. It has `state` from `wall` on.
     pub(super) fn dequeue(&mut self, id: JobId, run: RunId, state: RunState, wall: Wall) {
         let (fire, at) = self.fire_of(id, run);
-        let kept = &mut fire.runs[at];
-        debug_assert!(kept.is_queued(), "invariant: only a queued run leaves a queue");
-        if kept.awaits_offset() && state == RunState::Open {
+        let queued = &mut fire.runs[at];
+        debug_assert!(queued.is_queued(), "invariant: only a queued run leaves a queue");
+        queued.not_before = if queued.awaits_offset() && state == RunState::Open {
             // Its start deadline counts from its offset, however late this record is.
-            kept.not_before = kept.not_before.min(Some(wall));
+            queued.not_before.min(Some(wall))
+        } else if queued.is_retry() {
+            // Its backoff may not have passed yet.
+            queued.not_before.max(Some(wall))
         } else {
-            let backoff = if kept.is_retry() { kept.not_before } else { None };
-            kept.not_before = backoff.max(Some(wall));
-        }
-        kept.state = state;
+            Some(wall)
+        };
+        queued.state = state;
         if state == RunState::Open {
             self.events.dequeued.push((id, run));
         }
@@ -436,7 +504,7 @@ impl State {
             && job.facts.overlap == Overlap::Forbid
         {
             let refused = job.skippable_runs(Queue::Job).collect();
-            self.end_queued(refused, self.refusal(Some(Hindrance::Edit)), index, wall);
+            self.end_queued(refused, self.refusal(Some(Hindrance::Edit), wall), index, wall);
         }
         if let Some(job) = self.job(id) {
             self.start(id, job.next_runs(None), wall);
@@ -448,13 +516,15 @@ impl State {
     pub(super) fn replace_runs(
         &mut self,
         id: JobId,
-        (group, nodes): (Index, &[NodeId]),
+        group: Index,
+        nodes: &[NodeId],
         index: Index,
         wall: Wall,
     ) {
         let Some(job) = self.job(id) else { return };
-        let (queued, active) = job.replaced_runs(Some(group), nodes);
-        self.end_queued(queued, (FinalState::Skipped, Reason::Overlap), index, wall);
+        let ReplacedRuns { queued, active } = job.replaced_runs(Some(group), nodes);
+        let skipped = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
+        self.end_queued(queued, skipped, index, wall);
         for run in active {
             if self.owed.contains_key(&run) {
                 self.end_retries(id, run, index, wall);
@@ -471,12 +541,11 @@ impl State {
     pub(in crate::store) fn end_queued(
         &mut self,
         runs: Vec<RunId>,
-        (end, why): (FinalState, Reason),
+        ending: Ending,
         index: Index,
         wall: Wall,
     ) {
         for run in runs {
-            let ending = Ending::decided(end, why, wall);
             self.finish(Finished { run, ending, tail: Vec::new() }, index, wall);
         }
     }

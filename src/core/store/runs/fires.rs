@@ -245,6 +245,16 @@ impl Fire {
         queued.map(|run| self.run_id(run))
     }
 
+    /// Whether any run is in `queue`.
+    pub(super) fn has_run_in(&self, queue: Queue) -> bool {
+        self.runs.iter().any(|run| run.state == RunState::Queued(queue))
+    }
+
+    /// Whether an unfinished run has its place in the job.
+    pub(super) fn has_place(&self) -> bool {
+        self.unfinished().any(Run::has_place)
+    }
+
     /// Whether the fire repeats an earlier due time.
     pub fn is_rerun(&self) -> bool {
         self.trigger == FireTrigger::Rerun
@@ -349,7 +359,12 @@ impl Fire {
 
     /// The runs that have not ended or need a retry.
     pub(super) fn unfinished(&self) -> impl Iterator<Item = &Run> {
-        self.runs.iter().filter(|run| run.is_open() || self.owes_retry(run))
+        self.runs.iter().filter(|run| self.is_unfinished(run))
+    }
+
+    /// Whether `run` has not ended or needs a retry.
+    pub(super) fn is_unfinished(&self, run: &Run) -> bool {
+        run.is_open() || self.owes_retry(run)
     }
 
     /// Whether `run` has failed and needs a retry.

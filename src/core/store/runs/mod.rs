@@ -55,7 +55,7 @@ impl State {
         } else if self.skip_refused((&claim, kind), group, wall) {
             return StateChange::Skipped(claim.job);
         } else {
-            self.first_attempts((&claim, kind), group, wall)
+            self.first_attempts(&claim, kind, group, wall)
         };
         if claim.trigger == FireTrigger::Rerun {
             self.note_rerun(&claim);
@@ -119,23 +119,26 @@ impl State {
     /// Admits the runs of a claim that applies.
     fn first_attempts(
         &mut self,
-        (claim, kind): (&Claim, FireKind),
+        claim: &Claim,
+        kind: FireKind,
         group: Index,
         wall: Wall,
     ) -> Vec<Run> {
         if !kind.is_serial() {
-            self.replace_runs(claim.job, (group, &claim.targets), group, wall);
+            self.replace_runs(claim.job, group, &claim.targets, group, wall);
         }
         let Some(job) = self.job(claim.job) else { unreachable!("the claim applies") };
-        let states = self.admission(job, (kind, &claim.targets), wall);
+        let states = self.admission(job, kind, &claim.targets, wall);
         let lock = Lock::of(&job.spec);
-        let run = |(&node, mut state)| {
+        let mut runs = Vec::with_capacity(claim.targets.len());
+        for (&node, mut state) in claim.targets.iter().zip(states) {
             if state == RunState::Open {
-                state = self.admit(claim.job, RunId { group, node, attempt: 1 }, lock.as_ref());
+                let run = RunId { group, node, attempt: 1 };
+                state = self.request_lock(claim.job, run, lock.as_ref());
             }
-            Run::new(node, 1, state)
-        };
-        claim.targets.iter().zip(states).map(run).collect()
+            runs.push(Run::new(node, 1, state));
+        }
+        runs
     }
 
     pub(super) fn finish(&mut self, finished: Finished, index: Index, wall: Wall) -> StateChange {
@@ -197,7 +200,7 @@ impl State {
             self.audit_completion(&name);
             self.remove_job(id, wall);
         } else {
-            self.start_queued(id, (kind, run.node), wall);
+            self.start_queued(id, kind, run.node, wall);
             if let Some(sequel) = sequel {
                 // One record may end several fires without a success.
                 let end = if sequel.origin.is_missed { run.group } else { index };
@@ -231,7 +234,7 @@ impl State {
         let open = self.open.keys().copied().filter(|run| run.node == node);
         let (queued, started): (Vec<_>, Vec<_>) = open.partition(|&run| self.is_queued(run));
         if why == Reason::NodeRemoved {
-            self.end_queued(queued, (FinalState::Missed, why), index, wall);
+            self.end_queued(queued, Ending::decided(FinalState::Missed, why, wall), index, wall);
         }
         for run in started {
             let ending = Ending::decided(FinalState::Lost, why, wall);
@@ -255,8 +258,9 @@ impl State {
         }
         self.save_before(id);
         let next = RunId { node, attempt: run.attempt + 1, ..run };
-        let lock = Lock::of(&self.fire_of(id, run).0.spec);
-        let state = self.admit(id, next, lock.as_ref());
+        let (fire, _) = self.fire_of(id, run);
+        let lock = Lock::of(&fire.spec);
+        let state = self.request_lock(id, next, lock.as_ref());
         let (fire, at) = self.fire_of(id, run);
         let Err(position) = fire.position(next) else { unreachable!("the retry applies") };
         fire.runs[at].retried = true;
@@ -267,7 +271,7 @@ impl State {
         let other = self.open.insert(next, id);
         debug_assert!(other.is_none(), "invariant: an attempt is created once");
         // The other node may be free now.
-        self.start_queued(id, (kind, run.node), wall);
+        self.start_queued(id, kind, run.node, wall);
         StateChange::Retried(id, next)
     }
 }

@@ -8,15 +8,15 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::fires::{Queue, Run, RunState};
-use crate::job::{Feature, Lock, Spread};
+use crate::job::{Feature, Spread};
 use crate::store::record::{Claim, Ending, FinalState, Finished, Reason};
 use crate::store::{Job, State, StateChange};
 
 impl State {
     /// When `node` is to start the run of `job` for the due time `due`.
     pub fn offset_start(&self, job: &Job, spread: Spread, node: NodeId, due: Second) -> Wall {
-        let node = self.member(node).map_or("", |member| &member.name);
-        due.wall() + spread.offset(&job.name, node)
+        let node_name = self.member(node).map_or("", |member| &member.name);
+        due.wall() + spread.offset(&job.name, node_name)
     }
 
     /// The runs of a claim that applies, if they wait for their offsets.
@@ -38,18 +38,17 @@ impl State {
         index: Index,
         wall: Wall,
     ) -> StateChange {
-        let Some(id) = self.open_run(run).filter(|_| self.queue_of(run) == Some(Queue::Offset))
-        else {
+        let Some(id) = self.open_run(run) else { return StateChange::Void(None) };
+        if self.queue_of(run) != Some(Queue::Offset) {
             return StateChange::Void(None);
-        };
+        }
         self.save_before(id);
         match self.admit_released(id, run, index, wall) {
             RunState::Ended(ending) => {
                 self.finish(Finished { run, ending, tail: Vec::new() }, index, wall);
             }
             RunState::Open => {
-                let lock = Lock::of(&self.fire_of(id, run).0.spec);
-                let state = self.admit(id, run, lock.as_ref());
+                let state = self.request_lock_of_fire(id, run);
                 self.dequeue(id, run, state, wall);
             }
             state @ RunState::Queued(_) => self.dequeue(id, run, state, wall),
@@ -61,36 +60,44 @@ impl State {
     fn admit_released(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) -> RunState {
         // A due time from before a pause may be claimed after it has begun.
         if self.paused().is_some() {
-            return RunState::Ended(Ending::decided(self.cancelled(), Reason::Suspended, wall));
+            return RunState::Ended(self.cancellation(wall));
         }
         let state = self.late_admission(id, run, wall);
         if state != RunState::Queued(Queue::Job) {
             return state;
         }
-        self.replace_runs(id, (run.group, &[run.node]), index, wall);
+        self.replace_runs(id, run.group, &[run.node], index, wall);
         self.late_admission(id, run, wall)
     }
 
     /// The end of a run that a suspension cancels before its offset. Its due time was not in the
     /// suspension, so that is no waiver.
-    fn cancelled(&self) -> FinalState {
-        if self.supports(Feature::OwedWork) { FinalState::Missed } else { FinalState::Skipped }
+    fn cancellation(&self, wall: Wall) -> Ending {
+        let end =
+            if self.supports(Feature::OwedWork) { FinalState::Missed } else { FinalState::Skipped };
+        Ending::decided(end, Reason::Suspended, wall)
     }
 
     /// Ends the runs of the job that wait for their offset, because an operator has suspended it.
     /// One whose offset has passed without a release, as on a full disk, is missed in any schema.
     pub(super) fn cancel_offsets(&mut self, id: JobId, index: Index, wall: Wall) {
         let Some(job) = self.job(id) else { return };
-        let runs = job.open_fires().flat_map(|fire| fire.runs_in(Queue::Offset));
-        let is_overdue = |run: &RunId| {
-            job.execution(*run).is_some_and(|it| it.recorded_start().second() < wall.second())
-        };
-        let (overdue, ahead) = runs.partition(is_overdue);
-        self.end_queued(overdue, (FinalState::Missed, Reason::Suspended), index, wall);
-        self.end_queued(ahead, (self.cancelled(), Reason::Suspended), index, wall);
+        let mut overdue = Vec::new();
+        let mut not_yet_due = Vec::new();
+        for run in job.open_fires().flat_map(|fire| fire.runs_in(Queue::Offset)) {
+            let start = job.execution(run).map(|execution| execution.recorded_start());
+            if start.is_some_and(|start| start.second() < wall.second()) {
+                overdue.push(run);
+            } else {
+                not_yet_due.push(run);
+            }
+        }
+        let missed = Ending::decided(FinalState::Missed, Reason::Suspended, wall);
+        self.end_queued(overdue, missed, index, wall);
+        self.end_queued(not_yet_due, self.cancellation(wall), index, wall);
     }
 
-    /// The same for all jobs.
+    /// Ends the runs of all jobs that wait for their offset, because the cluster is paused.
     pub(in crate::store) fn cancel_all_offsets(&mut self, index: Index, wall: Wall) {
         let mut jobs: Vec<JobId> = self.open.values().copied().collect();
         jobs.sort_unstable();

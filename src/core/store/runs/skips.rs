@@ -45,7 +45,7 @@ impl State {
             return false;
         }
         let Some(job) = self.job(claim.job) else { return false };
-        let states = self.admission(job, (kind, &claim.targets), wall);
+        let states = self.admission(job, kind, &claim.targets, wall);
         let reason = match states.first().filter(|first| states.iter().all(|one| one == *first)) {
             Some(RunState::Ended(_)) if !self.shares_skips() => return false,
             Some(RunState::Ended(ending)) => match ending.reason {

@@ -339,7 +339,7 @@ fn the_work_for_a_run_does_not_depend_on_the_number_of_other_nodes() {
                 apply(&mut state, Record::Claim(claim));
             }
             let (_, looks) = counted(|| {
-                state.admission(state.job(job).unwrap(), (FireKind::Ordinary, &targets), Wall(0))
+                state.admission(state.job(job).unwrap(), FireKind::Ordinary, &targets, Wall(0))
             });
             let ending = Ending::decided(FinalState::Succeeded, Reason::Killed, Wall(0));
             let ((), ends) = counted(|| {
