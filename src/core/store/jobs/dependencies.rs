@@ -220,7 +220,8 @@ impl State {
         parent: &str,
         sequel: &Sequel,
         end: Index,
-        (index, wall): (Index, Wall),
+        index: Index,
+        wall: Wall,
     ) {
         let Some(children) = self.chains.children.get(parent).cloned() else { return };
         for id in children {
@@ -240,7 +241,7 @@ impl State {
             if let Some(job) = self.job(id).filter(|job| job.runs_on_parent()) {
                 skip.node = self.missing_node(job, &origin.nodes, reason);
             }
-            self.add_skip(skip, 1, false, (index, wall));
+            self.add_skip(skip, 1, false, index, wall);
         }
     }
 
@@ -305,21 +306,22 @@ impl State {
         &mut self,
         skip: Skip,
         end: Index,
-        (index, wall): (Index, Wall),
+        index: Index,
+        wall: Wall,
     ) -> StateChange {
         let id = skip.job;
         if !self.chains.owes(id, end) {
             return StateChange::Void(Some(id));
         }
         self.chains.decide(id, end);
-        self.add_skip(skip, 1, false, (index, wall));
+        self.add_skip(skip, 1, false, index, wall);
         StateChange::Skipped(id)
     }
 
     /// Counts `count` fires of a child as missed, and adds a skip to its history.
     fn miss(&mut self, id: JobId, count: u32, reason: SkipReason, index: Index, wall: Wall) {
         let skip = Skip { count, ..self.child_skip(id, reason, index, wall) };
-        self.add_skip(skip, count.into(), false, (index, wall));
+        self.add_skip(skip, count.into(), false, index, wall);
     }
 
     /// The skip of the fire of a child for `end`.

@@ -299,8 +299,8 @@ impl JobPast {
     }
 
     /// Adds a skip and drops the oldest beyond [`SKIPS_MAX`].
-    pub(super) fn push_skip(&mut self, index: Index, wall: Wall, skip: Skip) {
-        self.skips.push_back(RecordedSkip { index, wall, skip });
+    pub(super) fn push_skip(&mut self, entry: RecordedSkip) {
+        self.skips.push_back(entry);
         if self.skips.len() > SKIPS_MAX {
             self.skips.pop_front();
         }
@@ -313,29 +313,30 @@ impl JobPast {
     pub(super) fn extend_skip(
         &mut self,
         newest_fire: Option<Index>,
-        (index, wall): (Index, Wall),
-        skip: Skip,
+        new: RecordedSkip,
         is_strict: bool,
     ) -> bool {
-        let Some(RecordedSkip { index: first, skip: last, .. }) = self.skips.back() else {
-            self.push_skip(index, wall, skip);
+        let Some(last) = self.skips.back() else {
+            self.push_skip(new);
             return true;
         };
-        let is_alike = last.reason == skip.reason
-            && last.parent.is_some() == skip.parent.is_some()
-            && last.node == skip.node;
-        let is_own = *first == index;
-        let in_a_row = is_own || is_alike && Some(*first) > newest_fire;
-        let shares = in_a_row && (!is_strict || is_alike && self.is_next(last, &skip));
+        let is_alike = last.skip.reason == new.skip.reason
+            && last.skip.parent.is_some() == new.skip.parent.is_some()
+            && last.skip.node == new.skip.node;
+        let is_same_record = last.index == new.index;
+        let mut shares_entry = is_same_record || (is_alike && Some(last.index) > newest_fire);
+        if shares_entry && is_strict {
+            shares_entry = is_alike && self.is_next(&last.skip, &new.skip);
+        }
         match self.skips.back_mut() {
-            Some(RecordedSkip { wall: at, skip: last, .. }) if shares => {
-                *at = wall;
-                last.until = last.until.max(skip.until);
-                last.count = last.count.saturating_add(skip.count);
-                last.more |= skip.more;
+            Some(last) if shares_entry => {
+                last.wall = new.wall;
+                last.skip.until = last.skip.until.max(new.skip.until);
+                last.skip.count = last.skip.count.saturating_add(new.skip.count);
+                last.skip.more |= new.skip.more;
             }
-            _ if is_own => return false,
-            _ => self.push_skip(index, wall, skip),
+            _ if is_same_record => return false,
+            _ => self.push_skip(new),
         }
         true
     }
@@ -346,19 +347,24 @@ impl JobPast {
         if skip.parent.is_some() {
             return true;
         }
+        if skip.first <= last.until || self.judged_due > last.until {
+            return false;
+        }
         let is_between = |at: Second| last.until < at && at < skip.first;
-        let mut fires = self.history.open_fires().map(|it| it.due.unwrap_or(it.claimed.second()));
-        let ended = self.history.summaries().rev().map(Summary::execution);
-        let ended = ended.filter(|run| run.trigger != FireTrigger::Rerun).map(|it| it.due_second());
-        last.until < skip.first
-            && self.judged_due <= last.until
-            && !fires.any(is_between)
-            && !self
-                .revisions
-                .iter()
-                .any(|it| (last.until..skip.first).contains(&it.until.second()))
-            && !ended.take_while(|at| *at > last.until).any(is_between)
-            && !self.skips.iter().any(|other| is_between(other.skip.until))
+        if self.history.open_fires().any(|fire| is_between(fire.due_second())) {
+            return false;
+        }
+        let gap = last.until..skip.first;
+        if self.revisions.iter().any(|revision| gap.contains(&revision.until.second())) {
+            return false;
+        }
+        let newest_first = self.history.summaries().rev().map(Summary::execution);
+        let originals = newest_first.filter(|run| run.trigger != FireTrigger::Rerun);
+        let due_times = originals.map(|run| run.due_second());
+        if due_times.take_while(|at| *at > last.until).any(is_between) {
+            return false;
+        }
+        !self.skips.iter().any(|other| is_between(other.skip.until))
     }
 
     /// Moves a fire that is over to the history. If none of its runs could start, it becomes the
@@ -366,16 +372,20 @@ impl JobPast {
     pub(super) fn keep(
         &mut self,
         fire: &Fire,
-        at: (Index, Wall),
+        index: Index,
+        wall: Wall,
         missed: Option<Skip>,
         is_strict: bool,
     ) {
-        let newest = self.history.newest_ended();
-        if missed.is_some_and(|skip| self.extend_skip(newest, at, skip, is_strict)) {
-            self.history.drop_inputs(fire.group);
-        } else {
-            self.history.keep_ended(fire);
+        if let Some(skip) = missed {
+            let newest = self.history.newest_ended();
+            let is_added = self.extend_skip(newest, RecordedSkip { index, wall, skip }, is_strict);
+            if is_added {
+                self.history.drop_inputs(fire.group);
+                return;
+            }
         }
+        self.history.keep_ended(fire);
     }
 
     pub(super) fn count_lost(&mut self, count: u64) {
@@ -391,7 +401,7 @@ impl JobPast {
     /// `by_due_time`, a rerun is as old as the due time that it repeats.
     pub(super) fn judge(&mut self, fire: &Fire, by_due_time: bool) {
         let Some(verdict) = fire.verdict() else { return };
-        let due = fire.due.unwrap_or(fire.claimed.second());
+        let due = fire.due_second();
         if by_due_time && fire.is_rerun() {
             if due < self.judged_due {
                 return;
@@ -602,7 +612,7 @@ impl State {
         if let Some(past) = &mut job.past {
             let skipped = Ending::decided(FinalState::Skipped, Reason::JobDeleted, wall);
             for execution in past.history.end_waiting(skipped) {
-                self.events.note_end((id, &job.name), execution, Vec::new());
+                self.events.note_if_ended(id, &job.name, execution, Vec::new());
             }
         }
         self.keep_deleted(&mut job, wall);

@@ -138,9 +138,10 @@ pub(in crate::store) struct RecordEvents {
 
 impl RecordEvents {
     /// Notes a run of the job with this id and name, if it has ended.
-    pub(in crate::store) fn note_end(
+    pub(in crate::store) fn note_if_ended(
         &mut self,
-        (job, name): (JobId, &Rc<str>),
+        job: JobId,
+        name: &Rc<str>,
         execution: Execution,
         tail: Vec<u8>,
     ) {

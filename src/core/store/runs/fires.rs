@@ -1,4 +1,7 @@
 //! Fires and their runs.
+//!
+//! A fire has one or more *targets*: the nodes that its claim names. Each target has a first
+//! attempt, and a further one for each retry, which may be on another node. Each attempt is a run.
 
 use std::rc::Rc;
 
@@ -137,11 +140,15 @@ pub enum Queue {
 impl Run {
     /// A new run without a record, a retry or a request to end it.
     pub(in crate::store) fn new(node: NodeId, attempt: u32, state: RunState) -> Self {
-        let record = Index(0);
-        let retried = false;
-        let not_before = None;
-        let killed = Killed::No;
-        Self { node, attempt, state, record, retried, not_before, killed }
+        Self {
+            node,
+            attempt,
+            state,
+            record: Index(0),
+            retried: false,
+            not_before: None,
+            killed: Killed::No,
+        }
     }
 
     /// Whether the run has not ended.
@@ -171,7 +178,8 @@ impl Run {
 
     /// Whether the run is a retry that has ended without a process.
     pub fn is_unstarted_retry(&self) -> bool {
-        matches!(self.state, RunState::Ended(it) if self.is_retry() && !it.was_tried())
+        let RunState::Ended(ending) = self.state else { return false };
+        self.is_retry() && !ending.was_tried()
     }
 
     /// Adds the late `report` of a node to a run that was given up. The final state and the
@@ -211,6 +219,11 @@ impl Fire {
     /// The id of `run`, which must belong to this fire.
     pub fn run_id(&self, run: &Run) -> RunId {
         RunId { group: self.group, node: run.node, attempt: run.attempt }
+    }
+
+    /// The due time, or the second of the claim if there is none.
+    pub(in crate::store) fn due_second(&self) -> Second {
+        self.due.unwrap_or(self.claimed.second())
     }
 
     /// All runs, as the history shows them.
@@ -267,14 +280,17 @@ impl Fire {
 
     /// The outcome of each target that has one.
     pub(in crate::store) fn results(&self) -> impl Iterator<Item = (NodeId, Ending)> + '_ {
-        let last = self.runs.iter().filter(|run| !run.retried);
-        last.filter_map(|run| Some((run.node, run.outcome()?)))
+        self.last_attempts().filter_map(|run| Some((run.node, run.outcome()?)))
+    }
+
+    /// The newest run of each target.
+    fn last_attempts(&self) -> impl Iterator<Item = &Run> {
+        self.runs.iter().filter(|run| !run.retried)
     }
 
     /// The runs that have neither ended nor are queued, and those that need a retry.
     pub(super) fn active_runs(&self) -> impl Iterator<Item = RunId> + '_ {
-        let is_active = |run: &&Run| !run.is_queued();
-        self.unfinished().filter(is_active).map(|run| self.run_id(run))
+        self.unfinished().filter(|run| !run.is_queued()).map(|run| self.run_id(run))
     }
 
     /// The failed runs that still need a retry.
@@ -308,40 +324,40 @@ impl Fire {
     /// Whether `run` may be retried on `node`. The node must not have the last attempt of another
     /// target, nor an attempt with the same number.
     pub fn may_retry_on(&self, run: RunId, node: NodeId) -> bool {
+        let is_owed = self.run(run).is_some_and(|run| self.owes_retry(run));
+        let has_other_target =
+            self.last_attempts().any(|other| other.node == node && self.run_id(other) != run);
         let next = RunId { node, attempt: run.attempt + 1, ..run };
-        let is_other = |other: &&Run| other.node == node && self.run_id(other) != run;
-        let is_taken = self.runs.iter().filter(is_other).any(|other| !other.retried);
-        self.run(run).is_some_and(|run| self.owes_retry(run))
-            && !is_taken
-            && self.run(next).is_none()
+        is_owed && !has_other_target && self.run(next).is_none()
     }
 
     /// Why no run has started, if the nodes or other runs are the reason. `None` if a user
     /// asked for this fire or for the end of a run, because the user then looks for that run.
-    pub(in crate::store) fn missed(&self) -> Option<SkipReason> {
+    pub(in crate::store) fn skip_reason(&self) -> Option<SkipReason> {
         if self.trigger.is_requested() {
             return None;
         }
-        let reason = |run: &Run| match run.state {
-            RunState::Ended(ending)
-                if run.killed == Killed::No && !run.is_retry() && !ending.was_tried() =>
-            {
-                ending.reason
+        let mut reasons = Vec::new();
+        for run in &self.runs {
+            let RunState::Ended(ending) = run.state else { return None };
+            if run.killed != Killed::No || run.is_retry() || ending.was_tried() {
+                return None;
             }
-            RunState::Open | RunState::Queued(_) | RunState::Ended(_) => None,
-        };
-        let reasons: Vec<Reason> = self.runs.iter().map(reason).collect::<Option<_>>()?;
-        let specific = reasons.iter().find_map(|reason| match reason {
-            Reason::Lock(miss) => Some(SkipReason::Lock(*miss)),
-            Reason::Unable(cause) => Some(SkipReason::Unable(*cause)),
-            Reason::Hindered(cause) => Some(SkipReason::Hindered(*cause)),
-            _ => None,
-        });
+            reasons.push(ending.reason?);
+        }
         if reasons.contains(&Reason::Killed) || reasons.contains(&Reason::Suspended) {
-            None
-        } else if specific.is_some() {
-            specific
-        } else if reasons.contains(&Reason::Unreachable) {
+            return None;
+        }
+        // A reason with a cause says more than the others.
+        for reason in &reasons {
+            match *reason {
+                Reason::Lock(miss) => return Some(SkipReason::Lock(miss)),
+                Reason::Unable(cause) => return Some(SkipReason::Unable(cause)),
+                Reason::Hindered(cause) => return Some(SkipReason::Hindered(cause)),
+                _ => {}
+            }
+        }
+        if reasons.contains(&Reason::Unreachable) {
             Some(SkipReason::Unreachable)
         } else if reasons.contains(&Reason::DeadlinePassed) {
             Some(SkipReason::DeadlinePassed)
@@ -354,7 +370,7 @@ impl Fire {
 
     /// The number of targets.
     pub fn targets(&self) -> usize {
-        self.runs.iter().filter(|run| !run.retried).count()
+        self.last_attempts().count()
     }
 
     /// The runs that have not ended or need a retry.
@@ -382,6 +398,7 @@ impl Fire {
         failed && may_continue && run.attempt <= u32::from(self.retries)
     }
 
+    /// Where the run `id` is in `runs`, or else where it would be inserted.
     pub(in crate::store) fn position(&self, id: RunId) -> Result<usize, usize> {
         self.runs.binary_search_by_key(&(id.node, id.attempt), |run| (run.node, run.attempt))
     }
@@ -393,8 +410,7 @@ impl Fire {
     /// The job's status after this fire, from the last attempt of each target. `None` if no run can
     /// have started.
     pub(in crate::store) fn verdict(&self) -> Option<Status> {
-        let last = self.runs.iter().filter(|run| !run.retried);
-        verdict_of(last.filter_map(Run::outcome))
+        verdict_of(self.last_attempts().filter_map(Run::outcome))
     }
 }
 
@@ -415,9 +431,12 @@ pub(super) fn verdict_of(results: impl Iterator<Item = Ending>) -> Option<Status
 }
 
 impl From<RunReport> for Execution {
-    fn from(RunReport { run: id, due, claimed, trigger, ended }: RunReport) -> Self {
-        let open = Run::new(id.node, id.attempt, RunState::Open);
-        let run = ended.map_or(open, |(ending, record)| open.ended(ending, record));
+    fn from(report: RunReport) -> Self {
+        let RunReport { run: id, due, claimed, trigger, ended } = report;
+        let mut run = Run::new(id.node, id.attempt, RunState::Open);
+        if let Some((ending, record)) = ended {
+            run = run.ended(ending, record);
+        }
         Self { group: id.group, due, claimed, trigger, run }
     }
 }

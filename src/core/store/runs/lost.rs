@@ -36,8 +36,11 @@ impl Lost {
 impl Ending {
     /// Whether the run was given up without a report from its node, which may still have one.
     pub(super) fn is_given_up(&self) -> bool {
-        let reasons = [Reason::Unreachable, Reason::Forgotten, Reason::NodeRemoved];
-        self.end == FinalState::Lost && self.reason.is_some_and(|reason| reasons.contains(&reason))
+        self.end == FinalState::Lost
+            && matches!(
+                self.reason,
+                Some(Reason::Unreachable | Reason::Forgotten | Reason::NodeRemoved)
+            )
     }
 }
 

@@ -1,10 +1,13 @@
-//! Applies the records that start, retry and end runs, and those that skip due times.
+//! Applies the records that start, retry and end runs, and tells what became of each due time.
 //!
-//! The `history` of a job holds its open `fires`, and a `summary` of each ended run. The `reader`
-//! joins them into `due_times` with their outcomes, and `verdicts` says whether the job is failing.
-//! `admission` decides when a run may start, with the table of `locks`. `offsets` delays that,
-//! `moves` gives a run another node, `skips` keeps the due times without a run, `guessed` reads the
-//! reruns of older schemas, and `lost` keeps the runs whose node could not be reached.
+//! A due time becomes a *skip*, or a *fire* with a *run* on each target. Read in this order:
+//! 1. `fires` has these types. This file applies a claim, the end of a run, and a retry.
+//! 2. `admission` decides whether a run starts, waits or is refused; `locks` adds the named locks.
+//! 3. `skips` and `history` keep what is over, with a `summary` of 64 bytes for each run.
+//! 4. `reader` joins these into `due_times` with outcomes; `verdicts` says if the job is failing.
+//!
+//! The rest are special cases: `offsets` delays runs, `moves` gives one another node, `lost` keeps
+//! those whose node could not be reached, and `guessed` reads the reruns of older schemas.
 
 pub(super) mod admission;
 pub(super) mod due_times;
@@ -22,7 +25,6 @@ pub(super) mod verdicts;
 
 use std::rc::Rc;
 
-use super::jobs::facts::Facts;
 use super::jobs::origins::Sequel;
 use super::record::hindrance::Hindrance;
 use super::record::inputs::Original;
@@ -34,73 +36,91 @@ use bellwether_base::time::Wall;
 use fires::{Fire, FireKind, Run, RunState};
 
 impl State {
+    /// Applies the claim record at `group`.
     pub(super) fn claim(&mut self, claim: Claim, group: Index, wall: Wall) -> StateChange {
+        let id = claim.job;
         if !self.claim_applies(&claim) {
-            return StateChange::Void(Some(claim.job));
+            return StateChange::Void(Some(id));
         }
         let kind = self.kind_of(&claim);
-        let is_missed = claim
-            .parent
-            .is_some_and(|end| self.origin(claim.job, end).is_some_and(|origin| origin.is_missed));
+        let mut has_partial_parent = false;
         if let Some(end) = claim.parent {
-            self.chains.decide(claim.job, end);
+            has_partial_parent = self.origin(id, end).is_some_and(|origin| origin.is_missed);
+            self.chains.decide(id, end);
         }
-        self.save_before(claim.job);
-        let runs = if is_missed {
+        self.save_before(id);
+        let runs = if has_partial_parent {
             let reason = Reason::Hindered(Hindrance::PartialParent);
-            let state = RunState::Ended(Ending::decided(FinalState::Missed, reason, wall));
-            claim.targets.iter().map(|&node| Run::new(node, 1, state)).collect()
+            let missed = RunState::Ended(Ending::decided(FinalState::Missed, reason, wall));
+            claim.targets.iter().map(|&node| Run::new(node, 1, missed)).collect()
         } else if let Some(runs) = self.offset_runs(&claim, wall) {
             runs
-        } else if self.skip_refused((&claim, kind), group, wall) {
-            return StateChange::Skipped(claim.job);
+        } else if let Some(skip) = self.skip_for_claim(&claim, kind, wall) {
+            self.skip_claim(&claim, skip, group, wall);
+            return StateChange::Skipped(id);
         } else {
             self.first_attempts(&claim, kind, group, wall)
         };
         if claim.trigger == FireTrigger::Rerun {
             self.note_rerun(&claim);
         }
+        self.add_fire(claim, kind, runs, group, wall);
+        StateChange::Claimed(id, group)
+    }
+
+    /// Decides the due time of `claim`, and adds its fire with these `runs` to the history.
+    fn add_fire(&mut self, claim: Claim, kind: FireKind, runs: Vec<Run>, group: Index, wall: Wall) {
         let has_outcomes = self.supports(Feature::Outcomes);
         let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("the claim applies") };
         if let Some(due) = claim.decides() {
             debug_assert!(due > job.decided_until, "invariant: a due time is decided once");
             job.decided_until = due;
         }
-        let due = claim.due;
-        let trigger = claim.trigger;
-        let spec = Rc::clone(&job.spec);
-        let Facts { retries, per_node, ends, .. } = job.facts;
-        let idempotent = ends.is_idempotent();
-        let claimed = wall;
-        let fire =
-            Fire { group, due, trigger, kind, claimed, spec, retries, idempotent, per_node, runs };
-        let skipped = fire.runs.len() - fire.open_runs().count();
+        let fire = Fire {
+            group,
+            due: claim.due,
+            trigger: claim.trigger,
+            kind,
+            claimed: wall,
+            spec: Rc::clone(&job.spec),
+            retries: job.facts.retries,
+            idempotent: job.facts.ends.is_idempotent(),
+            per_node: job.facts.per_node,
+            runs,
+        };
         for run in fire.open_runs() {
             let other = self.open.insert(run, claim.job);
             assert!(other.is_none(), "invariant: a run is claimed once");
         }
         for execution in fire.executions() {
-            self.events.note_end((job.id, &job.name), execution, Vec::new());
+            self.events.note_if_ended(job.id, &job.name, execution, Vec::new());
         }
+        let refused_runs = fire.runs.len() - fire.open_runs().count();
         let keep = usize::from(job.facts.keep);
         let past = job.past_mut();
-        past.count_missed(skipped as u64);
+        past.count_missed(refused_runs as u64);
         past.history.push(fire);
         past.history.keep_inputs(group, claim.inputs);
         past.history.trim(keep, has_outcomes);
-        StateChange::Claimed(claim.job, group)
     }
 
     /// How the fire of a claim that applies waits for others.
     fn kind_of(&self, claim: &Claim) -> FireKind {
-        match (claim.trigger, claim.parent) {
-            (FireTrigger::Rerun, _) if claim.is_node_catchup() => FireKind::NodeCatchup,
-            (FireTrigger::Rerun, _) => FireKind::Rerun,
-            _ if !rules::owed_work_waits() => FireKind::Ordinary,
-            (FireTrigger::Catchup, _) if self.supports(Feature::OwedWork) => FireKind::CaughtUp,
-            (_, Some(end)) => self.origin(claim.job, end).map_or(FireKind::Ordinary, |it| it.kind),
-            (_, None) => FireKind::Ordinary,
+        if claim.trigger == FireTrigger::Rerun {
+            return if claim.is_node_catchup() { FireKind::NodeCatchup } else { FireKind::Rerun };
         }
+        if !rules::owed_work_waits() {
+            return FireKind::Ordinary;
+        }
+        if claim.trigger == FireTrigger::Catchup && self.supports(Feature::OwedWork) {
+            return FireKind::CaughtUp;
+        }
+        if let Some(end) = claim.parent
+            && let Some(origin) = self.origin(claim.job, end)
+        {
+            return origin.kind;
+        }
+        FireKind::Ordinary
     }
 
     /// Remembers that a skipped due time is rerun, if `claim` repeats one.
@@ -141,6 +161,7 @@ impl State {
         runs
     }
 
+    /// Applies the end of a run, which the record at `index` reports or causes.
     pub(super) fn finish(&mut self, finished: Finished, index: Index, wall: Wall) -> StateChange {
         let Some(&id) = self.open.get(&finished.run) else {
             return self.finish_lost(&finished, index);
@@ -152,16 +173,17 @@ impl State {
         let Some(job) = self.job_or_deleted(id) else { unreachable!("an open run has a job") };
         let name = Rc::clone(&job.name);
         let is_ephemeral = self.job(id).is_some_and(|job| job.facts.ends.is_ephemeral());
-        let keeps_start = self.supports(Feature::Outcomes);
+        let has_outcomes = self.supports(Feature::Outcomes);
         let (fire, at) = self.fire_of(id, run);
         assert!(fire.runs[at].is_open(), "invariant: a run ends once");
-        if keeps_start && ending.end == FinalState::Lost && ending.started == ending.finished {
+        // Nobody has seen such a run start, so it may have run since its earliest possible start.
+        if has_outcomes && ending.end == FinalState::Lost && ending.started == ending.finished {
             ending.started = fire.execution(&fire.runs[at]).recorded_start().min(ending.finished);
         }
         fire.runs[at] = fire.runs[at].ended(ending, index);
         let owes_retry = fire.owes_retry(&fire.runs[at]);
         let ended = fire.execution(&fire.runs[at]);
-        self.events.note_end((id, &name), ended, tail);
+        self.events.note_if_ended(id, &name, ended, tail);
         if ending.is_given_up() {
             self.remember_lost(id, run);
         }
@@ -184,28 +206,33 @@ impl State {
         let outcome = fire.runs[at].outcome();
         let kind = fire.kind;
         let has_outcomes = self.supports(Feature::Outcomes);
-        let deleted = !self.jobs.contains_key(&id);
+        let is_deleted = !self.jobs.contains_key(&id);
         let Some(job) = self.job_mut(id) else { unreachable!("an open run belongs to a job") };
         let name = Rc::clone(&job.name);
         let is_ephemeral = job.facts.ends.is_ephemeral();
         let past = job.past_mut();
         if let Some(outcome) = outcome {
-            past.count(&outcome, has_outcomes.then_some(wall));
+            let now = if has_outcomes { Some(wall) } else { None };
+            past.count(&outcome, now);
         }
-        let closed = past.history.close(run.group);
-        let sequel = closed.and_then(|fire| self.keep_closed(id, &fire, index, wall));
-        if deleted {
+        let sequel = match past.history.close(run.group) {
+            Some(closed) => self.keep_closed(id, &closed, index, wall),
+            None => None,
+        };
+        if is_deleted {
             self.drop_if_over(id);
-        } else if is_ephemeral && sequel.as_ref().is_some_and(|it| it.is_success) {
+            return;
+        }
+        if is_ephemeral && sequel.as_ref().is_some_and(|sequel| sequel.is_success) {
             self.audit_completion(&name);
             self.remove_job(id, wall);
-        } else {
-            self.start_queued(id, kind, run.node, wall);
-            if let Some(sequel) = sequel {
-                // One record may end several fires without a success.
-                let end = if sequel.origin.is_missed { run.group } else { index };
-                self.follow(&name, &sequel, end, (index, wall));
-            }
+            return;
+        }
+        self.start_queued(id, kind, run.node, wall);
+        if let Some(sequel) = sequel {
+            // One record may end several fires without a success.
+            let end = if sequel.origin.is_missed { run.group } else { index };
+            self.follow(&name, &sequel, end, index, wall);
         }
     }
 
@@ -214,14 +241,15 @@ impl State {
         let has_outcomes = self.supports(Feature::Outcomes);
         let job = self.job_or_deleted(id)?;
         let keep = usize::from(job.facts.keep);
-        let skip = self.skip_for(job, fire, index);
-        // The outcome of a rerun depends on the earlier runs of its due time.
-        let is_part = has_outcomes && fire.is_rerun();
-        let mut sequel = if is_part { None } else { self.sequel_of_fire(job, fire) };
+        let skip = self.skip_for_fire(job, fire, index);
+        // What follows a rerun depends on the earlier runs of its due time. So it can be read only
+        // when the history has the rerun, and must be read before these are trimmed.
+        let joins_earlier_runs = has_outcomes && fire.is_rerun();
+        let mut sequel = if joins_earlier_runs { None } else { self.sequel_of_fire(job, fire) };
         let past = self.job_mut(id)?.past_mut();
         past.judge(fire, has_outcomes);
-        past.keep(fire, (index, wall), skip, has_outcomes);
-        if is_part {
+        past.keep(fire, index, wall, skip, has_outcomes);
+        if joins_earlier_runs {
             sequel = self.sequel_of_rerun(self.job_or_deleted(id)?, fire);
         }
         self.job_mut(id)?.past_mut().history.trim(keep, has_outcomes);
@@ -240,10 +268,13 @@ impl State {
             let ending = Ending::decided(FinalState::Lost, why, wall);
             self.finish(Finished { run, ending, tail: Vec::new() }, index, wall);
         }
-        let is_of_each =
-            |run: RunId, id| self.fire(id, run.group).is_some_and(|fire| fire.per_node);
-        let owed = self.owed_retries().filter(|&(run, id)| run.node == node && is_of_each(run, id));
-        for (run, id) in owed.collect::<Vec<_>>() {
+        let mut impossible_retries = Vec::new();
+        for (run, id) in self.owed_retries() {
+            if run.node == node && self.fire(id, run.group).is_some_and(|fire| fire.per_node) {
+                impossible_retries.push((run, id));
+            }
+        }
+        for (run, id) in impossible_retries {
             self.end_retries(id, run, index, wall);
         }
     }
@@ -270,7 +301,7 @@ impl State {
         self.owed.remove(&run);
         let other = self.open.insert(next, id);
         debug_assert!(other.is_none(), "invariant: an attempt is created once");
-        // The other node may be free now.
+        // If the retry is on another node, the place of the failed attempt is free now.
         self.start_queued(id, kind, run.node, wall);
         StateChange::Retried(id, next)
     }

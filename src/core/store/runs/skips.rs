@@ -9,15 +9,16 @@ use bellwether_base::time::Wall;
 use super::fires::{Fire, FireKind, RunState};
 use crate::job::node_files::NODE_TAG;
 use crate::job::{Feature, SpecReader};
-use crate::store::jobs::Job;
+use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::{Claim, FinalState, FireTrigger, Reason, Skip, SkipReason};
 use crate::store::{SkippedTimes, State, StateChange};
 
 impl State {
+    /// Applies the skip record at `index`.
     pub(in crate::store) fn skip(&mut self, skip: Skip, index: Index, wall: Wall) -> StateChange {
         let id = skip.job;
         if let Some(end) = skip.parent {
-            return self.skip_chained(skip, end, (index, wall));
+            return self.skip_chained(skip, end, index, wall);
         }
         if !self.skip_applies(&skip) {
             return StateChange::Void(Some(id));
@@ -28,39 +29,35 @@ impl State {
         assert!(skip.until > job.decided_until, "invariant: a due time is decided once");
         job.decided_until = skip.until;
         let runs = u64::from(skip.count);
-        self.add_skip(skip, runs, shares_skips, (index, wall));
+        self.add_skip(skip, runs, shares_skips, index, wall);
         StateChange::Skipped(id)
     }
 
-    /// Adds a claim to the skips of its job if all of its runs are refused for the same reason, so
-    /// that the last real runs stay in the history. Returns false for all other claims, for those
-    /// that a user asked for, and while a server of the cluster can't read such skips.
-    pub(super) fn skip_refused(
-        &mut self,
-        (claim, kind): (&Claim, FireKind),
-        group: Index,
-        wall: Wall,
-    ) -> bool {
+    /// The skip that takes the place of `claim` if all of its runs are refused for the same reason.
+    /// `None` for all other claims, for those that a user asked for, and while a server of the
+    /// cluster can't read such skips.
+    pub(super) fn skip_for_claim(&self, claim: &Claim, kind: FireKind, wall: Wall) -> Option<Skip> {
         if claim.trigger.is_requested() {
-            return false;
+            return None;
         }
-        let Some(job) = self.job(claim.job) else { return false };
+        let job = self.job(claim.job)?;
         let states = self.admission(job, kind, &claim.targets, wall);
-        let reason = match states.first().filter(|first| states.iter().all(|one| one == *first)) {
-            Some(RunState::Ended(_)) if !self.shares_skips() => return false,
-            Some(RunState::Ended(ending)) => match ending.reason {
-                Some(Reason::Lock(miss)) => SkipReason::Lock(miss),
-                Some(Reason::Hindered(cause)) => SkipReason::Hindered(cause),
-                Some(Reason::Drained) => SkipReason::Drained,
-                _ => SkipReason::Overlap,
-            },
-            Some(RunState::Open | RunState::Queued(_)) | None => return false,
+        let first = *states.first()?;
+        let RunState::Ended(refusal) = first else { return None };
+        if states.iter().any(|state| *state != first) || !self.shares_skips() {
+            return None;
+        }
+        let reason = match refusal.reason {
+            Some(Reason::Lock(miss)) => SkipReason::Lock(miss),
+            Some(Reason::Hindered(cause)) => SkipReason::Hindered(cause),
+            Some(Reason::Drained) => SkipReason::Drained,
+            _ => SkipReason::Overlap,
         };
         if self.needs_runs(job, claim.trigger, &claim.targets, reason) {
-            return false;
+            return None;
         }
         let until = claim.due.unwrap_or(wall.second());
-        let skip = Skip {
+        Some(Skip {
             job: job.id,
             clock_era: self.clock_era,
             after: if claim.due.is_some() { job.decided_until } else { until },
@@ -71,11 +68,16 @@ impl State {
             reason,
             parent: claim.parent,
             node: self.missing_node(job, &claim.targets, reason),
-        };
-        let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("it was just found") };
-        job.decided_until = claim.due.unwrap_or(job.decided_until);
-        self.add_skip(skip, claim.targets.len() as u64, true, (group, wall));
-        true
+        })
+    }
+
+    /// Decides the due time of the claim at `group` with the `skip` that takes its place.
+    pub(super) fn skip_claim(&mut self, claim: &Claim, skip: Skip, group: Index, wall: Wall) {
+        let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("the claim applies") };
+        if let Some(due) = claim.due {
+            job.decided_until = due;
+        }
+        self.add_skip(skip, claim.targets.len() as u64, true, group, wall);
     }
 
     /// Adds due times that get no run to the history of their job, and counts them as `runs` runs.
@@ -85,11 +87,12 @@ impl State {
         skip: Skip,
         runs: u64,
         may_share: bool,
-        (index, at): (Index, Wall),
+        index: Index,
+        wall: Wall,
     ) {
         self.save_before(skip.job);
         let is_strict = self.supports(Feature::Outcomes);
-        let is_owed = self.supports(Feature::OwedWork);
+        let has_owed_work = self.supports(Feature::OwedWork);
         let Some(job) = self.jobs.get_mut(&skip.job) else { return };
         let past = job.past_mut();
         // These runs may have happened, so they count as errors instead of missed runs.
@@ -99,13 +102,15 @@ impl State {
             past.count_missed(runs);
         }
         // One record has at most one entry.
-        if may_share || is_owed && past.skips.back().is_some_and(|last| last.index == index) {
-            past.extend_skip(past.history.newest(), (index, at), skip.clone(), is_strict);
+        let record_has_entry = past.skips.back().is_some_and(|last| last.index == index);
+        let new = RecordedSkip { index, wall, skip: skip.clone() };
+        if may_share || (has_owed_work && record_has_entry) {
+            past.extend_skip(past.history.newest(), new, is_strict);
         } else {
-            past.push_skip(index, at, skip.clone());
+            past.push_skip(new);
         }
         let entry = past.skips.back().map_or(index, |last| last.index);
-        self.events.skipped.push(SkippedTimes { skip, entry, at, runs });
+        self.events.skipped.push(SkippedTimes { skip, entry, at: wall, runs });
     }
 
     /// Whether skips in a row share one entry.
@@ -114,20 +119,24 @@ impl State {
     }
 
     /// The skip that takes the place of `fire`, which the record at `index` has ended.
-    pub(super) fn skip_for(&self, job: &Job, fire: &Fire, index: Index) -> Option<Skip> {
-        let reason = fire.missed()?;
+    pub(super) fn skip_for_fire(&self, job: &Job, fire: &Fire, index: Index) -> Option<Skip> {
+        let reason = fire.skip_reason()?;
+        if !self.shares_skips() {
+            return None;
+        }
         // A skip would not tell a rerun the nodes of the parent job.
-        if !self.shares_skips() || fire.trigger == FireTrigger::Parent && job.runs_on_parent() {
+        if fire.trigger == FireTrigger::Parent && job.runs_on_parent() {
             return None;
         }
         let nodes: Vec<NodeId> = fire.runs.iter().map(|run| run.node).collect();
-        let is_mixed = fire.results().any(|(_, ending)| ending.end != reason.outcome());
-        if is_mixed && self.supports(Feature::OwedWork)
-            || self.needs_runs(job, fire.trigger, &nodes, reason)
-        {
+        let has_mixed_outcomes = fire.results().any(|(_, ending)| ending.end != reason.outcome());
+        if has_mixed_outcomes && self.supports(Feature::OwedWork) {
             return None;
         }
-        let until = fire.due.unwrap_or(fire.claimed.second());
+        if self.needs_runs(job, fire.trigger, &nodes, reason) {
+            return None;
+        }
+        let until = fire.due_second();
         Some(Skip {
             job: job.id,
             clock_era: self.clock_era,
@@ -151,7 +160,7 @@ impl State {
         }
         let is_bound =
             job.facts.per_node || SpecReader::new(&job.spec).tags().get().contains_key(NODE_TAG);
-        is_bound.then_some(node)
+        if is_bound { Some(node) } else { None }
     }
 
     /// Whether a miss must be kept as runs, because a skip would not tell a rerun what is owed: by
@@ -163,8 +172,9 @@ impl State {
         nodes: &[NodeId],
         reason: SkipReason,
     ) -> bool {
+        let is_owed_by_several = job.facts.per_node && nodes.len() > 1;
         reason.outcome() == FinalState::Missed
-            && (trigger == FireTrigger::Parent || job.facts.per_node && nodes.len() > 1)
+            && (trigger == FireTrigger::Parent || is_owed_by_several)
             && self.supports(Feature::OwedWork)
     }
 }
