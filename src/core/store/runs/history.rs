@@ -40,7 +40,9 @@ impl History {
         let mut open = self.open.iter().flat_map(Fire::executions).peekable();
         let mut ended = self.ended.iter().map(Summary::execution).peekable();
         std::iter::from_fn(move || match (open.peek(), ended.peek()) {
-            (Some(one), Some(other)) if one.group < other.group => open.next(),
+            (Some(next_open), Some(next_ended)) if next_open.group < next_ended.group => {
+                open.next()
+            }
             (_, Some(_)) => ended.next(),
             (_, None) => open.next(),
         })
@@ -51,7 +53,9 @@ impl History {
         let mut open = self.open.iter().rev().flat_map(|fire| fire.executions().rev()).peekable();
         let mut ended = self.ended.iter().rev().map(Summary::execution).peekable();
         std::iter::from_fn(move || match (open.peek(), ended.peek()) {
-            (Some(one), Some(other)) if one.group > other.group => open.next(),
+            (Some(next_open), Some(next_ended)) if next_open.group > next_ended.group => {
+                open.next()
+            }
             (_, Some(_)) => ended.next(),
             (_, None) => open.next(),
         })
@@ -66,12 +70,18 @@ impl History {
         self.ended.get(at).map(Summary::execution)
     }
 
-    /// The time that the processes of the fire `group` have got; `None` if it is not kept.
+    /// [`Execution::scheduled_for`] of the fire `group`; `None` if that is not kept.
     pub(in crate::store) fn scheduled_for(&self, group: Index) -> Option<Wall> {
-        let at = self.ended.partition_point(|summary| summary.group() < group);
-        let ended = self.ended.get(at).map(Summary::execution).filter(|it| it.group == group);
-        let open = || self.fire(group)?.executions().next();
-        ended.or_else(open).map(|execution| execution.scheduled_for())
+        let execution = match self.first_ended_from(group) {
+            Some(summary) if summary.group() == group => summary.execution(),
+            Some(_) | None => self.fire(group)?.executions().next()?,
+        };
+        Some(execution.scheduled_for())
+    }
+
+    /// The first ended run whose claim is `group` or a later one.
+    fn first_ended_from(&self, group: Index) -> Option<&Summary> {
+        self.ended.get(self.ended.partition_point(|summary| summary.group() < group))
     }
 
     /// The open fire of the claim at `group`.
@@ -82,7 +92,7 @@ impl History {
     /// Whether the history has a fire whose claim is in `claims`.
     pub(in crate::store) fn has_claim_in(&self, claims: &Range<Index>) -> bool {
         let open = self.open.get(self.open.partition_point(|fire| fire.group < claims.start));
-        let ended = self.ended.get(self.ended.partition_point(|run| run.group() < claims.start));
+        let ended = self.first_ended_from(claims.start);
         open.is_some_and(|fire| fire.group < claims.end)
             || ended.is_some_and(|run| run.group() < claims.end)
     }
@@ -111,15 +121,20 @@ impl History {
 
     /// Index of the newest record that may contain output of an ended run.
     pub(in crate::store) fn newest_output(&self) -> Option<Index> {
-        let ended = self.ended.iter().rev().map(Summary::execution);
-        ended.filter(Execution::may_have_output).map(|execution| execution.run.record).next()
+        let mut newest_first = self.ended.iter().rev().map(Summary::execution);
+        let execution = newest_first.find(Execution::may_have_output)?;
+        Some(execution.run.record)
     }
 
     /// Adds a new fire.
     pub(in crate::store) fn push(&mut self, fire: Fire) {
         let newest = self.open.back().map(|fire| fire.group);
         assert!(newest < Some(fire.group), "invariant: claims are in order");
-        if fire.is_over() { self.keep_ended(&fire) } else { self.open.push_back(fire) }
+        if fire.is_over() {
+            self.keep_ended(&fire);
+        } else {
+            self.open.push_back(fire);
+        }
     }
 
     /// The inputs of the fire of the claim at `group`; `None` if it has none.
@@ -234,13 +249,15 @@ impl History {
     /// count. With `spares_reruns`, reruns are no fires for `keep`: they must not displace the due
     /// times that are still to be rerun.
     pub(in crate::store) fn trim(&mut self, keep: usize, spares_reruns: bool) {
-        while self.exceeds(keep) || !spares_reruns && self.ended_fires > keep {
+        while self.exceeds(keep) || (!spares_reruns && self.ended_fires > keep) {
             let Some(oldest) = self.ended.front().map(Summary::execution) else { return };
             let runs = self.ended.partition_point(|summary| summary.group() <= oldest.group);
             self.ended.drain(..runs);
             self.drop_inputs(oldest.group);
             self.ended_fires -= 1;
-            self.ended_reruns -= usize::from(oldest.trigger == FireTrigger::Rerun);
+            if oldest.trigger == FireTrigger::Rerun {
+                self.ended_reruns -= 1;
+            }
         }
     }
 
@@ -263,7 +280,9 @@ impl History {
         }
         if last.map(|id| id.group) != Some(summary.group()) {
             self.ended_fires += 1;
-            self.ended_reruns += usize::from(summary.execution().trigger == FireTrigger::Rerun);
+            if summary.execution().trigger == FireTrigger::Rerun {
+                self.ended_reruns += 1;
+            }
         }
         make_room(&mut self.ended);
         self.ended.push_back(summary);
@@ -307,7 +326,9 @@ impl History {
             return;
         }
         self.ended_fires += 1;
-        self.ended_reruns += usize::from(fire.is_rerun());
+        if fire.is_rerun() {
+            self.ended_reruns += 1;
+        }
         // Usually the end, because most fires end in the order in which they were claimed.
         let first = self.ended.partition_point(|summary| summary.group() < fire.group);
         let mut at = first;
@@ -321,13 +342,13 @@ impl History {
     }
 
     /// Completes the summaries of a snapshot, after the last one.
-    pub(in crate::store) fn restored(&mut self) {
+    pub(in crate::store) fn finish_restore(&mut self) {
         let mut first = 0;
-        for at in 1..=self.ended.len() {
-            if self.ended.get(at).map(Summary::group) != Some(self.ended[first].group()) {
-                self.mark_retried(first..at);
-                first = at;
-            }
+        while first < self.ended.len() {
+            let group = self.ended[first].group();
+            let runs = self.ended.range(first..).take_while(|run| run.group() == group).count();
+            self.mark_retried(first..first + runs);
+            first += runs;
         }
     }
 
@@ -338,33 +359,47 @@ impl History {
         if fire.len() == 1 {
             return;
         }
-        // The positions of the runs that no attempt on their node follows, and the number of
-        // retries that have moved, both by the number of the earlier attempt.
-        let mut stopped = Vec::new();
-        let mut moved = BTreeMap::<u32, usize>::new();
-        let mut is_continued = false;
+        // The positions of the runs that no attempt on their node follows.
+        let mut last_on_node = Vec::new();
+        // How many retries have changed their node, by the number of the attempt before them.
+        let mut moved_retries = BTreeMap::<u32, usize>::new();
+        let mut continues_previous = false;
         for at in fire.clone() {
             let run = self.ended[at].id();
-            if run.attempt > 1 && !is_continued {
-                *moved.entry(run.attempt - 1).or_default() += 1;
+            if run.attempt > 1 && !continues_previous {
+                *moved_retries.entry(run.attempt - 1).or_default() += 1;
             }
-            let next = RunId { attempt: run.attempt + 1, ..run };
-            is_continued = at + 1 < fire.end && self.ended[at + 1].id() == next;
+            let retry = RunId { attempt: run.attempt + 1, ..run };
+            let is_continued = at + 1 < fire.end && self.ended[at + 1].id() == retry;
             self.ended[at].set_retried(is_continued && rules::retries_are_remembered());
             if !is_continued {
-                stopped.push(at);
+                last_on_node.push(at);
             }
+            continues_previous = is_continued;
         }
         // A lost run is retried only if its job is idempotent, so it is the last candidate.
-        for ends in [&[FinalState::Failed, FinalState::TimedOut][..], &[FinalState::Lost]] {
-            for &at in &stopped {
-                if let Some(count @ 1..) = moved.get_mut(&self.ended[at].id().attempt)
-                    && let RunState::Ended(ending) = self.ended[at].execution().run.state
-                    && ends.contains(&ending.end)
-                {
-                    *count -= 1;
-                    self.ended[at].set_retried(rules::retries_are_remembered());
-                }
+        let failures = [FinalState::Failed, FinalState::TimedOut];
+        self.match_moved_retries(&last_on_node, &failures, &mut moved_retries);
+        self.match_moved_retries(&last_on_node, &[FinalState::Lost], &mut moved_retries);
+    }
+
+    /// Marks the runs at the positions `candidates` that have one of these `ends` as retried, as
+    /// long as `moved_retries` has a retry for their attempt. Takes those retries out.
+    fn match_moved_retries(
+        &mut self,
+        candidates: &[usize],
+        ends: &[FinalState],
+        moved_retries: &mut BTreeMap<u32, usize>,
+    ) {
+        for &at in candidates {
+            let summary = &mut self.ended[at];
+            let Some(unmatched) = moved_retries.get_mut(&summary.id().attempt) else { continue };
+            if *unmatched > 0
+                && let RunState::Ended(ending) = summary.execution().run.state
+                && ends.contains(&ending.end)
+            {
+                *unmatched -= 1;
+                summary.set_retried(rules::retries_are_remembered());
             }
         }
     }

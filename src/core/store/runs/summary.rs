@@ -31,19 +31,29 @@ pub(super) const SUMMARY_BYTES: usize = 64;
 const KIB: u64 = 1_024;
 /// The latest due time that fits, in seconds since 1970. The earliest is the negative of it.
 const DUE_MAX: i64 = (1 << 47) / 1_000 - 1;
-/// Offset of the duration, of the node id, which the attempt follows, of the record, and of the
-/// final state.
+
+// The offsets of the fields that are read alone.
 const DURATION_AT: usize = 26;
 const NODE_AT: usize = 46;
 const RECORD_AT: usize = 53;
 const STATE_AT: usize = 61;
-/// The type of the number: an exit code or a signal.
-const EXIT_CODE: u8 = 1;
-const SIGNAL: u8 = 2;
-/// The bit that is set for the reasons from 16 on, above the type of the number.
-const HIGH_REASON: u8 = 64;
-/// The bit at [`STATE_AT`] that a snapshot does not have, because it follows from the other runs.
-const RETRIED: u8 = 128;
+
+// The bits of the state byte.
+const END_MASK: u8 = 0b0000_0111;
+const TRIGGER_MASK: u8 = 0b0011_1000;
+const TRIGGER_SHIFT: u8 = 3;
+const HAS_DUE: u8 = 0b0100_0000;
+/// A snapshot does not have this bit, because it follows from the other runs.
+const RETRIED: u8 = 0b1000_0000;
+
+// The bits of the reason byte. The fifth bit of the reason came later, so it stands apart.
+const LOW_REASON_MASK: u8 = 0b0000_1111;
+const NUMBER_TYPE_MASK: u8 = 0b0011_0000;
+const IS_EXIT_CODE: u8 = 0b0001_0000;
+const IS_SIGNAL: u8 = 0b0010_0000;
+const HIGH_REASON: u8 = 0b0100_0000;
+/// What [`HIGH_REASON`] adds to the number of the reason.
+const HIGH_REASON_VALUE: u8 = 16;
 
 /// An ended run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,29 +62,26 @@ pub(in crate::store) struct Summary([u8; SUMMARY_BYTES]);
 impl Summary {
     /// The summary of `execution`, which ended with `ending`.
     pub(in crate::store) fn new(execution: &Execution, ending: &Ending) -> Self {
-        let mut bytes = [0; SUMMARY_BYTES];
         let Execution { group, due, claimed, trigger, run } = *execution;
-        let reason = ending.reason.map_or(0, |reason| reason.kind());
-        let stage = match ending.reason {
-            Some(Reason::Process(failure)) => failure.to_numbers().0,
-            Some(Reason::Lock(miss)) => miss.kind(),
-            Some(Reason::Unable(cause)) => cause.kind(),
-            Some(Reason::Hindered(cause)) => cause.kind(),
-            Some(Reason::Unit(failure)) => failure.kind(),
-            _ => 0,
+        let scheduled_for = match due {
+            Some(due) => Second(due.0.clamp(-DUE_MAX, DUE_MAX)).wall(),
+            None => claimed,
         };
-        let (kind, number) = match (ending.reason, ending.signal, ending.exit_code) {
-            (Some(Reason::Process(failure)), ..) => (0, failure.to_numbers().1),
-            (Some(Reason::Lock(_) | Reason::Unable(_) | Reason::Hindered(_)), ..) => (0, 0),
-            (_, Some(signal), _) => (SIGNAL, signal),
-            (_, None, Some(code)) => (EXIT_CODE, code),
-            (_, None, None) => (0, 0),
-        };
-        let behind = run.record.0.saturating_sub(group.0);
-        let mut out = Cells { bytes: &mut bytes, at: 0 };
+        // If the record is too far from the claim to be stored, the output counts as missing.
+        let record_offset = u32::try_from(run.record.0.saturating_sub(group.0)).unwrap_or(0);
+        let mut state = ending.end.kind() | (trigger.kind() << TRIGGER_SHIFT);
+        if due.is_some() {
+            state |= HAS_DUE;
+        }
+        if run.retried {
+            state |= RETRIED;
+        }
+        let cause = PackedCause::of(ending);
+
+        let mut bytes = [0; SUMMARY_BYTES];
+        let mut out = Writer { bytes: &mut bytes, at: 0 };
         out.put(8, group.0);
-        let due_at = due.map(|due| Second(due.0.clamp(-DUE_MAX, DUE_MAX)).wall());
-        out.put_signed(6, due_at.unwrap_or(claimed).0);
+        out.put_signed(6, scheduled_for.0);
         out.put_signed(6, ending.started.0);
         out.put_signed(6, ending.finished.0);
         out.put(5, ending.duration_ms);
@@ -83,15 +90,11 @@ impl Summary {
         out.put(6, ending.output_bytes);
         out.put(4, run.node.get().into());
         out.put(3, run.attempt.into());
-        // If the record is too far from the claim to be stored, the output counts as missing.
-        out.put(4, if u32::try_from(behind).is_ok() { behind } else { 0 });
-        out.put_signed(4, number.into());
-        let has_due = u8::from(due.is_some());
-        let retried = if run.retried { RETRIED } else { 0 };
-        out.put(1, (ending.end.kind() | trigger.kind() << 3 | has_due << 6 | retried).into());
-        let high = if reason >= 16 { HIGH_REASON } else { 0 };
-        out.put(1, (reason & 15 | kind << 4 | high).into());
-        out.put(1, stage.into());
+        out.put(4, record_offset.into());
+        out.put_signed(4, cause.number.into());
+        out.put(1, state.into());
+        out.put(1, cause.reason_byte.into());
+        out.put(1, cause.detail.into());
         Self(bytes)
     }
 
@@ -111,14 +114,16 @@ impl Summary {
 
     /// Index of the record that ended the run, or of its claim. Decodes nothing else.
     pub(super) fn record(&self) -> Index {
-        let behind = Reader { bytes: &self.0, at: RECORD_AT }.take(4);
-        Index(self.group().0.saturating_add(behind))
+        let record_offset = Reader { bytes: &self.0, at: RECORD_AT }.take(4);
+        Index(self.group().0.saturating_add(record_offset))
     }
 
     /// How long the run took, in milliseconds, if it has succeeded. Decodes nothing else.
     pub(in crate::store) fn success_ms(&self) -> Option<u64> {
-        let has_succeeded = self.0[STATE_AT] & 7 == FinalState::Succeeded.kind();
-        has_succeeded.then(|| Reader { bytes: &self.0, at: DURATION_AT }.take(5))
+        if self.0[STATE_AT] & END_MASK != FinalState::Succeeded.kind() {
+            return None;
+        }
+        Some(Reader { bytes: &self.0, at: DURATION_AT }.take(5))
     }
 
     /// Sets whether another attempt has followed the run.
@@ -140,32 +145,27 @@ impl Summary {
     fn unpack(&self) -> Result<Execution, DecodeError> {
         let mut input = Reader { bytes: &self.0, at: 0 };
         let group = Index(input.take(8));
-        let at = Wall(input.take_signed(6));
+        let scheduled_for = Wall(input.take_signed(6));
         let started = Wall(input.take_signed(6));
         let finished = Wall(input.take_signed(6));
         let duration_ms = input.take(5);
         let cpu_ms = input.take(5);
         let rss_kib = input.take(4);
         let output_bytes = input.take(6);
-        let node = input.take(4);
-        let attempt = input.take(3);
-        let behind = input.take(4);
+        let node = input.take(4) as u32;
+        let attempt = input.take(3) as u32;
+        let record_offset = input.take(4);
         let number = input.take_signed(4) as i32;
-        let codes = input.take(1) as u8;
-        let reason = input.take(1) as u8;
-        let stage = input.take(1) as u8;
-        let number_is = |kind| (reason >> 4 & 3 == kind).then_some(number);
-        let [a, b, c, d] = number.to_le_bytes();
-        let high = if reason & HIGH_REASON != 0 { 16 } else { 0 };
-        let reason = match reason & 15 | high {
-            0 => None,
-            kind => Some(Reason::decode_fields(kind, &mut Decoder::new(&[stage, a, b, c, d]))?),
-        };
+        let state = input.take(1) as u8;
+        let reason_byte = input.take(1) as u8;
+        let detail = input.take(1) as u8;
+
+        let cause = PackedCause { reason_byte, detail, number };
         let ending = Ending {
-            end: FinalState::from_bytes(&[codes & 7])?,
-            reason,
-            exit_code: number_is(EXIT_CODE),
-            signal: number_is(SIGNAL),
+            reason: cause.reason()?,
+            end: FinalState::from_bytes(&[state & END_MASK])?,
+            exit_code: cause.number_if(IS_EXIT_CODE),
+            signal: cause.number_if(IS_SIGNAL),
             started,
             finished,
             duration_ms,
@@ -173,15 +173,18 @@ impl Summary {
             max_rss_bytes: rss_kib * KIB,
             output_bytes,
         };
-        let node = NodeId::new(node as u32).ok_or(DecodeError::Invalid("node id"))?;
-        let record = Index(if behind == 0 { 0 } else { group.0.saturating_add(behind) });
-        let retried = codes & RETRIED != 0;
+        let node = NodeId::new(node).ok_or(DecodeError::Invalid("node id"))?;
+        let mut run = Run::new(node, attempt, RunState::Ended(ending));
+        run.retried = state & RETRIED != 0;
+        if record_offset != 0 {
+            run.record = Index(group.0.saturating_add(record_offset));
+        }
         Ok(Execution {
             group,
-            due: if codes & 64 != 0 { Some(at.second()) } else { None },
-            claimed: at,
-            trigger: FireTrigger::from_bytes(&[codes >> 3 & 7])?,
-            run: Run { record, retried, ..Run::new(node, attempt as u32, RunState::Ended(ending)) },
+            due: if state & HAS_DUE != 0 { Some(scheduled_for.second()) } else { None },
+            claimed: scheduled_for,
+            trigger: FireTrigger::from_bytes(&[(state & TRIGGER_MASK) >> TRIGGER_SHIFT])?,
+            run,
         })
     }
 }
@@ -196,14 +199,14 @@ impl Codec for Summary {
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
         let summary = Self(input.array()?);
         let execution = summary.unpack()?;
-        match execution.run.state {
-            // Each summary has only one valid encoding.
-            _ if execution.run.retried => Err(DecodeError::Invalid("summary")),
-            RunState::Ended(ending) if Self::new(&execution, &ending) == summary => Ok(summary),
-            RunState::Ended(_) | RunState::Open | RunState::Queued(_) => {
-                Err(DecodeError::Invalid("summary"))
-            }
+        // Each summary has only one valid encoding.
+        if let RunState::Ended(ending) = execution.run.state
+            && !execution.run.retried
+            && Self::new(&execution, &ending) == summary
+        {
+            return Ok(summary);
         }
+        Err(DecodeError::Invalid("summary"))
     }
 }
 
@@ -213,13 +216,75 @@ impl std::fmt::Debug for Summary {
     }
 }
 
+/// The reason and the exit status of an [`Ending`], as a summary stores them.
+struct PackedCause {
+    /// The number of the reason, 0 if there is none, and the type of `number`.
+    reason_byte: u8,
+    /// The first field of the reason: the stage of a failed start, or the cause of a miss.
+    detail: u8,
+    /// The exit code, the signal or the errno(3).
+    number: i32,
+}
+
+impl PackedCause {
+    fn of(ending: &Ending) -> Self {
+        let mut packed = Self { reason_byte: 0, detail: 0, number: 0 };
+        let Some(reason) = ending.reason else { return packed.with_status(ending) };
+        packed.reason_byte = reason.kind() & LOW_REASON_MASK;
+        if reason.kind() >= HIGH_REASON_VALUE {
+            packed.reason_byte |= HIGH_REASON;
+        }
+        match reason {
+            Reason::Process(failure) => {
+                let (stage, errno) = failure.to_numbers();
+                Self { detail: stage, number: errno, ..packed }
+            }
+            Reason::Lock(miss) => Self { detail: miss.kind(), ..packed },
+            Reason::Unable(cause) => Self { detail: cause.kind(), ..packed },
+            Reason::Hindered(cause) => Self { detail: cause.kind(), ..packed },
+            Reason::Unit(failure) => Self { detail: failure.kind(), ..packed }.with_status(ending),
+            _ => packed.with_status(ending),
+        }
+    }
+
+    fn with_status(mut self, ending: &Ending) -> Self {
+        if let Some(signal) = ending.signal {
+            self.reason_byte |= IS_SIGNAL;
+            self.number = signal;
+        } else if let Some(code) = ending.exit_code {
+            self.reason_byte |= IS_EXIT_CODE;
+            self.number = code;
+        }
+        self
+    }
+
+    fn reason(&self) -> Decoded<Option<Reason>> {
+        let mut kind = self.reason_byte & LOW_REASON_MASK;
+        if self.reason_byte & HIGH_REASON != 0 {
+            kind += HIGH_REASON_VALUE;
+        }
+        if kind == 0 {
+            return Ok(None);
+        }
+        // The fields as a record has them. Each reason reads as many as it has.
+        let [a, b, c, d] = self.number.to_le_bytes();
+        let fields = [self.detail, a, b, c, d];
+        Reason::decode_fields(kind, &mut Decoder::new(&fields)).map(Some)
+    }
+
+    /// `number`, if it has this type.
+    fn number_if(&self, number_type: u8) -> Option<i32> {
+        if self.reason_byte & NUMBER_TYPE_MASK == number_type { Some(self.number) } else { None }
+    }
+}
+
 /// Writes little-endian numbers of any width one after the other.
-struct Cells<'a> {
+struct Writer<'a> {
     bytes: &'a mut [u8; SUMMARY_BYTES],
     at: usize,
 }
 
-impl Cells<'_> {
+impl Writer<'_> {
     /// Writes `value` in `width` bytes, or the largest number that fits.
     fn put(&mut self, width: usize, value: u64) {
         let value = value.min(u64::MAX >> (64 - 8 * width));
@@ -235,6 +300,7 @@ impl Cells<'_> {
     }
 }
 
+/// Reads what a [`Writer`] has written.
 struct Reader<'a> {
     bytes: &'a [u8; SUMMARY_BYTES],
     at: usize,

@@ -518,7 +518,7 @@ impl SnapshotLoader {
             if past.history.exceeds(usize::from(job.facts.keep)) {
                 return Err(SnapshotError::Order("more fires than their job keeps"));
             }
-            past.history.restored();
+            past.history.finish_restore();
         }
         let State { open, owed, lost, locks, sets, .. } = &mut self.state;
         let is_other = job.open_runs().any(|run| open.insert(run, job.id).is_some())
