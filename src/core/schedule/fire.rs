@@ -110,7 +110,7 @@ impl Scheduler {
             let inputs = Inputs::new(spec.params.defaults(), parent_due);
             let mut claim = self.claim(state, job, cause, choice.targets, inputs);
             if let Some(origin) = origin {
-                repeat_passed_over(state, job, origin, &mut claim);
+                repeat_missed_follow_up(state, job, origin, &mut claim);
             }
             return Ok(Record::Claim(claim));
         }
@@ -156,11 +156,11 @@ impl Scheduler {
 
 /// Makes `claim` the rerun of the due time that `job` has missed for the same due time of its
 /// parent, if there is one. Otherwise that would stay owed, and be done a second time.
-fn repeat_passed_over(state: &State, job: &Job, origin: &Origin, claim: &mut Claim) {
+fn repeat_missed_follow_up(state: &State, job: &Job, origin: &Origin, claim: &mut Claim) {
     if origin.kind == FireKind::Rerun
         && !origin.is_missed
         && state.supports(Feature::OwedWork)
-        && let Some(due) = state.passed_over(job, origin.due)
+        && let Some(due) = state.missed_follow_up(job, origin.due)
         && !due.is_open()
         && !due.is_done()
     {

@@ -39,7 +39,7 @@ pub use jobs::controls::RERUN_TIMES_MAX;
 pub use jobs::cursor::JobCursor;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
-pub use jobs::origins::Origin;
+pub use jobs::origins::{Origin, SettledDueTime};
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::returns::NewFileJob;
 pub use jobs::revisions::{DELETED_KEEP, DELETED_MAX};

@@ -96,7 +96,7 @@ impl WhyQuestion<'_> {
         let due = state.awaited_due_time(parent).filter(is_meant)?;
         let (run, ending) = due.worst()?;
         let parent_due = parent.due_for_children(&due);
-        if state.passed_over(self.job, parent_due).is_some_and(|own| own.reruns() > 0) {
+        if state.missed_follow_up(self.job, parent_due).is_some_and(|own| own.reruns() > 0) {
             return None;
         }
         let is_lost = parent.facts.per_node

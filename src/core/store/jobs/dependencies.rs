@@ -6,13 +6,12 @@
 //! once.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::rc::Rc;
 
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::Wall;
 
 use super::Job;
-use super::origins::{Origin, Sequel};
+use super::origins::{FollowUp, Origin, SettledDueTime};
 use crate::job::Feature;
 use crate::store::State;
 use crate::store::record::change::{ChainError, StateChange};
@@ -38,32 +37,33 @@ pub(in crate::store) struct Chains {
 
 /// Checks that the chain of parents of `job` ends at a job without a parent. `parent_of` returns
 /// the name of a job's parent: empty if it has none, `None` if the job does not exist. Jobs that
-/// pass the check are added to `sound`, so that later calls can skip them.
+/// pass the check are added to `checked`, so that later calls can skip them.
 ///
 /// # Errors
 /// The first missing parent, or a cycle.
 pub fn check_chain<'a>(
     job: &'a str,
     parent_of: &dyn Fn(&'a str) -> Option<&'a str>,
-    sound: &mut BTreeSet<String>,
+    checked: &mut BTreeSet<String>,
 ) -> Result<(), ChainError> {
     let mut path = BTreeSet::new();
     let mut child = "";
-    let mut at = job;
-    while !sound.contains(at) {
-        match parent_of(at) {
-            None => return Err(ChainError::Missing(child.to_owned(), at.to_owned())),
-            Some("") => break,
-            Some(parent) => {
-                if !path.insert(at) {
-                    return Err(ChainError::Cycle(job.to_owned()));
-                }
-                child = at;
-                at = parent;
-            }
+    let mut current = job;
+    while !checked.contains(current) {
+        let Some(parent) = parent_of(current) else {
+            return Err(ChainError::Missing(child.to_owned(), current.to_owned()));
+        };
+        if parent.is_empty() {
+            break;
         }
+        let is_new = path.insert(current);
+        if !is_new {
+            return Err(ChainError::Cycle(job.to_owned()));
+        }
+        child = current;
+        current = parent;
     }
-    sound.extend(path.into_iter().map(str::to_owned));
+    checked.extend(path.into_iter().map(str::to_owned));
     Ok(())
 }
 
@@ -120,18 +120,19 @@ impl Chains {
 
     /// Adds an origin from a snapshot. Returns false if it is out of order or has no pending fire.
     pub(in crate::store) fn restore_origin(&mut self, key: (JobId, Index), origin: Origin) -> bool {
-        let follows = self.origins.last_key_value().is_none_or(|(last, _)| *last < key);
+        let (id, end) = key;
+        let is_in_order = self.origins.last_key_value().is_none_or(|(last, _)| *last < key);
         self.origins.insert(key, origin);
-        follows && self.owes(key.0, key.1)
+        is_in_order && self.owes(id, end)
     }
 
     /// Adds a pending fire from a snapshot. Returns false if it is out of order or exceeds
     /// [`CHAINED_MAX`].
     pub(in crate::store) fn restore(&mut self, id: JobId, end: Index) -> bool {
         let owed = self.owed.entry(id).or_default();
-        let follows = owed.back().is_none_or(|&last| last < end);
+        let is_in_order = owed.back().is_none_or(|&last| last < end);
         owed.push_back(end);
-        follows && owed.len() <= CHAINED_MAX
+        is_in_order && owed.len() <= CHAINED_MAX
     }
 }
 
@@ -188,24 +189,28 @@ impl State {
     /// Whether the job may be stored: its parent, if any, exists and does not run after this job,
     /// and no ephemeral job is a parent.
     pub(super) fn is_linked(&self, put: &JobPut) -> bool {
-        if put.timing.parent.is_empty() && !put.facts.ends.is_ephemeral() {
+        if put.facts.ends.is_ephemeral() && self.children(&put.name).next().is_some() {
+            return false;
+        }
+        if put.timing.parent.is_empty() {
             return true;
         }
-        let is_ephemeral = |job: &Job| job.facts.ends.is_ephemeral();
-        if self.job_named(&put.timing.parent).is_some_and(is_ephemeral)
-            || put.facts.ends.is_ephemeral() && self.children(&put.name).next().is_some()
-        {
+        if self.is_ephemeral(&put.timing.parent) {
             return false;
         }
         let parent_of = |name: &str| {
-            if name == put.name {
-                Some(&*put.timing.parent)
-            } else {
-                self.job_named(name).map(|job| &*job.timing.parent)
-            }
+            if name == put.name { Some(&*put.timing.parent) } else { self.parent_of(name) }
         };
-        put.timing.parent.is_empty()
-            || check_chain(&put.name, &parent_of, &mut BTreeSet::new()).is_ok()
+        check_chain(&put.name, &parent_of, &mut BTreeSet::new()).is_ok()
+    }
+
+    /// The name of the parent of the job `name`; empty if it has none, `None` without such a job.
+    fn parent_of(&self, name: &str) -> Option<&str> {
+        self.job_named(name).map(|job| &*job.timing.parent)
+    }
+
+    fn is_ephemeral(&self, name: &str) -> bool {
+        self.job_named(name).is_some_and(|job| job.facts.ends.is_ephemeral())
     }
 
     /// Whether a success of its parent at `wall` starts `child`. It does not if the child is
@@ -214,80 +219,110 @@ impl State {
         self.paused.is_none() && child.is_enabled_at(wall.second())
     }
 
-    /// Adds a pending fire to each child of `parent` that `sequel` concerns. `end` identifies it.
+    /// Adds a pending fire to each child of `parent` that `follow_up` concerns. `end` identifies
+    /// that fire.
     pub(in crate::store) fn follow(
         &mut self,
         parent: &str,
-        sequel: &Sequel,
+        follow_up: &FollowUp,
         end: Index,
         index: Index,
         wall: Wall,
     ) {
         let Some(children) = self.chains.children.get(parent).cloned() else { return };
         for id in children {
-            let job = self.job(id).filter(|job| job.is_enabled_at(wall.second()));
-            let Some(origin) = job.and_then(|job| sequel.origin_for(self, job)) else { continue };
-            let reason = if self.paused.is_none() || origin.is_missed {
-                if self.add_pending(id, end, &origin) {
-                    continue;
+            let Some(child) = self.enabled_job(id, wall) else { continue };
+            let Some(origin) = follow_up.origin_for(self, child) else { continue };
+            // A fire that is only recorded as missed starts nothing, so a pause does not hinder it.
+            if self.paused.is_some() && !origin.is_missed {
+                if self.supports(Feature::OwedWork) {
+                    let reason = SkipReason::Hindered(Hindrance::Pause);
+                    let skip = self.skip_of_origin(child, &origin, reason, end, wall);
+                    self.add_skip(skip, 1, false, index, wall);
                 }
-                SkipReason::Backlog
-            } else if self.supports(Feature::OwedWork) {
-                SkipReason::Hindered(Hindrance::Pause)
+            } else if self.has_room_for_pending(id) {
+                self.add_pending(id, end, &origin);
             } else {
-                continue;
-            };
-            let mut skip = self.child_skip(id, reason, end, wall);
-            if let Some(job) = self.job(id).filter(|job| job.runs_on_parent()) {
-                skip.node = self.missing_node(job, &origin.nodes, reason);
+                let skip = self.skip_of_origin(child, &origin, SkipReason::Backlog, end, wall);
+                self.add_skip(skip, 1, false, index, wall);
             }
-            self.add_skip(skip, 1, false, index, wall);
         }
+    }
+
+    /// The skip of `child` that takes the place of its fire after `origin`.
+    fn skip_of_origin(
+        &self,
+        child: &Job,
+        origin: &Origin,
+        reason: SkipReason,
+        end: Index,
+        wall: Wall,
+    ) -> Skip {
+        let mut skip = self.child_skip(child.id, reason, end, wall);
+        if child.runs_on_parent() {
+            skip.node = self.missing_node(child, &origin.nodes, reason);
+        }
+        skip
+    }
+
+    fn enabled_job(&self, id: JobId, wall: Wall) -> Option<&Job> {
+        self.job(id).filter(|job| job.is_enabled_at(wall.second()))
     }
 
     /// Lets the children follow the due times that have waited only for `node`, which is removed.
     /// The newest one starts them. For the older ones they are missed, and a rerun can start them.
     pub(in crate::store) fn follow_removal(&mut self, node: NodeId, index: Index, wall: Wall) {
-        for (parent, children) in self.chains.children.clone() {
-            let Some(parent) = self.job_named(&parent) else { continue };
+        for (parent_name, children) in self.chains.children.clone() {
+            let Some(parent) = self.job_named(&parent_name) else { continue };
             let settled = self.settled_by_removal(parent, node);
             for id in children {
-                let Some(job) = self.job(id).filter(|it| it.is_enabled_at(wall.second())) else {
-                    continue;
-                };
-                let created = Some(job.created);
-                let mut may_start = self.paused.is_none();
-                let mut dropped = 0;
-                for (end, _, origin) in settled.iter().filter(|(_, ended, _)| *ended >= created) {
-                    let is_missed = origin.is_missed || !may_start || !self.may_catch_up(*end);
-                    may_start &= is_missed;
-                    let origin = Origin { kind: FireKind::Rerun, is_missed, ..origin.clone() };
-                    dropped += u32::from(!self.add_pending(id, *end, &origin));
-                }
-                if dropped > 0 {
-                    self.miss(id, dropped, SkipReason::Backlog, index, wall);
-                }
+                self.follow_settled(id, &settled, index, wall);
             }
         }
     }
 
-    /// Gives the job the pending fire `end`. Returns false if it has too many.
-    fn add_pending(&mut self, id: JobId, end: Index, origin: &Origin) -> bool {
-        let has_inputs = self.supports(Feature::Inputs);
-        let is_bound = self.job(id).is_some_and(Job::runs_on_parent);
-        let owed = self.chains.owed.entry(id).or_default();
-        if owed.len() >= CHAINED_MAX {
-            return false;
+    /// Gives the child `id` a pending fire for each of the `settled` due times of its parent, which
+    /// are newest first. At most one of these fires starts.
+    fn follow_settled(&mut self, id: JobId, settled: &[SettledDueTime], index: Index, wall: Wall) {
+        let Some(child) = self.enabled_job(id, wall) else { return };
+        let created = child.created;
+        let mut may_start = self.paused.is_none();
+        let mut dropped = 0;
+        for due in settled.iter().filter(|due| due.finished >= Some(created)) {
+            let starts = may_start && !due.origin.is_missed && self.may_catch_up(due.group);
+            if starts {
+                may_start = false;
+            }
+            if self.has_room_for_pending(id) {
+                let origin =
+                    Origin { kind: FireKind::Rerun, is_missed: !starts, ..due.origin.clone() };
+                self.add_pending(id, due.group, &origin);
+            } else {
+                dropped += 1;
+            }
         }
+        if dropped > 0 {
+            self.miss(id, dropped, SkipReason::Backlog, index, wall);
+        }
+    }
+
+    /// Whether the job has fewer than [`CHAINED_MAX`] pending fires.
+    fn has_room_for_pending(&self, id: JobId) -> bool {
+        self.chained_of(id).len() < CHAINED_MAX
+    }
+
+    /// Gives the job the pending fire `end`.
+    fn add_pending(&mut self, id: JobId, end: Index, origin: &Origin) {
+        let owed = self.chains.owed.entry(id).or_default();
         if let Err(position) = owed.binary_search(&end) {
             owed.insert(position, end);
         }
         self.events.followers.push(id);
-        if has_inputs {
-            let nodes = if is_bound { origin.nodes.clone() } else { Vec::new() };
+        if self.supports(Feature::Inputs) {
+            let needs_nodes = self.job(id).is_some_and(Job::runs_on_parent);
+            let nodes = if needs_nodes { origin.nodes.clone() } else { Vec::new() };
             self.chains.origins.insert((id, end), Origin { nodes, ..*origin });
         }
-        true
     }
 
     /// Cancels the pending fires of a job that was just stored, if it is disabled or has no parent.
@@ -344,14 +379,8 @@ impl State {
     /// Adds every job of a loaded snapshot to the children of its parent. Returns false if a parent
     /// is invalid.
     pub(in crate::store) fn link_all(&mut self) -> bool {
-        let names: Vec<(JobId, Rc<str>, String)> = self
-            .jobs
-            .values()
-            .filter(|job| !job.timing.parent.is_empty())
-            .map(|job| (job.id, Rc::clone(&job.name), job.timing.parent.clone()))
-            .collect();
-        for (id, _, parent) in &names {
-            self.chains.link(*id, parent);
+        for job in self.jobs.values() {
+            self.chains.link(job.id, &job.timing.parent);
         }
         self.chains_are_sound()
     }
@@ -359,18 +388,26 @@ impl State {
     /// Whether every chain of parents is valid, no parent is ephemeral, and only enabled jobs with
     /// a parent have pending fires.
     pub(in crate::store) fn chains_are_sound(&self) -> bool {
-        let parent_of = |name: &str| self.job_named(name).map(|job| &*job.timing.parent);
-        let children = self.chains.children.values().flatten();
-        let mut names = children.filter_map(|id| self.jobs.get(id)).map(|job| &*job.name);
-        let mut sound = BTreeSet::new();
-        let may_be_owed = |id: &JobId| {
-            let job = self.jobs.get(id);
-            job.is_some_and(|job| !job.facts.disabled && !job.timing.parent.is_empty())
-        };
-        let is_kept = |job: &Job| !job.facts.ends.is_ephemeral();
-        names.all(|name| check_chain(name, &parent_of, &mut sound).is_ok())
-            && self.chains.children.keys().all(|name| self.job_named(name).is_none_or(is_kept))
-            && self.chains.owed.keys().all(may_be_owed)
-            && self.chained().all(|(_, end)| end <= self.applied)
+        let mut checked = BTreeSet::new();
+        for (parent, children) in &self.chains.children {
+            if self.is_ephemeral(parent) {
+                return false;
+            }
+            for child in children.iter().filter_map(|&id| self.job(id)) {
+                if check_chain(&child.name, &|name| self.parent_of(name), &mut checked).is_err() {
+                    return false;
+                }
+            }
+        }
+        for (&id, ends) in &self.chains.owed {
+            let Some(job) = self.job(id) else { return false };
+            if job.facts.disabled || job.timing.parent.is_empty() {
+                return false;
+            }
+            if ends.iter().any(|&end| end > self.applied) {
+                return false;
+            }
+        }
+        true
     }
 }

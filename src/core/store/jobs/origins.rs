@@ -39,9 +39,20 @@ impl Origin {
     }
 }
 
+/// A due time of a parent job that only the removal of a node has completed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SettledDueTime {
+    /// Index of its first claim.
+    pub group: Index,
+    /// When it ended.
+    pub finished: Option<Wall>,
+    /// What the children follow.
+    pub origin: Origin,
+}
+
 /// What a due time of a parent job means for its children.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::store) struct Sequel {
+pub(in crate::store) struct FollowUp {
     pub(in crate::store) origin: Origin,
     /// Whether the due time has succeeded, without an exception for any node.
     pub(in crate::store) is_success: bool,
@@ -54,31 +65,55 @@ pub(in crate::store) struct Sequel {
     completed_since: Option<Index>,
 }
 
-impl Sequel {
+impl FollowUp {
     /// What `child` has to follow: nothing that a rerun of its missed due time does already.
     pub(super) fn origin_for(&self, state: &State, child: &Job) -> Option<Origin> {
         let mut origin = self.origin.clone();
         let mut is_addition = self.is_addition;
         if !self.missed_on.is_empty()
-            && let Some(due) = state.passed_over(child, origin.due)
-            && (due.is_open() || due.is_done())
+            && let Some(due) = state.missed_follow_up(child, origin.due)
+            && due.is_open_or_done()
         {
             is_addition = true;
             origin.nodes.retain(|node| !self.missed_on.contains(node));
         }
-        let has_followed = |due: &DueTime<'_>| {
-            due.first_execution().is_some_and(|first| Some(first.group) > self.completed_since)
-                && child.parent_due_of(due) == Some(self.origin.due)
-                && (due.is_open() || due.is_done())
-        };
-        if self.completed_since.is_some()
-            && let Some(due) = child.due_times().find(has_followed)
-        {
+        if let Some(due) = self.followed_meanwhile(child) {
             is_addition = true;
             origin.nodes.retain(|node| due.executions().all(|it| it.run.node != *node));
         }
-        let has_work = !is_addition || child.runs_on_parent() && !origin.nodes.is_empty();
-        has_work.then_some(origin)
+        // Further nodes of the parent matter only to a child that runs on these.
+        if is_addition && (!child.runs_on_parent() || origin.nodes.is_empty()) {
+            return None;
+        }
+        Some(origin)
+    }
+
+    /// The due time with which `child` has followed this one while a node was removed.
+    fn followed_meanwhile<'a>(&self, child: &'a Job) -> Option<DueTime<'a>> {
+        let since = self.completed_since?;
+        child.due_times().find(|due| {
+            due.first_execution().is_some_and(|first| first.group > since)
+                && child.parent_due_of(due) == Some(self.origin.due)
+                && due.is_open_or_done()
+        })
+    }
+
+    /// What is new in this, after the rerun `fire`, if the due time had the follow-up `before`.
+    fn without(mut self, before: Self, fire: &Fire) -> Option<Self> {
+        if before.origin.is_missed {
+            if self.origin.is_missed {
+                return None;
+            }
+            self.missed_on = before.origin.nodes;
+            return Some(self);
+        }
+        let had_succeeded = &before.origin.nodes;
+        let repeats_success = fire.results().any(|(node, _)| had_succeeded.contains(&node));
+        if !before.is_success && !repeats_success {
+            self.is_addition = true;
+            self.origin.nodes.retain(|node| !had_succeeded.contains(node));
+        }
+        if self.origin.nodes.is_empty() { None } else { Some(self) }
     }
 }
 
@@ -90,149 +125,152 @@ impl State {
         if !self.supports(Feature::Inputs) {
             return None;
         }
-        if let Some(end) = skip.and_then(|entry| entry.skip.parent)
-            && self.supports(Feature::OwedWork)
-            && let Some(due) = parent.ended_due_times().find(|due| due.has_record(end))
-            && let Some(sequel) =
-                self.sequel_of(parent, &due).or_else(|| self.former_sequel(parent, &due))
+        if let Some(entry) = skip
+            && let Some(origin) = self.origin_of_skip(parent, entry)
         {
-            return Some(sequel.origin);
+            return Some(origin);
         }
-        let is_before = |due: &DueTime<'_>| {
-            let Some(&RecordedSkip { index, wall, .. }) = skip else { return true };
-            due.last_record() <= index || due.finished() <= Some(wall)
-        };
-        let earlier = parent.ended_due_times().filter(is_before);
-        let mut origins = earlier.filter_map(|due| Some(self.sequel_of(parent, &due)?.origin));
-        origins.find(|origin| !origin.is_missed)
+        for due in parent.ended_due_times() {
+            if let Some(entry) = skip
+                && due.last_record() > entry.index
+                && due.finished() > Some(entry.wall)
+            {
+                continue;
+            }
+            if let Some(follow_up) = self.follow_up_of(parent, &due)
+                && !follow_up.origin.is_missed
+            {
+                return Some(follow_up.origin);
+            }
+        }
+        None
+    }
+
+    /// The success of `parent` that the skip of a child names, if the history still has it.
+    fn origin_of_skip(&self, parent: &Job, entry: &RecordedSkip) -> Option<Origin> {
+        let end = entry.skip.parent?;
+        if !self.supports(Feature::OwedWork) {
+            return None;
+        }
+        let due = parent.ended_due_times().find(|due| due.has_record(end))?;
+        let follow_up =
+            self.follow_up_of(parent, &due).or_else(|| self.former_follow_up(parent, &due))?;
+        Some(follow_up.origin)
     }
 
     /// The due time of `child` that was recorded instead of following its parent's `parent_due`,
     /// because of a pause, or because that was waived on a node.
-    pub fn passed_over<'a>(&self, child: &'a Job, parent_due: Wall) -> Option<DueTime<'a>> {
-        child.due_times().find(|due| match due.skip {
-            Some(entry) => {
-                entry.skip.reason == SkipReason::Hindered(Hindrance::Pause)
-                    && self.last_origin(child, Some(entry)).is_some_and(|it| it.due == parent_due)
-            }
-            None => {
-                let reason = due.first_execution().and_then(|it| it.run.outcome()?.reason);
-                reason == Some(Reason::Hindered(Hindrance::PartialParent))
-                    && child.parent_due_of(due) == Some(parent_due)
-            }
-        })
+    pub fn missed_follow_up<'a>(&self, child: &'a Job, parent_due: Wall) -> Option<DueTime<'a>> {
+        child.due_times().find(|due| self.is_missed_for(child, due, parent_due))
+    }
+
+    fn is_missed_for(&self, child: &Job, due: &DueTime<'_>, parent_due: Wall) -> bool {
+        if let Some(entry) = due.skip {
+            return entry.skip.reason == SkipReason::Hindered(Hindrance::Pause)
+                && self
+                    .last_origin(child, due.skip)
+                    .is_some_and(|origin| origin.due == parent_due);
+        }
+        let Some(first) = due.first_execution() else { return false };
+        let Some(ending) = first.run.outcome() else { return false };
+        ending.reason == Some(Reason::Hindered(Hindrance::PartialParent))
+            && child.parent_due_of(due) == Some(parent_due)
     }
 
     /// The newest due time of `parent` that has succeeded on some nodes, and whose children wait
     /// for a rerun on the others.
     pub fn awaited_due_time<'a>(&self, parent: &'a Job) -> Option<DueTime<'a>> {
-        let has_success =
-            |due: &DueTime<'_>| due.results().any(|(_, it)| it.end == FinalState::Succeeded);
-        let is_awaited =
-            |due: &DueTime<'_>| self.sequel_of(parent, due).is_none_or(|it| it.origin.is_missed);
-        parent.ended_due_times().filter(has_success).find(is_awaited)
+        parent.ended_due_times().find(|due| {
+            let has_success = due.results().any(|(_, ending)| ending.end == FinalState::Succeeded);
+            has_success
+                && self.follow_up_of(parent, due).is_none_or(|follow_up| follow_up.origin.is_missed)
+        })
     }
 
     /// What follows `fire`, which is over and is the only one of its due time.
-    pub(in crate::store) fn sequel_of_fire(&self, job: &Job, fire: &Fire) -> Option<Sequel> {
-        let passed_on = job.inputs(fire.group).and_then(|inputs| inputs.parent_due);
-        let due = passed_on.or(fire.due.map(Second::wall)).unwrap_or(fire.claimed);
-        let mut sequel = self.sequel_of_results(job, due, fire.results())?;
+    pub(in crate::store) fn follow_up_of_fire(&self, job: &Job, fire: &Fire) -> Option<FollowUp> {
+        let parent_due = job.inputs(fire.group).and_then(|inputs| inputs.parent_due);
+        let own_due = fire.due.map_or(fire.claimed, Second::wall);
+        let due = parent_due.unwrap_or(own_due);
+        let mut follow_up = self.follow_up_of_results(job, due, fire.results())?;
         if fire.kind != FireKind::Ordinary && self.supports(Feature::OwedWork) {
-            sequel.origin.kind = fire.kind.of_children();
+            follow_up.origin.kind = fire.kind.of_children();
         }
-        Some(sequel)
+        Some(follow_up)
     }
 
     /// What follows the rerun `fire`, which the history has just got.
-    pub(in crate::store) fn sequel_of_rerun(&self, job: &Job, fire: &Fire) -> Option<Sequel> {
-        let is_owed = self.supports(Feature::OwedWork);
-        let done = fire.results().filter(|(_, ending)| ending.is_done()).count();
-        if done == 0 || !is_owed && done < fire.targets() {
+    pub(in crate::store) fn follow_up_of_rerun(&self, job: &Job, fire: &Fire) -> Option<FollowUp> {
+        let has_owed_work = self.supports(Feature::OwedWork);
+        let done_targets = fire.results().filter(|(_, ending)| ending.is_done()).count();
+        if done_targets == 0 || (!has_owed_work && done_targets < fire.targets()) {
             return None;
         }
-        let has_fire = |due: &DueTime<'_>| due.executions().any(|it| it.group == fire.group);
-        let due = job.ended_due_times().find(has_fire)?;
-        let mut sequel = self.sequel_of(job, &due)?;
-        if !is_owed {
-            return Some(sequel);
+        let due = job.ended_due_times().find(|due| due.has_fire(fire.group))?;
+        let mut follow_up = self.follow_up_of(job, &due)?;
+        if !has_owed_work {
+            return Some(follow_up);
         }
-        sequel.origin.kind = FireKind::Rerun;
+        follow_up.origin.kind = FireKind::Rerun;
         let earlier = due.without_fire(job, fire.group);
-        let Some(before) = self.sequel_of(job, &earlier) else {
-            let has_succeeded = |node| {
-                let mut ends = earlier.executions().filter(|it| it.run.node == node);
-                ends.any(|it| it.run.outcome().is_some_and(|it| it.is_done()))
-            };
-            // If the job has followed its own parent twice, a child may belong to either time.
-            let has_twin = || {
-                let is_same = |it: &DueTime<'_>| job.parent_due_of(it) == Some(sequel.origin.due);
-                job.due_times().filter(is_same).nth(1).is_some()
-            };
-            let is_first_success = !fire.results().any(|(node, _)| has_succeeded(node));
-            if job.facts.per_node && is_first_success && !has_twin() {
-                sequel.completed_since = earlier.first_execution().map(|first| first.group);
-            }
-            return Some(sequel);
-        };
-        if before.origin.is_missed {
-            sequel.missed_on = before.origin.nodes;
-            return if sequel.origin.is_missed { None } else { Some(sequel) };
+        if let Some(before) = self.follow_up_of(job, &earlier) {
+            return follow_up.without(before, fire);
         }
-        let had_success = |node: &NodeId| before.origin.nodes.contains(node);
-        if !before.is_success && !fire.results().any(|(node, _)| had_success(&node)) {
-            sequel.is_addition = true;
-            sequel.origin.nodes.retain(|node| !had_success(node));
+        let is_first_success = !fire.results().any(|(node, _)| earlier.was_done_on(node));
+        // If the job has followed its own parent twice, a child may belong to either time.
+        if job.facts.per_node && is_first_success && !job.has_followed_twice(follow_up.origin.due) {
+            follow_up.completed_since = earlier.first_execution().map(|first| first.group);
         }
-        if sequel.origin.nodes.is_empty() { None } else { Some(sequel) }
+        Some(follow_up)
     }
 
     /// The due times of `parent` that wait only for `node`, newest first, whether or not its
-    /// removal is applied. Each has the index of its first claim, and the time of its end.
-    pub fn settled_by_removal(
-        &self,
-        parent: &Job,
-        node: NodeId,
-    ) -> Vec<(Index, Option<Wall>, Origin)> {
+    /// removal is applied.
+    pub fn settled_by_removal(&self, parent: &Job, node: NodeId) -> Vec<SettledDueTime> {
         let mut settled = Vec::new();
         if !parent.facts.per_node || !self.supports(Feature::OwedWork) {
             return settled;
         }
-        let is_excused = |(on, ending): &(NodeId, Ending)| {
+        let is_owed_by_node = |(on, ending): &(NodeId, Ending)| {
             *on == node && !ending.is_done() && !is_waived(ending)
         };
         for due in parent.ended_due_times() {
-            let results = due.results().map(|(execution, ending)| (execution.run.node, ending));
-            let others = results.clone().filter(|result| !is_excused(result));
-            let at = parent.due_for_children(&due);
-            if results.clone().any(|result| is_excused(&result))
-                && let Some(sequel) = self.sequel_of_results(parent, at, others)
+            if !due.results_by_node().any(|result| is_owed_by_node(&result)) {
+                continue;
+            }
+            let others = due.results_by_node().filter(|result| !is_owed_by_node(result));
+            if let Some(follow_up) =
+                self.follow_up_of_results(parent, parent.due_for_children(&due), others)
                 && let Some(first) = due.first_execution()
             {
-                settled.push((first.group, due.finished(), sequel.origin));
+                settled.push(SettledDueTime {
+                    group: first.group,
+                    finished: due.finished(),
+                    origin: follow_up.origin,
+                });
             }
         }
         settled
     }
 
-    fn sequel_of(&self, job: &Job, due: &DueTime<'_>) -> Option<Sequel> {
-        let results = due.results().map(|(execution, ending)| (execution.run.node, ending));
-        self.sequel_of_results(job, job.due_for_children(due), results)
+    fn follow_up_of(&self, job: &Job, due: &DueTime<'_>) -> Option<FollowUp> {
+        self.follow_up_of_results(job, job.due_for_children(due), due.results_by_node())
     }
 
     /// What followed the successes of `due`, although reruns may have replaced them.
-    fn former_sequel(&self, job: &Job, due: &DueTime<'_>) -> Option<Sequel> {
+    fn former_follow_up(&self, job: &Job, due: &DueTime<'_>) -> Option<FollowUp> {
         let ends = due.executions().filter_map(|it| Some((it.run.node, it.run.outcome()?)));
         let successes = ends.filter(|(_, ending)| ending.end == FinalState::Succeeded);
-        self.sequel_of_results(job, job.due_for_children(due), successes)
+        self.follow_up_of_results(job, job.due_for_children(due), successes)
     }
 
-    fn sequel_of_results(
+    /// `None` if no node has succeeded, or if the work of one is still owed.
+    fn follow_up_of_results(
         &self,
         job: &Job,
         due: Wall,
         results: impl Iterator<Item = (NodeId, Ending)>,
-    ) -> Option<Sequel> {
+    ) -> Option<FollowUp> {
         let mut origin = Origin { due, ..Origin::default() };
         let mut is_success = true;
         for (node, ending) in results {
@@ -250,7 +288,7 @@ impl State {
         }
         origin.nodes.sort_unstable();
         origin.nodes.dedup();
-        Some(Sequel {
+        Some(FollowUp {
             origin,
             is_success,
             is_addition: false,
@@ -267,10 +305,28 @@ impl State {
 
 /// Whether the work of a run was not done, and nobody is told.
 fn is_waived(ending: &Ending) -> bool {
-    ending.end == FinalState::Skipped && !ending.is_idle() || ending.is_replaced()
+    (ending.end == FinalState::Skipped && !ending.is_idle()) || ending.is_replaced()
 }
 
 impl DueTime<'_> {
+    fn results_by_node(&self) -> impl Iterator<Item = (NodeId, Ending)> {
+        self.results().map(|(execution, ending)| (execution.run.node, ending))
+    }
+
+    fn is_open_or_done(&self) -> bool {
+        self.is_open() || self.is_done()
+    }
+
+    fn has_fire(&self, group: Index) -> bool {
+        self.executions().any(|execution| execution.group == group)
+    }
+
+    /// Whether any of its runs on `node` has succeeded or had nothing to do.
+    fn was_done_on(&self, node: NodeId) -> bool {
+        let mut on_node = self.executions().filter(|execution| execution.run.node == node);
+        on_node.any(|execution| execution.run.outcome().is_some_and(|ending| ending.is_done()))
+    }
+
     /// Whether the record at `index` has claimed or ended one of its runs.
     fn has_record(&self, index: Index) -> bool {
         self.executions().any(|it| it.group == index || it.run.record == index)
@@ -307,6 +363,12 @@ impl Job {
         self.inputs_of(due)?.parent_due
     }
 
+    /// Whether several of its due times follow the due time `parent_due` of its parent.
+    fn has_followed_twice(&self, parent_due: Wall) -> bool {
+        let followers = self.due_times().filter(|due| self.parent_due_of(due) == Some(parent_due));
+        followers.take(2).count() == 2
+    }
+
     /// The due time that the children of this job follow: that of the first job in the chain.
     pub fn due_for_children(&self, due: &DueTime<'_>) -> Wall {
         self.parent_due_of(due).unwrap_or(due.scheduled_for())
@@ -322,10 +384,13 @@ impl Job {
         if at != Some(due.at) {
             return false;
         }
-        if let Some(repeat) = inputs.and_then(Inputs::repeats) {
+        let Some(inputs) = inputs else { return true };
+        if let Some(repeat) = inputs.repeats() {
             return repeat.original == self.original_of(due);
         }
-        let both = self.parent_due_of(due).zip(inputs.and_then(|it| it.parent_due));
-        both.is_none_or(|(own, other)| own == other)
+        match (self.parent_due_of(due), inputs.parent_due) {
+            (Some(of_due_time), Some(of_rerun)) => of_due_time == of_rerun,
+            (None, _) | (_, None) => true,
+        }
     }
 }

@@ -25,7 +25,7 @@ pub(super) mod verdicts;
 
 use std::rc::Rc;
 
-use super::jobs::origins::Sequel;
+use super::jobs::origins::FollowUp;
 use super::record::hindrance::Hindrance;
 use super::record::inputs::Original;
 use super::record::{Claim, Ending, FinalState, Finished, FireTrigger, Reason, Retry};
@@ -215,7 +215,7 @@ impl State {
             let now = if has_outcomes { Some(wall) } else { None };
             past.count(&outcome, now);
         }
-        let sequel = match past.history.close(run.group) {
+        let follow_up = match past.history.close(run.group) {
             Some(closed) => self.keep_closed(id, &closed, index, wall),
             None => None,
         };
@@ -223,21 +223,27 @@ impl State {
             self.drop_if_over(id);
             return;
         }
-        if is_ephemeral && sequel.as_ref().is_some_and(|sequel| sequel.is_success) {
+        if is_ephemeral && follow_up.as_ref().is_some_and(|follow_up| follow_up.is_success) {
             self.audit_completion(&name);
             self.remove_job(id, wall);
             return;
         }
         self.start_queued(id, kind, run.node, wall);
-        if let Some(sequel) = sequel {
+        if let Some(follow_up) = follow_up {
             // One record may end several fires without a success.
-            let end = if sequel.origin.is_missed { run.group } else { index };
-            self.follow(&name, &sequel, end, index, wall);
+            let end = if follow_up.origin.is_missed { run.group } else { index };
+            self.follow(&name, &follow_up, end, index, wall);
         }
     }
 
     /// Moves `fire`, which is over, to the history. Returns what follows for the children.
-    fn keep_closed(&mut self, id: JobId, fire: &Fire, index: Index, wall: Wall) -> Option<Sequel> {
+    fn keep_closed(
+        &mut self,
+        id: JobId,
+        fire: &Fire,
+        index: Index,
+        wall: Wall,
+    ) -> Option<FollowUp> {
         let has_outcomes = self.supports(Feature::Outcomes);
         let job = self.job_or_deleted(id)?;
         let keep = usize::from(job.facts.keep);
@@ -245,15 +251,16 @@ impl State {
         // What follows a rerun depends on the earlier runs of its due time. So it can be read only
         // when the history has the rerun, and must be read before these are trimmed.
         let joins_earlier_runs = has_outcomes && fire.is_rerun();
-        let mut sequel = if joins_earlier_runs { None } else { self.sequel_of_fire(job, fire) };
+        let mut follow_up =
+            if joins_earlier_runs { None } else { self.follow_up_of_fire(job, fire) };
         let past = self.job_mut(id)?.past_mut();
         past.judge(fire, has_outcomes);
         past.keep(fire, index, wall, skip, has_outcomes);
         if joins_earlier_runs {
-            sequel = self.sequel_of_rerun(self.job_or_deleted(id)?, fire);
+            follow_up = self.follow_up_of_rerun(self.job_or_deleted(id)?, fire);
         }
         self.job_mut(id)?.past_mut().history.trim(keep, has_outcomes);
-        sequel
+        follow_up
     }
 
     /// Ends every run that `node`, which is gone, may have started, as lost. Also cancels the
