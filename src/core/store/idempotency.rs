@@ -62,12 +62,17 @@ impl StoredResponses {
         response: StoredResponse,
     ) -> Vec<(Index, StoredResponse)> {
         let mut dropped = Vec::new();
-        if let Some(older) = self.by_key.insert(response.key.text.clone(), index) {
-            dropped.extend(self.by_index.remove_entry(&older));
+        let with_same_key = self.by_key.insert(response.key.text.clone(), index);
+        if let Some(older) = with_same_key
+            && let Some(replaced) = self.by_index.remove_entry(&older)
+        {
+            dropped.push(replaced);
         }
         self.by_index.insert(index, response);
-        while self.by_index.len() > RESPONSES_MAX {
-            dropped.extend(self.drop_oldest());
+        while self.by_index.len() > RESPONSES_MAX
+            && let Some(oldest) = self.drop_oldest()
+        {
+            dropped.push(oldest);
         }
         dropped
     }
@@ -75,8 +80,8 @@ impl StoredResponses {
     /// Removes and returns the oldest response if it has expired at `now`. Call this until it
     /// returns `None`.
     pub(super) fn expire(&mut self, now: Wall) -> Option<(Index, StoredResponse)> {
-        let is_old = self.by_index.first_key_value().is_some_and(|(_, first)| !is_kept(first, now));
-        is_old.then(|| self.drop_oldest())?
+        let (_, oldest) = self.by_index.first_key_value()?;
+        if is_expired(oldest, now) { self.drop_oldest() } else { None }
     }
 
     /// The responses of the records from `from` to `to`, both included, oldest first.
@@ -93,7 +98,7 @@ impl StoredResponses {
     pub(super) fn get(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
         let index = *self.by_key.get(text)?;
         let response = self.by_index.get(&index)?;
-        is_kept(response, now).then_some((index, response))
+        if is_expired(response, now) { None } else { Some((index, response)) }
     }
 
     /// All responses, oldest first.
@@ -121,15 +126,15 @@ impl StoredResponses {
     }
 }
 
-fn is_kept(response: &StoredResponse, now: Wall) -> bool {
-    now.ms_since(response.wall) < RESPONSE_KEPT_MS
+fn is_expired(response: &StoredResponse, now: Wall) -> bool {
+    now.ms_since(response.wall) >= RESPONSE_KEPT_MS
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn answered(text: &str, at: i64) -> StoredResponse {
+    fn response(text: &str, at: i64) -> StoredResponse {
         StoredResponse {
             key: RequestKey { text: text.into(), print: 7, status: 201 },
             wall: Wall(at),
@@ -140,9 +145,9 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_kept_for_an_hour() {
+    fn a_response_is_kept_for_an_hour() {
         let mut responses = StoredResponses::default();
-        responses.put(Index(1), answered("k", 1_000));
+        responses.put(Index(1), response("k", 1_000));
         for (later, kept) in [(0, true), (RESPONSE_KEPT_MS - 1, true), (RESPONSE_KEPT_MS, false)] {
             let found = responses.get("k", Wall(1_000 + later));
             assert_eq!(found.is_some(), kept, "{later} ms later");
@@ -155,10 +160,10 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_answers_are_dropped_beyond_the_limit() {
+    fn the_oldest_responses_are_dropped_beyond_the_limit() {
         let mut responses = StoredResponses::default();
         for index in 0..=RESPONSES_MAX as u64 {
-            responses.put(Index(index), answered(&index.to_string(), 5));
+            responses.put(Index(index), response(&index.to_string(), 5));
         }
         responses.check();
         assert_eq!(responses.get("0", Wall(5)), None);
@@ -167,10 +172,10 @@ mod tests {
     }
 
     #[test]
-    fn reusing_a_key_replaces_its_answer() {
+    fn reusing_a_key_replaces_its_response() {
         let mut responses = StoredResponses::default();
-        responses.put(Index(1), answered("k", 1));
-        responses.put(Index(2), answered("k", 2));
+        responses.put(Index(1), response("k", 1));
+        responses.put(Index(2), response("k", 2));
         responses.check();
         assert_eq!(responses.get("k", Wall(2)).unwrap().0, Index(2));
     }

@@ -10,7 +10,7 @@ use bellwether_base::time::{Second, Wall};
 
 use super::interruptions::Paused;
 use super::record::{Ending, FinalState, Operation, Reason};
-use super::runs::fires::{Fire, Killed, RunState};
+use super::runs::fires::{Fire, Killed, Run, RunState};
 use super::{State, StateChange, rules};
 use crate::job::Feature;
 
@@ -37,10 +37,18 @@ impl State {
 
     /// Whether an operator asked to end the run and it may still be alive.
     pub fn is_to_end(&self, run: RunId) -> bool {
-        let fire = self.open_run(run).and_then(|job| self.fire(job, run.group));
-        let lost = || Some(self.job_or_deleted(self.lost_run(run)?)?.lost(run)?.run);
-        fire.map_or_else(lost, |fire| fire.run(run).copied())
-            .is_some_and(|run| run.killed != Killed::No)
+        self.open_or_lost(run).is_some_and(|run| run.killed != Killed::No)
+    }
+
+    /// The run `id`, if it is open, or was given up but may still be alive.
+    fn open_or_lost(&self, id: RunId) -> Option<Run> {
+        if let Some(job) = self.open_run(id)
+            && let Some(fire) = self.fire(job, id.group)
+        {
+            return fire.run(id).copied();
+        }
+        let job = self.job_or_deleted(self.lost_run(id)?)?;
+        Some(job.lost(id)?.run)
     }
 
     pub(super) fn operate(
@@ -54,7 +62,8 @@ impl State {
             Operation::KillLeftovers(..) => StateChange::Noted,
             Operation::Remove(node) => self.remove_node(node, index, wall),
             Operation::Drain(node, true) if self.members.contains_key(&node) => {
-                if self.drained.insert(node) && self.supports(Feature::Outcomes) {
+                let is_new = self.drained.insert(node);
+                if is_new && self.supports(Feature::Outcomes) {
                     self.drain_times.insert(node, wall.second());
                 }
                 StateChange::Members
@@ -66,9 +75,9 @@ impl State {
             Operation::Pause(note) => self.pause(note, None, index, wall),
             Operation::PauseUntil(note, until) => self.pause(note, Some(until), index, wall),
             Operation::Unpause => self.unpause(wall),
-            Operation::Silence(job, until, note) => self.silence(job, (None, until, note), wall),
+            Operation::Silence(job, until, note) => self.silence(job, None, until, note, wall),
             Operation::PlanSilence(job, start, until, note) => {
-                self.silence(job, (Some(start), until, note), wall)
+                self.silence(job, Some(start), until, note, wall)
             }
             Operation::Unsilence(job) => self.unsilence(job, wall),
             Operation::ClearVersions(jobs) => self.clear_versions(&jobs),
@@ -135,9 +144,12 @@ impl State {
     }
 
     fn kill(&mut self, run: RunId, index: Index, wall: Wall) -> StateChange {
-        let lost = self.kill_lost(run);
-        let Some(&id) = self.open.get(&run).or_else(|| self.owed.get(&run)) else {
-            return lost.map_or(StateChange::Void(None), |id| StateChange::Killed(id, run));
+        let job_of_lost_run = self.kill_lost(run);
+        let Some(id) = self.open_run(run).or_else(|| self.owed_retry(run)) else {
+            return match job_of_lost_run {
+                Some(id) => StateChange::Killed(id, run),
+                None => StateChange::Void(None),
+            };
         };
         if self.is_queued(run) {
             let skipped = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
@@ -153,7 +165,8 @@ impl State {
         self.save_before(id);
         let (fire, at) = self.fire_of(id, run);
         fire.runs[at].killed = Killed::OnRequest;
-        if self.owed.remove(&run).is_some() {
+        let owed_retry = self.owed.remove(&run);
+        if owed_retry.is_some() {
             self.end_target(id, run, index, wall);
         }
     }
@@ -161,8 +174,8 @@ impl State {
     /// The open fire of `run`, and the position of the run in it. The job may be a deleted one.
     pub(super) fn fire_of(&mut self, id: JobId, run: RunId) -> (&mut Fire, usize) {
         let fire = self.job_mut(id).and_then(|job| job.past_mut().history.fire_mut(run.group));
-        let found = fire.and_then(|fire| Some((fire.position(run).ok()?, fire)));
-        let Some((at, fire)) = found else { unreachable!("the fire of an unfinished run is open") };
+        let Some(fire) = fire else { unreachable!("the fire of an unfinished run is open") };
+        let Ok(at) = fire.position(run) else { unreachable!("a run is in its fire") };
         (fire, at)
     }
 }

@@ -24,29 +24,31 @@ impl State {
         if let Record::Keyed(keyed) = record {
             return self.audited(&keyed.record, wall);
         }
-        let Some((action, subject)) = self.action_of(record) else { return Vec::new() };
-        let mut first = Audited { details: details_of(record), ..self.about_to(action, subject) };
+        let Some(mut audited) = self.describe(record) else { return Vec::new() };
+        audited.details = details_of(record);
         if !self.supports(Feature::FullAudit) {
-            return vec![first];
+            return vec![audited];
         }
-        let mut others = Vec::new();
+        let action = audited.action;
+        let mut kills = Vec::new();
         match record {
             Record::JobDelete { job, kill: true } => {
-                first.details.kill = true;
-                others = self.kills_by_deletion(*job);
+                audited.details.kill = true;
+                kills = self.kills_by_deletion(*job);
             }
             Record::JobPut(put) if action == AuditAction::Enable => {
                 // The mark of an ordinary request may be in the second before its record.
-                first.details.since = put.mark.filter(|mark| mark.plus(1) < wall.second());
+                audited.details.since = put.mark.filter(|mark| mark.plus(1) < wall.second());
             }
-            Record::Claim(claim) => first.details.force = self.overridden_by(claim),
+            Record::Claim(claim) => audited.details.force = self.overridden_by(claim),
             Record::Node(member) if action != AuditAction::Leave => {
-                first.details.note = member_text(member);
+                audited.details.note = member_text(member);
             }
             _ => {}
         }
-        others.insert(0, first);
-        others
+        let mut all = vec![audited];
+        all.append(&mut kills);
+        all
     }
 
     /// Notes that the ephemeral job `name` is about to be deleted, because it has succeeded.
@@ -67,15 +69,21 @@ impl State {
         disabled: bool,
     ) -> Option<Audited> {
         let is_same = self.job_named(name).is_some_and(|job| *job.spec == *spec);
-        let is_audited = self.has_audit_log() && !is_same;
-        is_audited.then(|| self.about_to(self.put_action(name, disabled), name.to_owned()))
+        if is_same || !self.has_audit_log() {
+            return None;
+        }
+        Some(self.about_to(self.put_action(name, disabled), name.to_owned()))
     }
 
-    /// The same for deleting the job `name`.
+    /// Like [`State::audited_put`], for deleting the job `name`.
     pub(in crate::store) fn audited_removal(&self, name: &str) -> Option<Audited> {
-        self.has_audit_log().then(|| self.about_to(AuditAction::Delete, name.to_owned()))
+        if !self.has_audit_log() {
+            return None;
+        }
+        Some(self.about_to(AuditAction::Delete, name.to_owned()))
     }
 
+    /// An entry without details. For a change of a job, it has the current definition.
     pub(super) fn about_to(&self, action: AuditAction, subject: String) -> Audited {
         let is_definition = action.defines_job() || action == AuditAction::Delete;
         let job = if is_definition { self.job_named(&subject) } else { None };
@@ -84,81 +92,97 @@ impl State {
     }
 
     fn put_action(&self, name: &str, disabled: bool) -> AuditAction {
-        match (self.job_named(name).map(|job| job.facts.disabled), disabled) {
-            (None, _) => AuditAction::Create,
-            (Some(true), false) => AuditAction::Enable,
-            (Some(false), true) => AuditAction::Disable,
-            (Some(_), _) => AuditAction::Change,
+        let Some(job) = self.job_named(name) else { return AuditAction::Create };
+        if job.facts.disabled == disabled {
+            AuditAction::Change
+        } else if disabled {
+            AuditAction::Disable
+        } else {
+            AuditAction::Enable
         }
     }
 
-    fn action_of(&self, record: &Record) -> Option<(AuditAction, String)> {
+    /// The main entry for `record`, without details. `None` if the record gets none.
+    fn describe(&self, record: &Record) -> Option<Audited> {
         match record {
             Record::JobPut(put) => {
-                Some((self.put_action(&put.name, put.facts.disabled), put.name.clone()))
+                let action = self.put_action(&put.name, put.facts.disabled);
+                Some(self.about_to(action, put.name.clone()))
             }
-            Record::Rollback(rollback) => Some((AuditAction::Rollback, rollback.put.name.clone())),
+            Record::Rollback(rollback) => {
+                Some(self.about_to(AuditAction::Rollback, rollback.put.name.clone()))
+            }
             Record::Claim(claim) if claim.is_node_catchup() => None,
-            Record::Claim(claim) if claim.trigger == FireTrigger::Rerun => {
-                Some((AuditAction::Rerun, self.job(claim.job)?.name.to_string()))
-            }
-            Record::JobDelete { job, .. } => {
-                Some((AuditAction::Delete, self.job(*job)?.name.to_string()))
-            }
-            Record::Claim(claim) if claim.trigger == FireTrigger::Manual => {
-                Some((AuditAction::Run, self.job(claim.job)?.name.to_string()))
-            }
-            Record::HistoryCleared(job) => {
-                Some((AuditAction::ClearHistory, self.job(*job)?.name.to_string()))
-            }
+            Record::Claim(claim) => match claim.trigger {
+                FireTrigger::Rerun => self.about_job(AuditAction::Rerun, claim.job),
+                FireTrigger::Manual => self.about_job(AuditAction::Run, claim.job),
+                FireTrigger::Schedule | FireTrigger::Catchup | FireTrigger::Parent => None,
+            },
+            Record::JobDelete { job, .. } => self.about_job(AuditAction::Delete, *job),
+            Record::HistoryCleared(job) => self.about_job(AuditAction::ClearHistory, *job),
             Record::Finished(finished) if finished.ending.reason == Some(Reason::Forgotten) => {
-                Some((AuditAction::Forget, self.run_text(finished.run)))
+                Some(self.about_to(AuditAction::Forget, self.run_text(finished.run)))
             }
             Record::RestoreCommit(commit) => {
-                commit.jobs.map(|jobs| (AuditAction::Restore, format!("{jobs} jobs")))
+                let jobs = commit.jobs?;
+                Some(self.about_to(AuditAction::Restore, format!("{jobs} jobs")))
             }
             Record::Config(servers) if servers.wanted != self.servers.wanted => {
                 let names: Vec<String> =
                     servers.wanted.iter().map(|&node| self.node_text(node)).collect();
-                Some((AuditAction::ChangeVoters, names.join(", ")))
+                Some(self.about_to(AuditAction::ChangeVoters, names.join(", ")))
             }
-            // With another store, its name is taken over, or the cluster is recovered.
-            Record::Node(member) if member.state == MemberState::Left => {
-                let before = self.member(member.id)?;
-                let leaves =
-                    before.state == MemberState::Registered && before.store == member.store;
-                (leaves && self.supports(Feature::Conditions))
-                    .then(|| (AuditAction::Leave, member.name.clone()))
+            Record::Node(member) => {
+                let action = match member.state {
+                    MemberState::Registered => self.registration_action(member)?,
+                    MemberState::Left => self.departure_action(member)?,
+                };
+                Some(self.about_to(action, member.name.clone()))
             }
-            Record::Node(member) => Some((self.registration_action(member)?, member.name.clone())),
-            Record::Operation(operation) => Some(self.audited_operation(operation)),
+            Record::Operation(operation) => Some(self.describe_operation(operation)),
             _ => None,
         }
     }
 
-    fn audited_operation(&self, operation: &Operation) -> (AuditAction, String) {
-        let name = |job: Option<&JobId>| {
-            let job = job.and_then(|&job| self.job_or_deleted(job));
-            job.map(|job| job.name.to_string()).unwrap_or_default()
-        };
+    /// `None` if there is no job `id`.
+    fn about_job(&self, action: AuditAction, id: JobId) -> Option<Audited> {
+        Some(self.about_to(action, self.job(id)?.name.to_string()))
+    }
+
+    fn describe_operation(&self, operation: &Operation) -> Audited {
         match operation {
             Operation::Silence(job, ..) | Operation::PlanSilence(job, ..) => {
-                (AuditAction::Silence, name(Some(job)))
+                self.about_to(AuditAction::Silence, self.job_text(*job))
             }
-            Operation::Unsilence(job) => (AuditAction::Unsilence, name(Some(job))),
-            Operation::ClearVersions(jobs) => (AuditAction::ClearVersions, name(jobs.last())),
-            Operation::Kill(run) => (AuditAction::Kill, self.run_text(*run)),
+            Operation::Unsilence(job) => self.about_to(AuditAction::Unsilence, self.job_text(*job)),
+            Operation::ClearVersions(jobs) => {
+                let name = jobs.last().map(|&job| self.job_text(job)).unwrap_or_default();
+                self.about_to(AuditAction::ClearVersions, name)
+            }
+            Operation::Kill(run) => self.about_to(AuditAction::Kill, self.run_text(*run)),
             Operation::KillLeftovers(job, run) => {
-                (AuditAction::Kill, format!("{job}/{}", self.run_id_text(*run)))
+                self.about_to(AuditAction::Kill, format!("{job}/{}", self.run_id_text(*run)))
             }
-            Operation::Remove(node) => (AuditAction::RemoveNode, self.node_text(*node)),
-            Operation::Drain(node, true) => (AuditAction::Drain, self.node_text(*node)),
-            Operation::Drain(node, false) => (AuditAction::Undrain, self.node_text(*node)),
+            Operation::Remove(node) => {
+                self.about_to(AuditAction::RemoveNode, self.node_text(*node))
+            }
+            Operation::Drain(node, drained) => {
+                let action = if *drained { AuditAction::Drain } else { AuditAction::Undrain };
+                self.about_to(action, self.node_text(*node))
+            }
             Operation::Pause(note) | Operation::PauseUntil(note, _) => {
-                (AuditAction::Pause, shortened(note, NOTE_MAX_BYTES).to_owned())
+                self.about_to(AuditAction::Pause, shortened(note, NOTE_MAX_BYTES).to_owned())
             }
-            Operation::Unpause => (AuditAction::Unpause, String::new()),
+            Operation::Unpause => self.about_to(AuditAction::Unpause, String::new()),
         }
+    }
+
+    /// `None` unless the node itself leaves. With another data directory in the record, its name is
+    /// taken over, or the cluster is recovered.
+    fn departure_action(&self, member: &Member) -> Option<AuditAction> {
+        let before = self.member(member.id)?;
+        let leaves = before.state == MemberState::Registered && before.store == member.store;
+        if leaves && self.supports(Feature::Conditions) { Some(AuditAction::Leave) } else { None }
     }
 
     /// `None` if the node has only started again.
@@ -166,12 +190,14 @@ impl State {
         if !self.supports(Feature::FullAudit) {
             return None;
         }
-        let is_same = |it: &&Member| it.state == member.state && it.store == member.store;
-        let Some(before) = self.member(member.id).filter(is_same) else {
-            return Some(AuditAction::Join);
-        };
-        let is_changed = before.name != member.name || member_text(before) != member_text(member);
-        is_changed.then_some(AuditAction::ChangeNode)
+        let Some(before) = self.member(member.id) else { return Some(AuditAction::Join) };
+        if before.state != member.state || before.store != member.store {
+            Some(AuditAction::Join)
+        } else if before.name != member.name || member_text(before) != member_text(member) {
+            Some(AuditAction::ChangeNode)
+        } else {
+            None
+        }
     }
 
     /// An entry for each run of `job` that may have a process.
@@ -191,18 +217,34 @@ impl State {
         }
         let job = self.job(claim.job)?;
         let mut lost = job.lost_runs().filter_map(|run| job.execution(run));
-        lost.any(|it| Some(it.due_second()) == claim.due).then_some(Overridden::LostRun)
+        let repeats_lost_run = lost.any(|run| Some(run.due_second()) == claim.due);
+        if repeats_lost_run { Some(Overridden::LostRun) } else { None }
+    }
+
+    /// The name of the job, which may be deleted; empty if it is unknown.
+    fn job_text(&self, id: JobId) -> String {
+        match self.job_or_deleted(id) {
+            Some(job) => job.name.to_string(),
+            None => String::new(),
+        }
     }
 
     fn node_text(&self, node: NodeId) -> String {
-        self.member(node).map_or_else(|| format!("node {}", node.get()), |node| node.name.clone())
+        match self.member(node) {
+            Some(member) => member.name.clone(),
+            None => format!("node {}", node.get()),
+        }
     }
 
+    /// `JOB/RUN`, or only `RUN` if the job is unknown. This is all that a snapshot keeps about the
+    /// run of an entry, so [`State::killed_at`] needs the same text as long as the run is open.
     pub(super) fn run_text(&self, run: RunId) -> String {
-        let job = [self.open_run(run), self.owed_retry(run), self.lost_run(run)];
-        let job = job.into_iter().flatten().find_map(|job| self.job_or_deleted(job));
-        let id = self.run_id_text(run);
-        job.map_or_else(|| id.clone(), |job| format!("{}/{id}", job.name))
+        let run_id = self.run_id_text(run);
+        let jobs = [self.open_run(run), self.owed_retry(run), self.lost_run(run)];
+        match jobs.into_iter().flatten().find_map(|id| self.job_or_deleted(id)) {
+            Some(job) => format!("{}/{run_id}", job.name),
+            None => run_id,
+        }
     }
 
     fn run_id_text(&self, run: RunId) -> String {

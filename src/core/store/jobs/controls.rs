@@ -18,14 +18,14 @@ use crate::store::{State, StateChange};
 /// How many rerun due times a job remembers. Beyond it, all earlier ones count as rerun.
 pub const RERUN_TIMES_MAX: usize = 10_000;
 
-/// Few jobs have any of this.
+/// The silences and the rerun skips of a job. Few jobs have any.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(in crate::store) struct Controls {
     pub(in crate::store) silences: Silences,
     /// The skipped due times for which a rerun was claimed. The history may drop these runs before
     /// it drops the skip.
     rerun: BTreeSet<Second>,
-    /// The same for the entries of skips after a parent job, of which one second may have several.
+    /// The skips after a parent job for which a rerun was claimed. One second may have several.
     rerun_entries: BTreeSet<Index>,
 }
 
@@ -48,8 +48,12 @@ pub(in crate::store) struct Expiries {
 impl Expiries {
     /// Adds a job that exists. Call this after each change of its definition or its silence.
     pub(in crate::store) fn add(&mut self, job: &Job) {
-        self.disabled.extend(job.disabled_until().map(|until| (until, job.id)));
-        self.silenced.extend(job.silences().end().map(|until| (until, job.id)));
+        if let Some(until) = job.disabled_until() {
+            self.disabled.insert((until, job.id));
+        }
+        if let Some(until) = job.silences().end() {
+            self.silenced.insert((until, job.id));
+        }
     }
 
     /// Removes a job. Call this before each such change.
@@ -67,7 +71,7 @@ impl Job {
     /// The first second in which the job is no longer disabled; `None` if it is enabled, or stays
     /// disabled.
     pub fn disabled_until(&self) -> Option<Second> {
-        self.facts.disabled.then(|| disabled_until(&self.spec))?
+        if self.facts.disabled { disabled_until(&self.spec) } else { None }
     }
 
     /// The `decided_until` with which the job owes its due times from `until` on, but none from
@@ -89,9 +93,10 @@ impl Job {
 
     /// Whether a rerun was claimed for the skipped due time `due`.
     pub fn was_rerun(&self, due: Second) -> bool {
-        self.controls().is_some_and(|Controls { rerun, .. }| {
-            rerun.contains(&due) || rerun.len() == RERUN_TIMES_MAX && Some(&due) < rerun.first()
-        })
+        let Some(Controls { rerun, .. }) = self.controls() else { return false };
+        let is_forgotten =
+            rerun.len() == RERUN_TIMES_MAX && rerun.first().is_some_and(|&oldest| due < oldest);
+        is_forgotten || rerun.contains(&due)
     }
 
     /// Whether a rerun was claimed for the due time `due` of the skips in `entry`.
@@ -107,15 +112,27 @@ impl Job {
         if skip.parent.is_some() && self.was_rerun_in(entry, skip.until) {
             return 0;
         }
-        let rerun = self.controls().into_iter().flat_map(|it| it.rerun.range(skip.first..));
-        let mut rerun = rerun.take_while(|&&due| due <= skip.until).peekable();
+        let not_rerun = skip.count.saturating_sub(self.rerun_count(skip));
+        // A range with due times that were not counted always has some left.
+        if skip.more { not_rerun.max(1) } else { not_rerun }
+    }
+
+    /// For how many due times of `skip` a rerun is remembered.
+    fn rerun_count(&self, skip: &Skip) -> u32 {
+        let Some(controls) = self.controls() else { return 0 };
+        let from_first = controls.rerun.range(skip.first..);
+        let mut rerun = from_first.take_while(|&&due| due <= skip.until).peekable();
+        if rerun.peek().is_none() {
+            return 0;
+        }
         // Without `Feature::Outcomes`, an entry may have grown around other ones.
-        let is_inside = |it: &&Skip| skip.first < it.first && it.until < skip.until;
-        let others = self.skips().map(|other| &other.skip).filter(is_inside);
-        let others: Vec<&Skip> = if rerun.peek().is_some() { others.collect() } else { Vec::new() };
-        let is_own = |due: &&Second| others.iter().all(|it| !(it.first..=it.until).contains(due));
-        let rerun = rerun.filter(is_own).count() as u32;
-        skip.count.saturating_sub(rerun).max(skip.more.into())
+        let mut enclosed = Vec::new();
+        for RecordedSkip { skip: other, .. } in self.skips() {
+            if skip.first < other.first && other.until < skip.until {
+                enclosed.push(other.first..=other.until);
+            }
+        }
+        rerun.filter(|due| !enclosed.iter().any(|other| other.contains(due))).count() as u32
     }
 
     /// Remembers that the due time `due` of the entry of skips at `index` is rerun.
@@ -161,7 +178,9 @@ impl State {
     pub(in crate::store) fn silence(
         &mut self,
         id: JobId,
-        (start, until, note): (Option<Second>, Second, String),
+        start: Option<Second>,
+        until: Second,
+        note: String,
         wall: Wall,
     ) -> StateChange {
         let Some(job) = self.job(id) else { return StateChange::Void(None) };
@@ -171,17 +190,21 @@ impl State {
         let silence = Silence { since, until: until.wall(), author, note };
         if start.is_none() {
             silences.begin(silence);
-        } else if !silences.plan(silence, wall) {
-            return StateChange::Void(None);
+        } else {
+            let is_planned = silences.plan(silence, wall);
+            if !is_planned {
+                return StateChange::Void(None);
+            }
         }
         self.set_silences(id, silences)
     }
 
     /// Ends all silences of a job at `wall`.
     pub(in crate::store) fn unsilence(&mut self, id: JobId, wall: Wall) -> StateChange {
-        let Some(job) = self.job(id).filter(|job| job.silences().end().is_some()) else {
+        let Some(job) = self.job(id) else { return StateChange::Void(None) };
+        if job.silences().end().is_none() {
             return StateChange::Void(None);
-        };
+        }
         let mut silences = job.silences().clone();
         silences.end_all(wall);
         self.set_silences(id, silences)

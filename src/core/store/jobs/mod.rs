@@ -145,9 +145,9 @@ impl Job {
 
     /// The number of runs and skips in the history. Only open fires are visited.
     pub fn history_len(&self) -> usize {
-        let ended =
-            self.past.as_ref().map(|past| past.history.summaries().len() + past.skips.len());
-        ended.unwrap_or(0) + self.open_fires().map(|fire| fire.runs.len()).sum::<usize>()
+        let Some(past) = &self.past else { return 0 };
+        let open_runs: usize = self.open_fires().map(|fire| fire.runs.len()).sum();
+        open_runs + past.history.summaries().len() + past.skips.len()
     }
 
     /// All runs in the history, in order of claim, node and attempt.
@@ -242,9 +242,11 @@ impl Job {
         let mut own = SpecReader::new(&self.spec);
         let mut other = SpecReader::new(spec);
         let has_same_name = own.run_as_user().get() == other.run_as_user().get();
-        let own = own.run_as_uid();
-        let other = other.run_as_uid();
-        has_same_name && (own.is_default() || other.is_default() || own.json() == other.json())
+        let own_uid = own.run_as_uid();
+        let other_uid = other.run_as_uid();
+        let uids_differ =
+            !own_uid.is_default() && !other_uid.is_default() && own_uid.json() != other_uid.json();
+        has_same_name && !uids_differ
     }
 
     /// The open fire of the claim at `group`.
@@ -454,12 +456,7 @@ impl State {
     }
 
     pub(super) fn put_job(&mut self, put: JobPut, index: Index, wall: Wall) -> StateChange {
-        let is_itself = |(_, job): (_, &Job)| *job.name == put.name;
-        let agrees =
-            Lock::of(&put.spec).is_none_or(|lock| self.conflicting_locks(&lock).all(is_itself));
-        // The jobs of a file change their lock one after another. The leader has checked the end.
-        let may_differ = || Source::of(&put.spec).is_some();
-        if !agrees && !may_differ() || !self.is_linked(&put) {
+        if self.has_lock_conflict(&put) || !self.is_linked(&put) {
             return StateChange::Void(self.names.get(put.name.as_str()).copied());
         }
         let (name, definition) = self.timings.define(put);
@@ -468,6 +465,14 @@ impl State {
             self.continue_silences(id, wall);
         }
         StateChange::JobPut(id)
+    }
+
+    /// Whether another job gives the lock of `put` other slots or another scope.
+    fn has_lock_conflict(&self, put: &JobPut) -> bool {
+        let Some(lock) = Lock::of(&put.spec) else { return false };
+        let has_conflict = self.conflicting_locks(&lock).any(|(_, job)| *job.name != put.name);
+        // The jobs of a file change their lock one after another. The leader has checked the end.
+        has_conflict && Source::of(&put.spec).is_none()
     }
 
     /// Replaces the job called `name`, or creates it with the id `id`. Returns the job's id.
