@@ -6,7 +6,7 @@ use bellwether_base::time::Now;
 
 use super::fire::{FireCause, NodeWait, Reach};
 use super::{CLAIMS_PER_DECISION, Decision, JOBS_PER_POLL, Scheduler};
-use crate::store::{Job, Record, State, Unapplied};
+use crate::store::{Job, State, Unapplied};
 
 impl Scheduler {
     /// Must be called after each record that may end a run: jobs may have to follow their parent.
@@ -23,18 +23,17 @@ impl Scheduler {
         }
     }
 
-    /// Decides new fires of at most [`JOBS_PER_POLL`] jobs. Returns the number of checked jobs and
-    /// the records to append.
-    pub(super) fn poll_chained(
+    /// Takes the jobs whose new fires are to be decided now: as many as have [`JOBS_PER_POLL`]
+    /// fires, or `room` if that is less.
+    pub(super) fn take_followers(
         &mut self,
         state: &State,
         unapplied: &Unapplied,
-        reach: Reach<'_>,
-        now: Now,
-    ) -> (usize, Vec<Record>) {
+        room: usize,
+    ) -> Vec<JobId> {
         let mut jobs = Vec::new();
         let mut fires = 0;
-        while fires < JOBS_PER_POLL.min(reach.room) {
+        while fires < JOBS_PER_POLL.min(room) {
             let Some(id) = self.followers.pop_first() else { break };
             // A job with other records comes back when they are applied.
             if unapplied.is_settled(id, state) {
@@ -42,9 +41,7 @@ impl Scheduler {
                 jobs.push(id);
             }
         }
-        let looks = jobs.len();
-        let decided = jobs.into_iter().flat_map(|id| self.look(state, id, reach, now).records);
-        (looks, decided.collect())
+        jobs
     }
 
     /// Decides the undecided fires of `job` after successes of its parent job. There is no catch-up
@@ -66,7 +63,7 @@ impl Scheduler {
         let mut records = Vec::new();
         let mut waits: Vec<(Index, NodeWait)> = Vec::new();
         for end in undecided {
-            match self.fire((state, now), (job, &spec), FireCause::End(end), reach) {
+            match self.fire(state, job, &spec, FireCause::End(end), reach, now) {
                 Ok(record) => records.push(record),
                 Err(wait) => waits.push((end, wait)),
             }

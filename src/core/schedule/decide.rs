@@ -14,10 +14,11 @@ impl Scheduler {
     /// Decides the due times of `job` up to now, except those that may wait for nodes.
     pub(super) fn decide(
         &mut self,
-        (state, now): (&State, Now),
+        state: &State,
         job: &Job,
         timeline: &Timeline<'_>,
         reach: Reach<'_>,
+        now: Now,
     ) -> Decision {
         let has_waited = self.waits.remove(&(job.id, Index(0))).is_some();
         let second = now.wall.second();
@@ -60,25 +61,23 @@ impl Scheduler {
             wait = Some(NodeWait { since: second, until: second });
         }
         let oldest = skipped.map(|skipped| skipped.first).or(claimed.first().copied());
-        let is_overdue = !has_waited
+        let has_stalled = !has_waited
             && oldest.is_some_and(|oldest| self.has_stalled(oldest, second))
             && state.supports(Feature::OwedWork);
         for due in claimed {
-            let cause = if is_overdue && due < second {
-                FireCause::Overdue(due, after)
-            } else {
-                FireCause::Due(due, after)
-            };
-            match self.fire((state, now), (job, &spec), cause, reach) {
+            let cause = FireCause::Due { due, after, is_overdue: has_stalled && due < second };
+            match self.fire(state, job, &spec, cause, reach, now) {
                 Ok(record) => records.push(record),
-                Err(until) => {
-                    wait = Some(until);
+                Err(for_nodes) => {
+                    wait = Some(for_nodes);
                     break;
                 }
             }
             after = due;
         }
-        self.waits.extend(wait.map(|wait| ((job.id, Index(0)), wait)));
+        if let Some(wait) = wait {
+            self.waits.insert((job.id, Index(0)), wait);
+        }
         Decision { records, more }
     }
 

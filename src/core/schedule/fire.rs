@@ -19,12 +19,34 @@ pub const NODES_WITHIN: i64 = 10;
 /// The cause of a fire.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum FireCause {
-    /// A due time of the job, and the time up to which earlier due times are decided.
-    Due(Second, Second),
-    /// The same for one that has passed while this leader was stalled.
-    Overdue(Second, Second),
+    /// A due time of the job.
+    Due {
+        due: Second,
+        /// The time up to which earlier due times are decided.
+        after: Second,
+        /// Whether it has passed while this leader was stalled.
+        is_overdue: bool,
+    },
     /// The successful end of the parent job, which is recorded at this journal index.
     End(Index),
+}
+
+impl FireCause {
+    /// The number by which [`choose`] spreads the fires of a job over the nodes.
+    fn salt(self) -> i64 {
+        match self {
+            Self::Due { due, .. } => due.0,
+            Self::End(end) => end.0 as i64,
+        }
+    }
+
+    /// The success of the parent job that the fire of `job` follows, if that is known.
+    fn origin(self, state: &State, job: JobId) -> Option<&Origin> {
+        match self {
+            Self::Due { .. } => None,
+            Self::End(end) => state.origin(job, end),
+        }
+    }
 }
 
 /// Which nodes are reachable, whether a fire may be claimed or wait for other nodes, and for how
@@ -53,92 +75,106 @@ impl Scheduler {
     /// If the fire must wait for nodes: when the wait began and when it ends.
     pub(super) fn fire(
         &self,
-        (state, now): (&State, Now),
-        (job, spec): (&Job, &Spec),
+        state: &State,
+        job: &Job,
+        spec: &Spec,
         cause: FireCause,
         reach: Reach<'_>,
+        now: Now,
     ) -> Result<Record, NodeWait> {
         if !reach.may_claim {
-            return Ok(skip(state, (job, spec), cause, SkipReason::Withdrawn, now));
+            return Ok(skip(state, job, spec, cause, SkipReason::Withdrawn, now));
         }
-        let (salt, since) = match cause {
-            FireCause::Due(due, _) | FireCause::Overdue(due, _) => {
-                (due.0, due.max(self.live_since))
-            }
-            FireCause::End(end) => {
-                let wait = self.waits.get(&(job.id, end));
-                (end.0 as i64, wait.map_or(now.wall.second().plus(1), |wait| wait.since))
-            }
-        };
-        let origin = match cause {
-            FireCause::Due(..) | FireCause::Overdue(..) => None,
-            FireCause::End(end) => state.origin(job.id, end),
-        };
-        let mut choice = if spec.run_on == RunOn::Parent {
-            let nodes = origin.map_or(&[][..], |origin| &origin.nodes);
-            let mut targets = nodes_after_parent(state, spec, nodes);
-            let are_drained = targets.iter().all(|&node| state.is_drained(node));
-            if are_drained && !state.supports(Feature::OwedWork) {
-                targets.clear();
-            }
-            TargetChoice { targets, missing: 0 }
-        } else if origin.is_some_and(|origin| origin.is_missed) {
-            choose(state, spec, job.id, salt, &|_| true)
-        } else {
-            choose(state, spec, job.id, salt, reach.is_reachable)
-        };
+        let mut choice = choose_for_cause(state, job, spec, cause, reach.is_reachable);
         if choice.missing > 0 {
-            let deadline = whole_seconds(spec.start_deadline);
-            let until = if choice.targets.is_empty() {
-                // A new leader has no connections to other nodes yet.
-                since.plus(deadline).max(self.live_since.plus(NODES_WITHIN))
-            } else {
-                since.plus(deadline.min(NODES_WITHIN))
-            };
-            if reach.may_wait && now.wall.second() < until {
-                return Err(NodeWait { since, until });
-            }
-            if !reach.may_wait && choice.targets.is_empty() {
+            if reach.may_wait {
+                let wait = self.node_wait(job, spec, cause, &choice, now);
+                if now.wall.second() < wait.until {
+                    return Err(wait);
+                }
+            } else if choice.targets.is_empty() {
                 // Unreachable nodes may be chosen, because they can still connect before the start
                 // deadline.
-                choice = choose(state, spec, job.id, salt, &|_| true);
+                choice = choose(state, spec, job.id, cause.salt(), &|_| true);
             }
         }
-        if !choice.targets.is_empty() {
-            // A server that can't read inputs may have joined since the parent has ended.
-            let parent_due = origin.filter(|_| state.supports(Feature::Inputs)).map(|it| it.due);
-            let inputs = Inputs::new(spec.params.defaults(), parent_due);
-            let mut claim = self.claim(state, job, cause, choice.targets, inputs);
-            if let Some(origin) = origin {
-                repeat_missed_follow_up(state, job, origin, &mut claim);
-            }
-            return Ok(Record::Claim(claim));
+        if choice.targets.is_empty() {
+            let reason = if choice.missing > 0 {
+                SkipReason::Unreachable
+            } else {
+                why_no_target(state, spec)
+            };
+            return Ok(skip(state, job, spec, cause, reason, now));
         }
-        let reason =
-            if choice.missing > 0 { SkipReason::Unreachable } else { why_no_target(state, spec) };
-        Ok(skip(state, (job, spec), cause, reason, now))
+        Ok(Record::Claim(self.claim(state, job, spec, cause, choice.targets)))
+    }
+
+    /// How long a fire may wait for the nodes that `choice` lacks.
+    fn node_wait(
+        &self,
+        job: &Job,
+        spec: &Spec,
+        cause: FireCause,
+        choice: &TargetChoice,
+        now: Now,
+    ) -> NodeWait {
+        let since = match cause {
+            FireCause::Due { due, .. } => due.max(self.live_since),
+            FireCause::End(end) => match self.waits.get(&(job.id, end)) {
+                Some(wait) => wait.since,
+                None => now.wall.second().plus(1),
+            },
+        };
+        let deadline = whole_seconds(spec.start_deadline);
+        let until = if choice.targets.is_empty() {
+            // A new leader has no connections to other nodes yet.
+            since.plus(deadline).max(self.live_since.plus(NODES_WITHIN))
+        } else {
+            since.plus(deadline.min(NODES_WITHIN))
+        };
+        NodeWait { since, until }
     }
 
     fn claim(
         &self,
         state: &State,
         job: &Job,
+        spec: &Spec,
         cause: FireCause,
         targets: Vec<NodeId>,
-        inputs: Inputs,
     ) -> Claim {
-        let (due, parent, trigger) = match cause {
-            FireCause::Due(due, _) if due >= self.live_since => {
-                (Some(due), None, FireTrigger::Schedule)
-            }
-            FireCause::Due(due, _) | FireCause::Overdue(due, _) => {
-                (Some(due), None, FireTrigger::Catchup)
-            }
-            FireCause::End(end) => (None, Some(end), FireTrigger::Parent),
+        let origin = cause.origin(state, job.id);
+        // A server that can't read inputs may have joined since the parent has ended.
+        let parent_due = match origin {
+            Some(origin) if state.supports(Feature::Inputs) => Some(origin.due),
+            Some(_) | None => None,
         };
-        let version = job.version;
-        let clock_era = state.clock_era();
-        Claim { job: job.id, version, due, clock_era, trigger, targets, parent, inputs }
+        let mut claim = Claim {
+            job: job.id,
+            version: job.version,
+            due: None,
+            clock_era: state.clock_era(),
+            trigger: FireTrigger::Schedule,
+            targets,
+            parent: None,
+            inputs: Inputs::new(spec.params.defaults(), parent_due),
+        };
+        match cause {
+            FireCause::Due { due, is_overdue, .. } => {
+                claim.due = Some(due);
+                if is_overdue || due < self.live_since {
+                    claim.trigger = FireTrigger::Catchup;
+                }
+            }
+            FireCause::End(end) => {
+                claim.parent = Some(end);
+                claim.trigger = FireTrigger::Parent;
+            }
+        }
+        if let Some(origin) = origin {
+            repeat_missed_follow_up(state, job, origin, &mut claim);
+        }
+        claim
     }
 
     /// The fires of the job that wait for nodes.
@@ -152,6 +188,33 @@ impl Scheduler {
             self.waits.remove(&key);
         }
     }
+}
+
+/// The nodes that a fire gets now.
+fn choose_for_cause(
+    state: &State,
+    job: &Job,
+    spec: &Spec,
+    cause: FireCause,
+    is_reachable: NodeReach<'_>,
+) -> TargetChoice {
+    let origin = cause.origin(state, job.id);
+    if spec.run_on == RunOn::Parent {
+        let mut targets = match origin {
+            Some(origin) => nodes_after_parent(state, spec, &origin.nodes),
+            None => Vec::new(),
+        };
+        let are_drained = targets.iter().all(|&node| state.is_drained(node));
+        if are_drained && !state.supports(Feature::OwedWork) {
+            targets.clear();
+        }
+        return TargetChoice { targets, missing: 0 };
+    }
+    // A fire that is only recorded as missed needs no node that responds.
+    if origin.is_some_and(|origin| origin.is_missed) {
+        return choose(state, spec, job.id, cause.salt(), &|_| true);
+    }
+    choose(state, spec, job.id, cause.salt(), is_reachable)
 }
 
 /// Makes `claim` the rerun of the due time that `job` has missed for the same due time of its
@@ -185,17 +248,18 @@ fn why_no_target(state: &State, spec: &Spec) -> SkipReason {
 
 fn skip(
     state: &State,
-    (job, spec): (&Job, &Spec),
+    job: &Job,
+    spec: &Spec,
     cause: FireCause,
     reason: SkipReason,
     now: Now,
 ) -> Record {
     let at = now.wall.second();
     let (after, until, parent) = match cause {
-        FireCause::Due(due, after) | FireCause::Overdue(due, after) => (after, due, None),
+        FireCause::Due { due, after, .. } => (after, due, None),
         FireCause::End(end) => (at, at, Some(end)),
     };
-    let nodes = match parent.and_then(|end| state.origin(job.id, end)) {
+    let nodes = match cause.origin(state, job.id) {
         Some(origin) if spec.run_on == RunOn::Parent => origin.nodes.clone(),
         Some(_) | None => first_nodes(state, spec),
     };

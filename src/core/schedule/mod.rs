@@ -118,8 +118,8 @@ pub struct Scheduler {
     backlog: Option<Backlog>,
     /// When the waiting fires are tried again because a node has connected, and when this was last
     /// done.
-    look_at: Option<Second>,
-    looked: Second,
+    retry_waits_at: Option<Second>,
+    waits_retried: Second,
 }
 
 /// The decision of the scheduler about one job.
@@ -213,9 +213,9 @@ impl Scheduler {
     /// Must be called when a node becomes reachable. The next poll then tries the waiting fires
     /// again, at most once a second.
     pub fn node_came(&mut self, now: Now) {
-        if !self.waits.is_empty() && self.look_at.is_none() {
+        if !self.waits.is_empty() && self.retry_waits_at.is_none() {
             let now = now.wall.second();
-            self.look_at = Some(if self.looked == now { now.plus(1) } else { now });
+            self.retry_waits_at = Some(if self.waits_retried == now { now.plus(1) } else { now });
         }
     }
 
@@ -239,24 +239,30 @@ impl Scheduler {
         let reach =
             |runs| Reach { is_reachable, may_claim: true, may_wait: true, room: room - runs };
         let second = now.wall.second();
-        let (mut looks, mut decided) = self.poll_chained(state, unapplied, reach(0), now);
+        let followers = self.take_followers(state, unapplied, room);
+        let mut checked_jobs = followers.len();
+        let mut decided = Vec::new();
+        for id in followers {
+            decided.extend(self.check_job(state, id, reach(0), now).records);
+        }
         let mut runs = runs_in(&decided);
         let is_idle = self.alarms.next_deadline().is_none_or(|at| at > second);
-        if is_idle && self.look_at.take_if(|at| *at <= second).is_some() {
-            self.looked = second;
+        if is_idle && self.retry_waits_at.is_some_and(|at| at <= second) {
+            self.retry_waits_at = None;
+            self.waits_retried = second;
             let waiting: BTreeSet<JobId> = self.waits.keys().map(|&(id, _)| id).collect();
             for id in waiting {
                 self.arm_at(id, second);
             }
         }
-        while looks < JOBS_PER_POLL && runs < room {
+        while checked_jobs < JOBS_PER_POLL && runs < room {
             let Some((_, (id, token))) = self.alarms.pop_due(second) else { break };
             let is_stale = self.jobs.get(&id).is_none_or(|job| job.token != token);
             if is_stale || !unapplied.is_settled(id, state) {
                 continue;
             }
-            looks += 1;
-            let records = self.look(state, id, reach(runs), now).records;
+            checked_jobs += 1;
+            let records = self.check_job(state, id, reach(runs), now).records;
             runs += runs_in(&records);
             decided.extend(records);
         }
@@ -276,7 +282,7 @@ impl Scheduler {
         now: Now,
     ) -> Decision {
         let reach = Reach { is_reachable, may_claim: true, may_wait: false, room: usize::MAX };
-        self.look(state, id, reach, now)
+        self.check_job(state, id, reach, now)
     }
 
     /// Like [`Scheduler::settle`], but skips the due times: the job is about to be disabled while
@@ -284,11 +290,11 @@ impl Scheduler {
     pub fn withdraw(&mut self, state: &State, id: JobId, now: Now) -> Decision {
         let is_reachable = &|_| false;
         let reach = Reach { is_reachable, may_claim: false, may_wait: false, room: usize::MAX };
-        self.look(state, id, reach, now)
+        self.check_job(state, id, reach, now)
     }
 
     /// Decides the due times of the job up to now, except those that may wait for a node.
-    fn look(&mut self, state: &State, id: JobId, reach: Reach<'_>, now: Now) -> Decision {
+    fn check_job(&mut self, state: &State, id: JobId, reach: Reach<'_>, now: Now) -> Decision {
         let (Some(job), Some(scheduled)) = (state.job(id), self.jobs.get(&id)) else {
             return Decision::default();
         };
@@ -297,7 +303,7 @@ impl Scheduler {
         } else {
             let Some(plan) = scheduled.plan_of(job).cloned() else { return Decision::default() };
             let timeline = rules::owed_timeline(timeline(&plan, job), self.live_since);
-            self.decide((state, now), job, &timeline, reach)
+            self.decide(state, job, &timeline, reach, now)
         };
         if decision.records.is_empty() {
             self.arm(state, id);
@@ -309,7 +315,7 @@ impl Scheduler {
     /// undecided again, even if the clock was set back a little. `None` if the start time of the
     /// job has not yet come.
     pub fn decided_until(&self, job: &Job) -> Option<Second> {
-        (!job.waits_for_start()).then_some(job.decided_until)
+        if job.waits_for_start() { None } else { Some(job.decided_until) }
     }
 
     /// Whether any fire waits for nodes.
@@ -319,7 +325,7 @@ impl Scheduler {
 
     /// When [`Scheduler::poll`] must be called next.
     pub fn next_alarm(&self) -> Option<Second> {
-        self.alarms.next_deadline().into_iter().chain(self.look_at).min()
+        earliest(self.alarms.next_deadline(), self.retry_waits_at)
     }
 
     /// The greatest age, in seconds, at which a missed due time of `job` still runs; `None` if
@@ -366,7 +372,8 @@ impl Scheduler {
     /// Reads the definition of a due job. If it is unreadable, the job loses its plan.
     fn read_spec(&mut self, job: &Job) -> Option<Spec> {
         let spec = Spec::from_bytes(&job.spec).ok();
-        if spec.is_none() && self.unreadable.insert(job.id) {
+        if spec.is_none() && !self.unreadable.contains(&job.id) {
+            self.unreadable.insert(job.id);
             self.unplanned.insert(job.id);
             self.unreported.insert(job.id);
             if let Some(scheduled) = self.jobs.get_mut(&job.id) {
@@ -460,8 +467,9 @@ impl Scheduler {
         }
         let Some(plan) = scheduled.plan_of(job).cloned() else { return };
         let timeline = rules::owed_timeline(timeline(&plan, job), self.live_since);
-        let due = timeline.next_after(job.decided_until);
-        if let Some(due) = due.filter(|&due| state.owed_until(due) == due) {
+        if let Some(due) = timeline.next_after(job.decided_until)
+            && state.owed_until(due) == due
+        {
             self.arm_due(job.id, due);
         }
     }
@@ -484,7 +492,8 @@ fn timeline<'a>(plan: &'a ParsedTiming, job: &'a Job) -> Timeline<'a> {
     let shared = !plan.schedule.is_spread()
         && !plan.schedule.is_every()
         && plan.schedule.grace_end().is_none();
-    Timeline { schedule: &plan.schedule, traits, starts, expires, gap: shared.then_some(&plan.gap) }
+    let gap = if shared { Some(&plan.gap) } else { None };
+    Timeline { schedule: &plan.schedule, traits, starts, expires, gap }
 }
 
 impl Timeline<'_> {
@@ -502,7 +511,16 @@ impl Timeline<'_> {
                 due
             }
         };
-        self.expires.is_none_or(|expires| due <= expires).then_some(due)
+        if self.expires.is_some_and(|expires| due > expires) { None } else { Some(due) }
+    }
+}
+
+/// The earlier of two times. Unlike [`Option::min`], it ignores one that is missing.
+fn earliest<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
+    match (one, other) {
+        (Some(one), Some(other)) => Some(one.min(other)),
+        (Some(only), None) | (None, Some(only)) => Some(only),
+        (None, None) => None,
     }
 }
 

@@ -10,16 +10,23 @@ use crate::job::fields::value::Texts;
 pub use crate::job::node_files::NODE_TAG;
 use crate::job::spec::split_tag;
 use crate::job::{RunOn, Spec};
-use crate::store::{Impairment, Job, Member, MemberState, Overlap, Queue, State, TARGETS_MAX};
+use crate::store::{Impairment, Member, MemberState, Overlap, Queue, State, TARGETS_MAX};
 
-/// The tags that a Dkron node has without any setting, and whether only servers have them.
-const DKRON_TAGS: [(&str, &str, bool); 5] = [
-    ("dc", "dc1", false),
-    ("dkron_server", "true", true),
-    ("region", "global", false),
-    ("role", "dkron", false),
-    ("server", "true", true),
+/// A tag that a Dkron node has without any setting.
+struct DkronTag {
+    key: &'static str,
+    value: &'static str,
+    only_servers: bool,
+}
+
+const DKRON_TAGS: [DkronTag; 5] = [
+    DkronTag { key: "dc", value: "dc1", only_servers: false },
+    DkronTag { key: "dkron_server", value: "true", only_servers: true },
+    DkronTag { key: "region", value: "global", only_servers: false },
+    DkronTag { key: "role", value: "dkron", only_servers: false },
+    DkronTag { key: "server", value: "true", only_servers: true },
 ];
+
 /// Most nodes that [`why_no_node`] names.
 const NAMED_MAX: usize = 5;
 
@@ -48,17 +55,17 @@ pub fn choose(
     salt: i64,
     is_reachable: NodeReach<'_>,
 ) -> TargetChoice {
-    let fitting = state.members().filter(|member| may_run(state, member, spec));
-    let candidates = fitting.map(|member| member.id);
+    let runs_on_each = spec.runs_on_each();
+    let mut candidates = 0;
+    let mut targets = Vec::new();
+    for member in state.members().filter(|member| may_run(state, member, spec)) {
+        candidates += 1;
+        if runs_on_each || is_reachable(member.id) {
+            targets.push(member.id);
+        }
+    }
     let count = wanted_nodes(spec);
-    let mut known = 0;
-    let counted = candidates.inspect(|_| known += 1);
-    let mut targets: Vec<NodeId> = if spec.runs_on_each() {
-        counted.collect()
-    } else {
-        counted.filter(|&node| is_reachable(node)).collect()
-    };
-    let missing = known.min(count).saturating_sub(targets.len());
+    let missing = count.min(candidates).saturating_sub(targets.len());
     if targets.len() > count {
         targets.sort_by_cached_key(|&node| preference(state, job, salt, node));
         targets.truncate(count);
@@ -88,33 +95,44 @@ pub fn choose_other(
     salt: i64,
     is_free: &dyn Fn(NodeId) -> bool,
 ) -> Option<NodeId> {
-    // After an edit of the job, a later fire may run on nodes that this fire did not use.
-    let alone = state.job(job).filter(|job| job.facts.overlap != Overlap::Allow);
+    let busy = busy_nodes(state, job);
+    let candidates = state.members().filter(|member| may_run(state, member, spec));
+    let free =
+        candidates.map(|member| member.id).filter(|&node| is_free(node) && !busy.contains(&node));
+    free.min_by_key(|&node| preference(state, job, salt, node))
+}
+
+/// The nodes on which a further run of the job would overlap one that it must not.
+fn busy_nodes(state: &State, id: JobId) -> BTreeSet<NodeId> {
     let mut busy = BTreeSet::new();
-    for fire in alone.into_iter().flat_map(Job::open_fires) {
+    let Some(job) = state.job(id) else { return busy };
+    if job.facts.overlap == Overlap::Allow {
+        return busy;
+    }
+    // After an edit of the job, a later fire may run on nodes that this fire did not use.
+    for fire in job.open_fires() {
         // A run that waits for its lock has its place already.
         busy.extend(fire.started_runs().chain(fire.runs_in(Queue::Lock)).map(|run| run.node));
     }
-    let is_free = |node| is_free(node) && !busy.contains(&node);
-    let may_run =
-        state.members().filter(|member| may_run(state, member, spec) && is_free(member.id));
-    may_run.map(|member| member.id).min_by_key(|&node| preference(state, job, salt, node))
+    busy
 }
 
 /// What keeps each node that has all tags of a job from running it, as a clause such as `n1 is
 /// drained, n2 has left the cluster`. Empty if no node has the tags.
 pub fn why_no_node(state: &State, spec: &Spec, is_reachable: NodeReach<'_>) -> String {
-    let why = |member: &Member| match member.state {
-        MemberState::Left => Some("has left the cluster"),
-        MemberState::Registered if state.is_drained(member.id) => Some("is drained"),
-        MemberState::Registered if !is_reachable(member.id) => Some("does not respond"),
-        MemberState::Registered => None,
-    };
-    let matching = state.members().filter(|member| is_meant(state, member, spec));
-    let clause = |member: &Member| why(member).map(|why| format!("{} {why}", member.name));
-    let mut clauses: Vec<String> = matching.filter_map(clause).take(NAMED_MAX + 1).collect();
-    if let Some(last) = clauses.get_mut(NAMED_MAX) {
-        "and so on".clone_into(last);
+    let mut clauses = Vec::new();
+    for member in state.members().filter(|member| is_selected(state, member, spec)) {
+        let why = match member.state {
+            MemberState::Left => "has left the cluster",
+            MemberState::Registered if state.is_drained(member.id) => "is drained",
+            MemberState::Registered if !is_reachable(member.id) => "does not respond",
+            MemberState::Registered => continue,
+        };
+        if clauses.len() == NAMED_MAX {
+            clauses.push("and so on".to_owned());
+            break;
+        }
+        clauses.push(format!("{} {why}", member.name));
     }
     clauses.join(", ")
 }
@@ -126,31 +144,31 @@ pub(super) fn without_node_since(state: &State, spec: &Spec) -> Option<Second> {
     }
     let mut since = None;
     for member in state.members().filter(|member| may_run(state, member, spec)) {
-        let silent = state.condition(member.id).filter(|it| it.cause == Impairment::NoResponse)?;
-        since = since.max(Some(silent.since.second()));
+        let condition = state.condition(member.id)?;
+        if condition.cause != Impairment::NoResponse {
+            return None;
+        }
+        since = since.max(Some(condition.since.second()));
     }
     since
 }
 
-/// Two of the nodes of a job, if it has as many. Without any, those that have left count.
+/// The first two nodes of a job, which tell whether it has exactly one. If it has no registered
+/// node, those that have left count.
 pub(super) fn first_nodes(state: &State, spec: &Spec) -> Vec<NodeId> {
-    let first = |counts: fn(&State, &Member, &Spec) -> bool| -> Vec<NodeId> {
-        state
-            .members()
-            .filter(|member| counts(state, member, spec))
-            .map(|it| it.id)
-            .take(2)
-            .collect()
-    };
-    let registered = first(is_node_of);
-    if registered.is_empty() { first(is_meant) } else { registered }
+    let registered = state.members().filter(|member| is_node_of(state, member, spec));
+    let nodes: Vec<NodeId> = registered.map(|member| member.id).take(2).collect();
+    if !nodes.is_empty() {
+        return nodes;
+    }
+    departed_nodes(state, spec).map(|member| member.id).take(2).collect()
 }
 
 /// The nodes that the job `spec` would have if they had not left the cluster.
 pub fn departed_nodes<'a>(state: &'a State, spec: &Spec) -> impl Iterator<Item = &'a Member> {
     state
         .members()
-        .filter(|member| member.state == MemberState::Left && is_meant(state, member, spec))
+        .filter(|member| member.state == MemberState::Left && is_selected(state, member, spec))
 }
 
 fn may_run(state: &State, member: &Member, spec: &Spec) -> bool {
@@ -159,10 +177,11 @@ fn may_run(state: &State, member: &Member, spec: &Spec) -> bool {
 
 /// Whether `member` is a registered node that may run the job `spec` unless it is drained.
 pub fn is_node_of(state: &State, member: &Member, spec: &Spec) -> bool {
-    member.state == MemberState::Registered && is_meant(state, member, spec)
+    member.state == MemberState::Registered && is_selected(state, member, spec)
 }
 
-fn is_meant(state: &State, member: &Member, spec: &Spec) -> bool {
+/// Whether the job `spec` selects `member`, even if that has left the cluster.
+fn is_selected(state: &State, member: &Member, spec: &Spec) -> bool {
     // Any node can give itself the tag, but the job of a file is only for the node of that name.
     let is_named = spec.source_file.is_empty() || spec.tags.get(NODE_TAG) == Some(&member.name);
     is_named && has_tags(state, member, &spec.tags)
@@ -185,36 +204,56 @@ pub fn fits(state: &State, member: &Member, tags: &Texts) -> bool {
 
 /// Whether `member` runs jobs and has all `tags` of a job.
 fn has_tags(state: &State, member: &Member, tags: &Texts) -> bool {
-    // A node cannot take the name of another one, whose jobs and users it would get.
-    let is_taken = |&(key, value): &(&str, &str)| {
-        key == NODE_TAG && value != member.name && state.members().any(|other| other.name == value)
-    };
-    let has = |key: &str, value: &str| {
-        let own = tags_of(member).filter(|tag| tag.0 == key && !is_taken(tag)).last();
-        match own {
-            Some((_, own)) => own == value,
-            None => key == NODE_TAG && member.name == value,
+    member.work
+        && tags.iter().all(|(key, text)| {
+            let (value, _count) = split_tag(text);
+            tag_value(state, member, key) == Some(value)
+        })
+}
+
+/// The value of the tag `key` of `member`. That of [`NODE_TAG`] is its name by default.
+fn tag_value<'a>(state: &State, member: &'a Member, key: &str) -> Option<&'a str> {
+    let is_node_tag = key == NODE_TAG;
+    let mut found = if is_node_tag { Some(member.name.as_str()) } else { None };
+    for (_, value) in tags_of(member).filter(|(own_key, _)| *own_key == key) {
+        // A node cannot take the name of another one, whose jobs and users it would get.
+        let is_name_of_other =
+            is_node_tag && value != member.name && state.members().any(|other| other.name == value);
+        if !is_name_of_other {
+            found = Some(value);
         }
-    };
-    member.work && tags.iter().all(|(key, value)| has(key, split_tag(value).0))
+    }
+    found
 }
 
 /// The keys and values of the tags of `member`: first those that a Dkron node has without any
 /// setting, then its own ones. If a key is there twice, the last value counts.
 pub fn tags_of(member: &Member) -> impl Iterator<Item = (&str, &str)> {
-    let dkron = DKRON_TAGS.iter().filter(|(.., of_servers)| member.server || !of_servers);
+    let dkron = DKRON_TAGS.iter().filter(|tag| member.server || !tag.only_servers);
     let own = member.tags.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    dkron.map(|&(key, value, _)| (key, value)).chain(own)
+    dkron.map(|tag| (tag.key, tag.value)).chain(own)
 }
 
 /// Whether a new server has this tag without any setting.
 pub fn is_common_tag(key: &str, value: &str) -> bool {
-    key.starts_with("bellwether.") || DKRON_TAGS.iter().any(|tag| (tag.0, tag.1) == (key, value))
+    key.starts_with("bellwether.")
+        || DKRON_TAGS.iter().any(|tag| tag.key == key && tag.value == value)
 }
 
-/// The node with the lowest value is chosen.
-fn preference(state: &State, job: JobId, salt: i64, node: NodeId) -> (bool, bool, u64) {
-    (state.is_unable(node), state.lacks_space(node), rank(job, salt, node))
+/// The order in which nodes are chosen: the lowest first, by the fields in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Preference {
+    is_unable: bool,
+    lacks_space: bool,
+    rank: u64,
+}
+
+fn preference(state: &State, job: JobId, salt: i64, node: NodeId) -> Preference {
+    Preference {
+        is_unable: state.is_unable(node),
+        lacks_space: state.lacks_space(node),
+        rank: rank(job, salt, node),
+    }
 }
 
 fn rank(job: JobId, salt: i64, node: NodeId) -> u64 {
