@@ -142,7 +142,7 @@ pub(crate) fn claim_rerun(
     let claimed = || {
         check_not_paused(view, force)?;
         let spec = stored_spec(job)?;
-        let inputs = rerun_inputs(view.state, (job, &spec), due, false).map_err(|error| {
+        let inputs = rerun_inputs(view.state, job, &spec, due, false).map_err(|error| {
             conflict(&format!("the job no longer takes the values of that run: {error}"))
         })?;
         let mut claim = claim(view, job, Some(rerun), inputs)?;

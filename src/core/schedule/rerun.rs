@@ -8,7 +8,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_base::time::Second;
 
 use super::Repeated;
-use super::targets::{NodeReach, TargetChoice, choose, is_node_of, wanted_nodes};
+use super::targets::{NodeReach, TargetChoice, choose, has_node, is_node_of, wanted_nodes};
 use crate::job::{DefinitionError, Feature, Spec};
 use crate::store::{DueTime, Inputs, Job, Repeat, State, TARGETS_MAX};
 
@@ -37,24 +37,26 @@ impl Rerun {
         repeated: &Repeated,
         is_whole: bool,
     ) -> Self {
-        let successor = |node| state.successor(node);
-        let mut nodes: BTreeSet<_> =
-            repeated.runs.iter().map(|it| successor(it.run.node)).collect();
+        let mut nodes: BTreeSet<NodeId> =
+            repeated.runs.iter().map(|execution| state.successor(execution.run.node)).collect();
         if job.runs_on_parent() {
-            if nodes.is_empty() && due.skip.is_some() {
-                let of_parent =
-                    state.last_origin(job, due.skip).into_iter().flat_map(|it| it.nodes);
-                nodes.extend(of_parent.map(successor));
+            if nodes.is_empty()
+                && due.skip.is_some()
+                && let Some(origin) = state.last_origin(job, due.skip)
+            {
+                nodes.extend(origin.nodes.iter().map(|&node| state.successor(node)));
             }
             return Self { nodes, is_whole: false, settled: None };
         }
         if is_whole || repeated.is_skip {
             return Self { nodes, is_whole: true, settled: Some(BTreeSet::new()) };
         }
-        let others = due.results().map(|(it, _)| successor(it.run.node));
-        let others = others.filter(|node| !nodes.contains(node));
-        let settled = if job.may_lack_runs_of(due) { None } else { Some(others.collect()) };
-        Self { nodes, is_whole, settled }
+        if job.may_lack_runs_of(due) {
+            return Self { nodes, is_whole: false, settled: None };
+        }
+        let with_result = due.results().map(|(execution, _)| state.successor(execution.run.node));
+        let settled = with_result.filter(|node| !nodes.contains(node)).collect();
+        Self { nodes, is_whole: false, settled: Some(settled) }
     }
 
     /// Whether it is wanted on as many nodes as the job has now.
@@ -71,27 +73,19 @@ impl Rerun {
         spec: &Spec,
         is_reachable: NodeReach<'_>,
     ) -> TargetChoice {
-        let Self { nodes, is_whole, settled } = self;
-        let salt = state.applied().0 as i64;
-        let all = choose(state, spec, job.id, salt, is_reachable);
-        let among = |is_wanted: &dyn Fn(NodeId) -> bool| {
-            let is_candidate = |node| is_reachable(node) && is_wanted(node);
-            let mut targets = choose(state, spec, job.id, salt, &is_candidate).targets;
-            targets.retain(|node| is_wanted(*node));
-            targets
-        };
-        let mut targets = among(&|node| nodes.contains(&node));
-        let wanted = if *is_whole {
-            all.targets.len() + all.missing
+        let is_repeated = |node| self.nodes.contains(&node);
+        let mut targets = choose_among(state, job, spec, is_reachable, &is_repeated);
+        let wanted = if self.is_whole {
+            node_count(state, job, spec, is_reachable)
         } else if spec.runs_on_each() {
-            let is_kept =
-                |node: NodeId| state.member(node).is_some_and(|it| is_node_of(state, it, spec));
-            targets.len() + nodes.iter().filter(|node| !is_kept(**node)).count()
+            let gone = self.nodes.iter().filter(|&&node| !has_node(state, spec, node));
+            targets.len() + gone.count()
         } else {
-            nodes.len().min(all.targets.len() + all.missing)
+            self.nodes.len().min(node_count(state, job, spec, is_reachable))
         };
-        if let Some(settled) = settled {
-            targets.extend(among(&|node| !nodes.contains(&node) && !settled.contains(&node)));
+        if let Some(settled) = &self.settled {
+            let may_substitute = |node| !is_repeated(node) && !settled.contains(&node);
+            targets.extend(choose_among(state, job, spec, is_reachable, &may_substitute));
         }
         targets.truncate(wanted);
         targets.sort_unstable();
@@ -113,8 +107,8 @@ impl Rerun {
             wanted = wanted.min(self.nodes.len());
         }
         let is_owed = |node| {
-            self.nodes.contains(&node) && state.is_drained(node)
-                || self.is_whole && state.is_drained_after(node, due)
+            (self.nodes.contains(&node) && state.is_drained(node))
+                || (self.is_whole && state.is_drained_after(node, due))
         };
         let drained = state.members().filter(|it| is_owed(it.id) && is_node_of(state, it, spec));
         drained.map(|it| it.id).take(wanted.saturating_sub(found)).collect()
@@ -137,6 +131,31 @@ impl Rerun {
     }
 }
 
+/// The nodes that a new fire of `job` would get if only those that are `is_allowed` existed.
+fn choose_among(
+    state: &State,
+    job: &Job,
+    spec: &Spec,
+    is_reachable: NodeReach<'_>,
+    is_allowed: &dyn Fn(NodeId) -> bool,
+) -> Vec<NodeId> {
+    let is_candidate = |node| is_reachable(node) && is_allowed(node);
+    let mut targets = choose(state, spec, job.id, salt(state), &is_candidate).targets;
+    // A job that runs on each node has got all of them.
+    targets.retain(|&node| is_allowed(node));
+    targets
+}
+
+/// On how many nodes a new fire of `job` is wanted.
+fn node_count(state: &State, job: &Job, spec: &Spec, is_reachable: NodeReach<'_>) -> usize {
+    let choice = choose(state, spec, job.id, salt(state), is_reachable);
+    choice.targets.len() + choice.missing
+}
+
+fn salt(state: &State) -> i64 {
+    state.applied().0 as i64
+}
+
 /// The inputs of a rerun of `due`: those that it had, the defaults of newer parameters, and its
 /// original.
 ///
@@ -144,7 +163,8 @@ impl Rerun {
 /// If the job no longer takes the values of its parameters.
 pub fn rerun_inputs(
     state: &State,
-    (job, spec): (&Job, &Spec),
+    job: &Job,
+    spec: &Spec,
     due: &DueTime<'_>,
     is_node_catchup: bool,
 ) -> Result<Inputs, DefinitionError> {
@@ -153,8 +173,11 @@ pub fn rerun_inputs(
     }
     let former = job.inputs_of(due).cloned().unwrap_or_default();
     let values = spec.params.values(former.params().clone())?;
-    let skipped = || state.last_origin(job, Some(due.skip?)).map(|origin| origin.due);
-    let inputs = Inputs::new(values, former.parent_due.or_else(skipped));
+    let mut parent_due = former.parent_due;
+    if parent_due.is_none() && due.skip.is_some() {
+        parent_due = state.last_origin(job, due.skip).map(|origin| origin.due);
+    }
+    let inputs = Inputs::new(values, parent_due);
     if !state.supports(Feature::OwedWork) {
         return Ok(inputs);
     }

@@ -180,6 +180,11 @@ pub fn is_node_of(state: &State, member: &Member, spec: &Spec) -> bool {
     member.state == MemberState::Registered && is_selected(state, member, spec)
 }
 
+/// Like [`is_node_of`], for a node that may have been removed.
+pub(super) fn has_node(state: &State, spec: &Spec, node: NodeId) -> bool {
+    state.member(node).is_some_and(|member| is_node_of(state, member, spec))
+}
+
 /// Whether the job `spec` selects `member`, even if that has left the cluster.
 fn is_selected(state: &State, member: &Member, spec: &Spec) -> bool {
     // Any node can give itself the tag, but the job of a file is only for the node of that name.
@@ -190,10 +195,8 @@ fn is_selected(state: &State, member: &Member, spec: &Spec) -> bool {
 /// The nodes of a job with `run_on = parent`, whose parent has succeeded on `nodes`. The run of a
 /// drained one is missed, so it is among them.
 pub fn nodes_after_parent(state: &State, spec: &Spec, nodes: &[NodeId]) -> Vec<NodeId> {
-    let is_target =
-        |node: &NodeId| state.member(*node).is_some_and(|it| is_node_of(state, it, spec));
     let nodes: BTreeSet<NodeId> = nodes.iter().map(|&node| state.successor(node)).collect();
-    nodes.into_iter().filter(is_target).take(TARGETS_MAX).collect()
+    nodes.into_iter().filter(|&node| has_node(state, spec, node)).take(TARGETS_MAX).collect()
 }
 
 /// Whether `member` is a registered node that runs jobs and has all `tags`. For the nodes of a job,

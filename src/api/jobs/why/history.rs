@@ -139,13 +139,7 @@ impl<'a> WhyQuestion<'a> {
             None => !view.impairment(node).is_some_and(|it| it.stops_runs()),
         };
         let works = |node| !view.state.is_drained(node) && can_start(node);
-        awaited_catchup(
-            (view.past(), view.scheduler),
-            (self.job, &spec),
-            due,
-            &works,
-            view.now.wall,
-        )
+        awaited_catchup(view.past(), view.scheduler, self.job, &spec, due, &works, view.now.wall)
     }
 
     /// A rerun would only be missed again, so the remedy is about the node.

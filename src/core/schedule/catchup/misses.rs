@@ -1,8 +1,9 @@
 //! Finds the misses of a job that its nodes have caused, and that its `catchup` selects.
 //!
 //! Each place has its own: a node if the job runs on each, and otherwise the cluster. The misses
-//! that were caught up before still count for `catchup`, so a second look selects no older ones.
+//! that were caught up before still count for `catchup`, so a second search selects no older ones.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, NodeId, RunId};
@@ -18,6 +19,12 @@ use crate::store::{
 /// A node, or with `None` the cluster.
 type Place = Option<NodeId>;
 
+/// A due time with the places that still owe it.
+pub(super) struct OwedDueTime<'a> {
+    pub(super) due: DueTime<'a>,
+    pub(super) misses: Vec<Miss>,
+}
+
 /// The work of one due time that one place still owes.
 #[derive(Debug)]
 pub(super) struct Miss {
@@ -27,7 +34,7 @@ pub(super) struct Miss {
     pub(super) runs: Vec<Execution>,
     /// When it was recorded as missed.
     pub(super) recorded: Wall,
-    /// Whether the end of an open fire must show if it is to be caught up.
+    /// Whether it depends on the end of an open fire if this is caught up.
     pub(super) must_wait: bool,
 }
 
@@ -46,7 +53,7 @@ pub(super) fn is_node_miss(execution: &Execution) -> bool {
     ending.end == FinalState::Missed && is_of_node
 }
 
-/// The same for due times without a run.
+/// Like [`is_node_miss`], for due times without a run.
 pub(super) fn is_node_skip(reason: SkipReason) -> bool {
     matches!(
         reason,
@@ -67,20 +74,22 @@ struct Newer {
     unstarted: usize,
 }
 
-/// The due times of `job` that are still owed, oldest first, each with its misses.
+/// The due times of `job` that are still owed, oldest first.
 pub(super) fn owed<'a>(
     past: PastTimes<'a>,
-    (job, spec): (&'a Job, &Spec),
+    job: &'a Job,
+    spec: &Spec,
     has_started: &dyn Fn(RunId) -> bool,
     now: Wall,
-) -> Vec<(DueTime<'a>, Vec<Miss>)> {
-    if spec.catchup == Catchup::Skip {
-        return Vec::new();
-    }
-    let is_latest = spec.catchup == Catchup::Latest;
-    let max = if is_latest { 1 } else { usize::try_from(spec.catchup_max).unwrap_or(usize::MAX) };
-    let max = max.min(OWED_WAITING_MAX);
-    let is_unstarted = |it: &Execution| it.run.state == RunState::Open && !has_started(it.id());
+) -> Vec<OwedDueTime<'a>> {
+    let max = match spec.catchup {
+        Catchup::Skip => return Vec::new(),
+        Catchup::Latest => 1,
+        Catchup::All => {
+            usize::try_from(spec.catchup_max).unwrap_or(usize::MAX).min(OWED_WAITING_MAX)
+        }
+    };
+    let only_latest = spec.catchup == Catchup::Latest;
     let mut places = BTreeMap::<Place, Newer>::new();
     let mut found = Vec::new();
     for due in newest_first(past, job, max, now.second()) {
@@ -88,35 +97,48 @@ pub(super) fn owed<'a>(
         for (place, runs) in by_place(past.state, job, &due) {
             let newer = places.entry(place).or_default();
             let is_open = runs.iter().any(|run| run.role == Role::Pending);
-            let is_done =
-                runs.iter().any(|it| it.execution.run.outcome().is_some_and(|it| it.is_done()));
             if was_missed(past.state, job, &due, &runs) {
                 newer.misses += 1;
-                let is_outdated = is_latest && (newer.has_success || is_forgotten(job, &due));
+                let is_outdated =
+                    only_latest && (newer.has_success || has_dropped_newer_result(job, &due));
                 if newer.misses <= max
                     && !is_outdated
-                    && let Some(mut miss) = still_owed(job, (&due, place), &runs)
+                    && let Some(mut miss) = still_owed(job, &due, place, &runs)
                 {
-                    miss.must_wait |= is_open || is_latest && newer.has_open_run;
-                    miss.must_wait |= newer.misses + newer.unstarted > max;
+                    let may_become_outdated = only_latest && newer.has_open_run;
+                    let may_exceed_max = newer.misses + newer.unstarted > max;
+                    miss.must_wait |= is_open || may_become_outdated || may_exceed_max;
                     misses.push(miss);
                 }
-            } else if runs.iter().any(|it| is_unstarted(&it.execution)) {
+            } else if runs.iter().any(|run| is_unstarted(&run.execution, has_started)) {
                 newer.unstarted += 1;
             }
+            let has_success = runs.iter().any(|run| is_done(&run.execution));
             // A skip that names no node stands for all of them.
-            for place in [place, None] {
-                let newer = places.entry(place).or_default();
-                newer.has_success |= is_done;
+            for affected in [place, None] {
+                let newer = places.entry(affected).or_default();
+                newer.has_success |= has_success;
                 newer.has_open_run |= is_open;
             }
         }
         if !misses.is_empty() {
-            found.push((due, misses));
+            found.push(OwedDueTime { due, misses });
         }
     }
     found.reverse();
     found
+}
+
+fn is_unstarted(execution: &Execution, has_started: &dyn Fn(RunId) -> bool) -> bool {
+    execution.run.state == RunState::Open && !has_started(execution.id())
+}
+
+fn is_done(execution: &Execution) -> bool {
+    execution.run.outcome().is_some_and(|ending| ending.is_done())
+}
+
+fn has_reason(execution: &Execution, reason: Reason) -> bool {
+    execution.run.outcome().is_some_and(|ending| ending.reason == Some(reason))
 }
 
 /// The single due times up to `now`, with the newest `max` of each range that nodes have missed.
@@ -129,17 +151,17 @@ fn newest_first<'a>(
     let mut all: Vec<DueTime<'a>> = job.due_times().filter(|due| due.range().is_none()).collect();
     let with_reruns: BTreeSet<(Index, Second)> =
         all.iter().filter_map(|due| Some((due.skip?.index, due.at))).collect();
-    let mut left = BTreeMap::<Place, usize>::new();
+    let mut room_by_place = BTreeMap::<Place, usize>::new();
     let mut entries: Vec<_> = job.skips().filter(|it| is_node_skip(it.skip.reason)).collect();
-    entries.sort_by_key(|entry| std::cmp::Reverse(entry.skip.until));
+    entries.sort_by_key(|entry| Reverse(entry.skip.until));
     for entry in entries {
         let skip = &entry.skip;
-        let left = left.entry(skip.node).or_insert(max);
-        if *left == 0 || skip.until > now {
+        let room = room_by_place.entry(skip.node).or_insert(max);
+        if *room == 0 || skip.until > now {
             continue;
         }
-        for at in past.newest(job, skip, *left) {
-            *left -= 1;
+        for at in past.newest(job, skip, *room) {
+            *room -= 1;
             if !with_reruns.contains(&(entry.index, at)) {
                 all.push(DueTime::new(at, Some(entry)));
             }
@@ -147,15 +169,13 @@ fn newest_first<'a>(
     }
     // A later one was decided by a wrong clock.
     all.retain(|due| due.at <= now);
-    all.sort_by_key(|due| {
-        std::cmp::Reverse((due.at, job.parent_due_of(due), job.original_of(due)))
-    });
+    all.sort_by_key(|due| Reverse((due.at, job.parent_due_of(due), job.original_of(due))));
     all
 }
 
 /// The runs of `due` by their place. A skipped due time has its place even without runs.
 fn by_place(state: &State, job: &Job, due: &DueTime<'_>) -> BTreeMap<Place, Vec<DueRun>> {
-    let place_of = |node| job.facts.per_node.then(|| state.successor(node));
+    let place_of = |node| if job.facts.per_node { Some(state.successor(node)) } else { None };
     let mut places = BTreeMap::<Place, Vec<DueRun>>::new();
     match due.skip {
         // Until a rerun has started, it is not known which nodes owe it.
@@ -177,62 +197,99 @@ fn was_missed(state: &State, job: &Job, due: &DueTime<'_>, runs: &[DueRun]) -> b
         return is_node_skip(entry.skip.reason) && state.may_catch_up(entry.index);
     }
     let Some(first) = due.first_execution() else { return false };
-    let has_others = || due.executions().any(|other| other.run.node != first.run.node);
-    let is_owed = |run: &Execution| {
-        let is_drained = run.run.outcome().is_some_and(|it| it.reason == Some(Reason::Drained));
-        let is_excused = is_drained && has_others() && !job.runs_on_parent();
-        run.group == first.group && is_node_miss(run) && !is_excused
-    };
-    !first.trigger.is_requested()
-        && state.may_catch_up(first.group)
-        && runs.iter().any(|run| is_owed(&run.execution))
+    if first.trigger.is_requested() || !state.may_catch_up(first.group) {
+        return false;
+    }
+    for DueRun { execution, .. } in runs {
+        if execution.group != first.group || !is_node_miss(execution) {
+            continue;
+        }
+        // A drained node owes only work that no other node had, or that follows its parent's.
+        let is_excused = has_reason(execution, Reason::Drained)
+            && due.executions().any(|other| other.run.node != first.run.node)
+            && !job.runs_on_parent();
+        if !is_excused {
+            return true;
+        }
+    }
+    false
 }
 
 /// The miss of `due` at `place`, unless a rerun has been tried there, or a process may have been at
 /// work at that time.
-fn still_owed(job: &Job, (due, place): (&DueTime<'_>, Place), runs: &[DueRun]) -> Option<Miss> {
-    let mut reruns =
-        runs.iter().filter(|run| run.execution.trigger == FireTrigger::Rerun).peekable();
-    let is_dropped = due.skip.is_some_and(|entry| job.was_rerun_in(entry, due.at));
-    if is_dropped && reruns.peek().is_none() || reruns.any(|run| !is_node_miss(&run.execution)) {
+fn still_owed(job: &Job, due: &DueTime<'_>, place: Place, runs: &[DueRun]) -> Option<Miss> {
+    if was_rerun(job, due, runs) {
         return None;
     }
-    let standing =
-        runs.iter().filter(|run| run.role != Role::Superseded && is_node_miss(&run.execution));
-    let runs: Vec<Execution> = standing.map(|run| run.execution).collect();
-    let endings = runs.iter().filter_map(|run| run.run.outcome());
     let stuck = Hindrance::StuckRun;
-    let mut is_behind_run = endings.clone().any(|it| it.reason == Some(Reason::Hindered(stuck)));
-    let mut recorded = endings.map(|ending| ending.finished).max();
+    let mut missed_runs = Vec::new();
+    let mut recorded = None;
+    let mut is_behind_stuck_run = false;
     if let Some(entry) = due.skip {
-        is_behind_run |= entry.skip.reason == SkipReason::Hindered(stuck);
-        recorded = recorded.max(Some(entry.wall));
+        recorded = Some(entry.wall);
+        is_behind_stuck_run = entry.skip.reason == SkipReason::Hindered(stuck);
     }
-    let must_wait = is_behind_run && waits_for_holder(job, due.at, place)?;
-    Some(Miss { node: place, runs, recorded: recorded?, must_wait })
+    for &DueRun { execution, role } in runs {
+        if role != Role::Superseded && is_node_miss(&execution) {
+            recorded = recorded.max(execution.run.outcome().map(|ending| ending.finished));
+            is_behind_stuck_run |= has_reason(&execution, Reason::Hindered(stuck));
+            missed_runs.push(execution);
+        }
+    }
+    let mut must_wait = false;
+    if is_behind_stuck_run {
+        match holder_at(job, due.at, place) {
+            // A slow job must not run back to back for ever.
+            Holder::MayHaveWorked => return None,
+            Holder::StillOpen => must_wait = true,
+            Holder::None => {}
+        }
+    }
+    Some(Miss { node: place, runs: missed_runs, recorded: recorded?, must_wait })
 }
 
-/// Whether a run that was at `place` at the time `at` is still open. `None` if one may have had a
-/// process then: a slow job must not run back to back for ever.
-fn waits_for_holder(job: &Job, at: Second, place: Place) -> Option<bool> {
-    let mut must_wait = false;
+/// Whether the place with these `runs` has had a rerun of `due` that its nodes did not miss again.
+/// One that the history has dropped counts as such.
+fn was_rerun(job: &Job, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
+    let is_rerun = |run: &DueRun| run.execution.trigger == FireTrigger::Rerun;
+    if runs.iter().any(is_rerun) {
+        runs.iter().any(|run| is_rerun(run) && !is_node_miss(&run.execution))
+    } else {
+        due.skip.is_some_and(|entry| job.was_rerun_in(entry, due.at))
+    }
+}
+
+/// What has become of the runs that had a place at some time.
+enum Holder {
+    /// None of them had a process then.
+    None,
+    /// One has not ended, so that is not known yet.
+    StillOpen,
+    /// One may have had a process then.
+    MayHaveWorked,
+}
+
+fn holder_at(job: &Job, at: Second, place: Place) -> Holder {
+    let mut holder = Holder::None;
     for execution in job.executions().filter(|it| place.is_none_or(|node| node == it.run.node)) {
         match execution.run.state {
             RunState::Ended(ending) => {
                 let span = ending.started.second()..=ending.finished.second();
                 if ending.was_tried() && span.contains(&at) {
-                    return None;
+                    return Holder::MayHaveWorked;
                 }
             }
-            RunState::Open => must_wait |= execution.recorded_start().second() <= at,
-            RunState::Queued(_) => {}
+            RunState::Open if execution.recorded_start().second() <= at => {
+                holder = Holder::StillOpen;
+            }
+            RunState::Open | RunState::Queued(_) => {}
         }
     }
-    Some(must_wait)
+    holder
 }
 
 /// Whether a newer due time than `due` has had a result, which the history may have dropped.
-fn is_forgotten(job: &Job, due: &DueTime<'_>) -> bool {
+fn has_dropped_newer_result(job: &Job, due: &DueTime<'_>) -> bool {
     let Some(entry) = due.skip else { return false };
     let reaches_back = job.executions().next().is_some_and(|oldest| oldest.group < entry.index);
     job.has_full_history() && !reaches_back && job.last_judged_due() > Some(due.at)

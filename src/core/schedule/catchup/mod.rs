@@ -11,14 +11,16 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Second, Wall};
 
-use super::targets::{NODE_TAG, NodeReach, is_node_of};
-use super::{Budget, PastTimes, RERUNS_MAX, Repeated, Rerun, Scheduler, rerun_inputs, rules};
+use super::targets::{NODE_TAG, NodeReach, has_node, is_node_of};
+use super::{
+    Budget, PastTimes, RERUNS_MAX, Repeated, Rerun, Scheduler, earliest, rerun_inputs, rules,
+};
 use crate::job::{Feature, Spec};
 use crate::store::{
     Claim, DueTime, FireTrigger, InterruptionCause, Job, MemberState, Record, State, StateChange,
     Unapplied,
 };
-use misses::{Miss, is_node_miss, is_node_skip};
+use misses::{Miss, OwedDueTime, is_node_miss, is_node_skip};
 
 /// After a catch-up of a job for several nodes, further nodes wait so long, and then share one
 /// fire. Each fire adds to the cost of reading its due time.
@@ -54,12 +56,15 @@ impl CatchupView<'_> {
 pub struct NodeCatchups {
     /// The jobs to examine now.
     queue: BTreeSet<JobId>,
-    /// Those with misses under former leaders, and when the nodes have had time to connect.
-    inherited: Option<(Mono, Vec<JobId>)>,
+    /// The jobs with misses under former leaders.
+    inherited: Vec<JobId>,
+    /// When these are examined, because the nodes have had time to connect. `None` without any.
+    inherited_at: Option<Mono>,
     /// The jobs that wait for an open fire, or for an unapplied record.
     deferred: BTreeSet<JobId>,
-    /// The jobs that gather returning nodes, and until when, in order of that time.
+    /// The jobs that wait for further returning nodes: see [`GATHER_FOR`].
     gathering: BTreeSet<JobId>,
+    /// Until when each of them waits, soonest first.
     gather_until: VecDeque<(Mono, JobId)>,
     /// The nodes that cannot work, with the jobs that wait for just this node.
     awaited: BTreeMap<NodeId, BTreeSet<JobId>>,
@@ -67,6 +72,7 @@ pub struct NodeCatchups {
     unbound: BTreeSet<JobId>,
     /// When each awaited node has returned.
     returned: BTreeMap<NodeId, Wall>,
+    /// The last [`CatchupView::node_changes`].
     node_changes: u64,
 }
 
@@ -74,9 +80,9 @@ impl NodeCatchups {
     /// For a new leader, which examines the earlier misses after `wait`.
     pub fn new(state: &State, wait: Duration, now: Now) -> Self {
         let with_misses = state.jobs().filter(|job| job.counts().missed_count > 0);
-        let jobs: Vec<JobId> = with_misses.map(|job| job.id).collect();
-        let inherited = if jobs.is_empty() { None } else { Some((now.mono + wait, jobs)) };
-        Self { inherited, ..Self::default() }
+        let inherited: Vec<JobId> = with_misses.map(|job| job.id).collect();
+        let inherited_at = if inherited.is_empty() { None } else { Some(now.mono + wait) };
+        Self { inherited, inherited_at, ..Self::default() }
     }
 
     /// Notes what the last applied record has missed and ended.
@@ -93,8 +99,21 @@ impl NodeCatchups {
                 self.queue.append(&mut self.deferred);
                 self.queue.append(&mut self.unbound);
             }
-            StateChange::Void(job) => self.queue.extend(job.and_then(|it| self.deferred.take(&it))),
-            _ => self.queue.extend(change.job().and_then(|job| self.deferred.take(&job))),
+            StateChange::Void(Some(job)) => self.resume(job),
+            StateChange::Void(None) => {}
+            _ => {
+                if let Some(job) = change.job() {
+                    self.resume(job);
+                }
+            }
+        }
+    }
+
+    /// Queues `job` again if it is deferred.
+    fn resume(&mut self, job: JobId) {
+        let was_deferred = self.deferred.remove(&job);
+        if was_deferred {
+            self.queue.insert(job);
         }
     }
 
@@ -104,22 +123,13 @@ impl NodeCatchups {
         if may_have_returned || !self.queue.is_empty() {
             return Some(now);
         }
-        let inherited = self.inherited.as_ref().map(|(at, _)| *at);
-        inherited.into_iter().chain(self.gather_until.front().map(|(at, _)| *at)).min()
+        let gathered_at = self.gather_until.front().map(|(at, _)| *at);
+        earliest(self.inherited_at, gathered_at)
     }
 
     /// Examines the next jobs. Returns the claims to append, for about `room` runs at most.
     pub fn poll(&mut self, view: &CatchupView<'_>, room: usize) -> Vec<Record> {
-        if let Some((_, jobs)) = self.inherited.take_if(|(at, _)| *at <= view.now.mono) {
-            self.queue.extend(jobs);
-        }
-        while let Some(&(at, id)) = self.gather_until.front()
-            && at <= view.now.mono
-        {
-            self.gather_until.pop_front();
-            self.gathering.remove(&id);
-            self.queue.insert(id);
-        }
+        self.end_waits(view.now.mono);
         self.find_returned(view);
         let state = view.past.state;
         let mut records = Vec::new();
@@ -128,9 +138,10 @@ impl NodeCatchups {
         while runs < room && !budget.is_spent() {
             let Some(id) = self.queue.pop_first() else { break };
             budget.spend(1);
-            let Some(job) = state.job(id).filter(|_| !self.gathering.contains(&id)) else {
+            let Some(job) = state.job(id) else { continue };
+            if self.gathering.contains(&id) {
                 continue;
-            };
+            }
             if !view.unapplied.is_settled(id, state) {
                 self.deferred.insert(id);
             } else if state.supports(Feature::OwedWork) && rules::nodes_catch_up() {
@@ -145,18 +156,37 @@ impl NodeCatchups {
         records
     }
 
-    /// Queues the jobs of the awaited nodes that work again, or will never.
+    /// Queues the inherited and the gathering jobs whose time has come.
+    fn end_waits(&mut self, now: Mono) {
+        if self.inherited_at.is_some_and(|at| at <= now) {
+            self.inherited_at = None;
+            self.queue.extend(std::mem::take(&mut self.inherited));
+        }
+        while let Some(&(at, id)) = self.gather_until.front()
+            && at <= now
+        {
+            self.gather_until.pop_front();
+            self.gathering.remove(&id);
+            self.queue.insert(id);
+        }
+    }
+
+    /// Queues the jobs of the awaited nodes that work again, or never will.
     fn find_returned(&mut self, view: &CatchupView<'_>) {
-        if std::mem::replace(&mut self.node_changes, view.node_changes) == view.node_changes {
+        if self.node_changes == view.node_changes {
             return;
         }
+        self.node_changes = view.node_changes;
         let state = view.past.state;
         let is_gone =
             |node| state.member(node).is_none_or(|it| it.state != MemberState::Registered);
         let awaited = self.awaited.keys().copied();
-        let over: Vec<NodeId> = awaited.filter(|&node| view.works(node) || is_gone(node)).collect();
-        for node in over {
-            self.queue.extend(self.awaited.remove(&node).unwrap_or_default());
+        let no_longer_awaited: Vec<NodeId> =
+            awaited.filter(|&node| view.works(node) || is_gone(node)).collect();
+        for node in no_longer_awaited {
+            if let Some(jobs) = self.awaited.remove(&node) {
+                self.queue.extend(jobs);
+            }
             self.queue.append(&mut self.unbound);
             self.returned.insert(node, view.now.wall);
         }
@@ -169,14 +199,16 @@ impl NodeCatchups {
         let state = view.past.state;
         let mut room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
         let mut claims = Vec::new();
-        for (due, misses) in misses::owed(view.past, (job, &spec), view.has_started, view.now.wall)
-        {
+        let owed = misses::owed(view.past, job, &spec, view.has_started, view.now.wall);
+        for OwedDueTime { due, misses } in owed {
             let mut ready = Vec::new();
             for miss in misses {
-                let Some(returned) = self.return_of(view, (job, &spec), miss.node) else {
+                let nodes = nodes_of_miss(state, &spec, miss.node);
+                let Some(returned) = self.first_return(view, &nodes) else {
+                    self.await_nodes(job.id, &miss, &nodes);
                     continue;
                 };
-                if !is_wanted(view, (job, &spec), (&due, &miss), returned) {
+                if !is_wanted(view, job, &spec, &due, &miss, returned) {
                     continue;
                 }
                 if miss.must_wait || room == 0 {
@@ -185,9 +217,9 @@ impl NodeCatchups {
                     ready.push(miss);
                 }
             }
-            let targets = targets(view, (job, &spec), &due, &ready);
+            let targets = targets(view, job, &spec, &due, &ready);
             if !targets.is_empty()
-                && let Ok(inputs) = rerun_inputs(state, (job, &spec), &due, true)
+                && let Ok(inputs) = rerun_inputs(state, job, &spec, &due, true)
             {
                 room -= 1;
                 claims.push(Claim {
@@ -209,30 +241,27 @@ impl NodeCatchups {
         claims
     }
 
-    /// Since when `node`, or else any node of the job, has been able to work. If it is not, the job
-    /// is examined again when it is.
-    fn return_of(
-        &mut self,
-        view: &CatchupView<'_>,
-        (job, spec): (&Job, &Spec),
-        node: Option<NodeId>,
-    ) -> Option<Return> {
-        let nodes = nodes_of_miss(view.past.state, spec, node);
-        let working = nodes.iter().filter(|node| view.works(**node));
-        if let Some(since) = working.map(|node| self.returned.get(node).copied()).min() {
-            return Some(since.map_or(Return::Unknown, Return::At));
-        }
-        for other in nodes {
-            self.returned.remove(&other);
-            let jobs = self.awaited.entry(other).or_default();
-            if node.is_some() {
-                jobs.insert(job.id);
+    /// Since when any of `nodes` has been able to work; `None` if none of them is.
+    fn first_return(&self, view: &CatchupView<'_>, nodes: &[NodeId]) -> Option<Return> {
+        let working = nodes.iter().filter(|&&node| view.works(node));
+        working
+            .map(|node| self.returned.get(node).map_or(Return::Unknown, |&at| Return::At(at)))
+            .min()
+    }
+
+    /// Lets `job` be examined again when one of the `nodes` that may make up for `miss` returns.
+    fn await_nodes(&mut self, job: JobId, miss: &Miss, nodes: &[NodeId]) {
+        for &node in nodes {
+            self.returned.remove(&node);
+            // A node is awaited even if only unbound jobs wait for it.
+            let jobs = self.awaited.entry(node).or_default();
+            if miss.node.is_some() {
+                jobs.insert(job);
             }
         }
-        if node.is_none() {
-            self.unbound.insert(job.id);
+        if miss.node.is_none() {
+            self.unbound.insert(job);
         }
-        None
     }
 }
 
@@ -247,8 +276,10 @@ pub struct AwaitedCatchup {
 
 /// The catch-up of `due` that waits for nodes for which `works` is false, as things stand at `now`.
 pub fn awaited_catchup(
-    (past, scheduler): (PastTimes<'_>, &Scheduler),
-    (job, spec): (&Job, &Spec),
+    past: PastTimes<'_>,
+    scheduler: &Scheduler,
+    job: &Job,
+    spec: &Spec,
     due: &DueTime<'_>,
     works: NodeReach<'_>,
     now: Wall,
@@ -257,12 +288,13 @@ pub fn awaited_catchup(
     if until < now.second() || is_suspended(past.state, job, now) {
         return None;
     }
-    let is_meant =
-        |it: &DueTime<'_>| it.at == due.at && job.original_of(it) == job.original_of(due);
-    let owed = misses::owed(past, (job, spec), &|_| true, now);
-    let (_, misses) = owed.into_iter().find(|(it, _)| is_meant(it))?;
+    let original = job.original_of(due);
+    let all_owed = misses::owed(past, job, spec, &|_| true, now);
+    let owed = all_owed
+        .into_iter()
+        .find(|owed| owed.due.at == due.at && job.original_of(&owed.due) == original)?;
     let mut nodes = Vec::new();
-    for miss in misses {
+    for miss in owed.misses {
         let of_miss = nodes_of_miss(past.state, spec, miss.node);
         if !of_miss.iter().any(|node| works(*node)) {
             nodes.extend(of_miss);
@@ -273,11 +305,14 @@ pub fn awaited_catchup(
 
 /// The nodes that may make up for a miss of `node`, or else of the cluster.
 fn nodes_of_miss(state: &State, spec: &Spec, node: Option<NodeId>) -> Vec<NodeId> {
-    let members: Vec<_> = match node {
-        Some(node) => state.member(node).into_iter().collect(),
-        None => state.members().collect(),
-    };
-    members.into_iter().filter(|it| is_node_of(state, it, spec)).map(|it| it.id).collect()
+    match node {
+        Some(node) if has_node(state, spec, node) => vec![node],
+        Some(_) => Vec::new(),
+        None => {
+            let members = state.members().filter(|member| is_node_of(state, member, spec));
+            members.map(|member| member.id).collect()
+        }
+    }
 }
 
 fn is_suspended(state: &State, job: &Job, now: Wall) -> bool {
@@ -287,8 +322,8 @@ fn is_suspended(state: &State, job: &Job, now: Wall) -> bool {
 /// What a claim costs the leader until it is ordered, in units of [`Budget`].
 const CLAIM_UNITS: usize = 20;
 
-/// Since when a node has been able to work again.
-#[derive(Clone, Copy)]
+/// Since when a node has been able to work again. An unknown time counts as the earliest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Return {
     /// This leader has not waited for it.
     Unknown,
@@ -298,8 +333,10 @@ enum Return {
 /// Whether `miss` is within the catch-up window, and no suspension has withdrawn it.
 fn is_wanted(
     view: &CatchupView<'_>,
-    (job, spec): (&Job, &Spec),
-    (due, miss): (&DueTime<'_>, &Miss),
+    job: &Job,
+    spec: &Spec,
+    due: &DueTime<'_>,
+    miss: &Miss,
     returned: Return,
 ) -> bool {
     let state = view.past.state;
@@ -307,30 +344,33 @@ fn is_wanted(
     if is_suspended(state, job, now) {
         return false;
     }
-    let known = miss.recorded.max(due.at.wall());
-    let (away_until, possible_since) = match returned {
-        Return::At(at) => (at.max(known), at.max(miss.recorded).min(now)),
-        Return::Unknown => (known, now),
-    };
-    let is_after_suspension = Some(away_until) > last_suspension(state, job);
-    let window = view.scheduler.catchup_window(job, spec, due.at);
-    is_after_suspension && window.is_some_and(|window| possible_since.second() - due.at <= window)
+    let mut away_until = miss.recorded.max(due.at.wall());
+    let mut possible_since = now;
+    if let Return::At(at) = returned {
+        away_until = away_until.max(at);
+        possible_since = at.max(miss.recorded).min(now);
+    }
+    if last_suspension(state, job).is_some_and(|end| end >= away_until) {
+        return false;
+    }
+    let Some(window) = view.scheduler.catchup_window(job, spec, due.at) else { return false };
+    possible_since.second() - due.at <= window
 }
 
 /// When `job` was last enabled again, or the last pause has ended.
 fn last_suspension(state: &State, job: &Job) -> Option<Wall> {
-    let enabled = job.revisions().iter().rfind(|revision| revision.disabled);
-    let mut interruptions = state.interruptions();
-    let pause = interruptions.rfind(|it| matches!(it.cause, InterruptionCause::Pause(_)));
-    let ends = enabled.map(|revision| revision.until).into_iter().chain(pause.map(|it| it.until));
+    let disabled = job.revisions().iter().rfind(|revision| revision.disabled);
+    let pause = state.interruptions().rfind(|it| matches!(it.cause, InterruptionCause::Pause(_)));
+    let ends = [disabled.map(|revision| revision.until), pause.map(|pause| pause.until)];
     // A later one was recorded by a wrong clock.
-    ends.filter(|end| *end <= state.newest_wall()).max()
+    ends.into_iter().flatten().filter(|end| *end <= state.newest_wall()).max()
 }
 
 /// The nodes that make up for the `misses` of `due`.
 fn targets(
     view: &CatchupView<'_>,
-    (job, spec): (&Job, &Spec),
+    job: &Job,
+    spec: &Spec,
     due: &DueTime<'_>,
     misses: &[Miss],
 ) -> Vec<NodeId> {
