@@ -8,7 +8,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::fields::recipient::{recipients, rules as rules_of};
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{
-    JobHealth, RecentRuns, RunStarts, Scheduler, deadline_giver, earliest_start,
+    JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start,
 };
 use bellwether_core::store::{
     DueTime, Execution, FinalState, Job, Notification, NotifiedAlert, Silence, State, Status,
@@ -269,7 +269,7 @@ impl Examined<'_> {
     /// Whether the job has the deadline of a job above it, and `rule` is one of that job, too.
     fn hears_of_parent(&self, rule: &NotificationRule) -> bool {
         let [_, defaults] = self.resolver.rules;
-        deadline_giver(self.state, self.job)
+        deadline_source(self.state, self.job)
             .is_some_and(|giver| rules_of(&giver.spec, defaults).contains(rule))
     }
 

@@ -10,7 +10,7 @@ use bellwether_core::job::format::canonical::disabled_reason;
 use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
-    JobHealth, RecentRuns, deadline_giver, departed_nodes, is_node_of, replaced_in_a_row,
+    JobHealth, RecentRuns, deadline_source, departed_nodes, is_node_of, replaced_in_a_row,
 };
 use bellwether_core::store::{FinalState, Fire, Job, SkipReason};
 
@@ -281,7 +281,7 @@ fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> Jo
     let newest = job.due_times().find(|due| !due.is_open());
     let unsuccessful = newest.filter(|due| !due.is_done());
     let mut state = JobState { state: name.into(), ..JobState::default() };
-    if let Some(giver) = deadline_giver(view.state, job) {
+    if let Some(giver) = deadline_source(view.state, job) {
         let is_visible = view.scope.contains(giver);
         let name = if is_visible { &giver.name } else { "a job" };
         let problem = if is_visible && giver.is_failing() { "failing" } else { "late" };

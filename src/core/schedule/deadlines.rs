@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_base::ident::{Index, RunId};
+use bellwether_base::ident::RunId;
 use bellwether_base::time::{Second, Wall};
 
-use super::{Scheduler, rules, timeline, whole_seconds};
+use super::{Scheduler, earliest, rules, timeline, whole_seconds};
 
 use crate::job::{Feature, SpecReader, Spread};
 use crate::store::{
@@ -54,8 +54,9 @@ pub struct RecentRuns {
     pub failing_since: Option<Wall>,
     /// The run that says most about [`Job::last_result`].
     pub last: Option<(RunId, Ending)>,
-    /// The number of the last successful runs, at most [`SUCCESSES`], and the longest of them.
+    /// The number of the last successful runs, at most [`SUCCESSES`].
     successes: usize,
+    /// The longest of them.
     longest: Duration,
     /// The first due time since the last success that was decided: it has failed, was missed, or
     /// its runs are open.
@@ -77,81 +78,90 @@ impl RecentRuns {
             recent.successes += 1;
             recent.longest = recent.longest.max(Duration::from_millis(duration_ms));
         }
-        let mut searched = 0;
-        let mut counted = 0;
+        let mut searched_runs = 0;
+        let mut counted_runs = 0;
         let mut unsettled = Vec::new();
-        let mut is_rerun = false;
+        let mut success_is_rerun = false;
         for JudgedDueTime { due, verdict } in job.verdicts() {
-            if searched >= SEARCHED_MAX {
+            if searched_runs >= SEARCHED_MAX {
                 break;
             }
-            searched += due.runs.iter().filter(|run| run.role != Role::Pending).count();
-            counted += due.executions().filter(|execution| is_counted(execution)).count();
+            searched_runs += due.runs.iter().filter(|run| run.role != Role::Pending).count();
+            counted_runs += due.executions().filter(|execution| is_counted(execution)).count();
             if verdict.is_some() && recent.failures == 0 {
                 recent.last = due.worst_started();
             }
-            if verdict == Some(Status::Success) {
-                recent.last_success = due.finished();
-                is_rerun = due.reruns() > 0;
-                continue;
+            match verdict {
+                Some(Status::Success) => {
+                    recent.last_success = due.finished();
+                    success_is_rerun = due.reruns() > 0;
+                    continue;
+                }
+                Some(_) => recent.add_failure(&due),
+                None => recent.was_idle |= !due.is_open() && due.is_done(),
             }
-            let is_overtaken = recent.last_success.is_some();
-            if verdict.is_some() {
-                recent.failures += 1;
-                let failed = if is_overtaken { due.finished() } else { due.first_failure() };
-                recent.failing_since = recent.failing_since.into_iter().chain(failed).min();
-            }
-            // One that has only reruns may be a backfill, which nobody has expected in time.
-            let is_expected = !due.trigger().is_requested() && due.trigger() != FireTrigger::Parent;
-            recent.was_idle |= verdict.is_none() && !due.is_open() && due.is_done();
-            let is_cancelled =
-                due.worst().is_some_and(|(_, it)| it.reason == Some(Reason::Suspended));
-            if !is_overtaken && is_expected && !recent.was_idle && !is_cancelled {
+            if recent.last_success.is_none() && !recent.was_idle && is_expected_in_time(&due) {
                 unsettled.push(due);
             }
         }
-        let counts = job.counts();
-        // The due times that a recovery has given up count as errors, but have no runs.
-        let lost = job.skips().filter(|entry| entry.skip.reason == SkipReason::Lost);
-        let lost: u64 = lost.map(|entry| u64::from(entry.skip.count)).sum();
-        let is_cut = counts.success_count + counts.error_count > counted as u64 + lost;
-        if recent.last_success.is_none() && is_cut {
+        if recent.last_success.is_none() && has_more_results_than(job, counted_runs) {
             let ran = unsettled.iter().filter(|due| due.skip.is_none() && !due.is_open());
             recent.add_dropped(job, ran.map(|due| due.at.wall()).min());
         }
-        recent.unsettled = recent.first_unsettled(&unsettled, is_rerun);
-        let is_first =
-            |fire: &&Fire| fire.kind == FireKind::CaughtUp && fire.due == recent.unsettled;
-        recent.caught_up = job.open_fires().find(is_first).map(|fire| fire.claimed.second());
+        recent.unsettled = recent.first_unsettled(&unsettled, success_is_rerun);
+        for fire in job.open_fires() {
+            if fire.kind == FireKind::CaughtUp && fire.due == recent.unsettled {
+                recent.caught_up = Some(fire.claimed.second());
+                break;
+            }
+        }
         recent
+    }
+
+    /// Adds the next older due time that has failed.
+    fn add_failure(&mut self, due: &DueTime<'_>) {
+        let is_overtaken = self.last_success.is_some();
+        let failed_at = if is_overtaken { due.finished() } else { due.first_failure() };
+        self.failures += 1;
+        self.failing_since = earliest(self.failing_since, failed_at);
     }
 
     /// The number of failures, unless the history has dropped some.
     pub fn exact_failures(&self) -> Option<u32> {
-        self.dropped_since.is_none().then_some(self.failures)
+        if self.dropped_since.is_some() { None } else { Some(self.failures) }
     }
 
     /// Takes from the counts what the history has dropped before its `oldest` due time.
     fn add_dropped(&mut self, job: &Job, oldest: Option<Wall>) {
         let counts = job.counts();
-        self.last_success = counts.last_success.min(oldest.or(counts.last_success));
-        self.dropped_since = self.last_success.or(Some(job.created));
+        self.last_success = match (counts.last_success, oldest) {
+            (Some(success), Some(oldest)) => Some(success.min(oldest)),
+            (success, _) => success,
+        };
+        self.dropped_since = Some(self.last_success.unwrap_or(job.created));
         if self.failures == 0 && job.status().is_failure() {
             self.failures = 1;
             self.failing_since = counts.last_error;
         }
     }
 
-    /// A success also settles the due times that passed while it ran. If it `is_rerun`, it may be
-    /// much later than its due time, and settles only those that it has displaced.
+    /// The first of the `newer` due times that the last success has not settled. A success also
+    /// settles the due times that passed while it ran. If it `is_rerun`, it may be much later than
+    /// its due time, and settles only those that it has displaced.
     fn first_unsettled(&self, newer: &[DueTime<'_>], is_rerun: bool) -> Option<Second> {
-        let since = self.last_success.map(Wall::second);
-        let unsettled = newer.iter().filter_map(|due| {
+        let success = self.last_success.map(Wall::second);
+        let is_after_success = |at: Second| success.is_none_or(|success| at > success);
+        let mut first_unsettled = None;
+        for due in newer {
             let first = due.range().map_or(due.at, |skip| skip.first);
-            let is_kept = is_rerun && due.outcome() != Some(FinalState::Skipped);
-            [first, due.at].into_iter().find(|at| Some(*at) > since).or(is_kept.then_some(due.at))
-        });
-        unsettled.min()
+            let survives_rerun = is_rerun && due.outcome() != Some(FinalState::Skipped);
+            if is_after_success(first) {
+                first_unsettled = earliest(first_unsettled, Some(first));
+            } else if is_after_success(due.at) || survives_rerun {
+                first_unsettled = earliest(first_unsettled, Some(due.at));
+            }
+        }
+        first_unsettled
     }
 
     /// The run of `job` that has been running longest, and the time from which it takes much longer
@@ -160,23 +170,44 @@ impl RecentRuns {
         let starts = if rules::long_run_has_process() { starts } else { &earliest_start };
         let open = job.open_fires().flat_map(Fire::executions);
         let open = open.filter(|execution| execution.run.state == RunState::Open);
-        let (first, run) = open.filter_map(|it| Some((starts(&it)?, it.id()))).min()?;
+        let (started, run) = open.filter_map(|it| Some((starts(&it)?, it.id()))).min()?;
         if let Some(warn_after) = SpecReader::new(&job.spec).warn_after().get() {
-            return Some(((first + warn_after).second(), run));
+            return Some(((started + warn_after).second(), run));
         }
         // One success is enough to measure a run that a later one has overtaken.
         let is_overtaken = self.last.is_some_and(|(last, ending)| {
             last.group > run.group && ending.end == FinalState::Succeeded
         });
-        let is_known = self.successes >= SUCCESSES_MIN || is_overtaken;
-        is_known.then(|| ((first + (3 * self.longest).max(SPARE_MIN)).second(), run))
+        if self.successes < SUCCESSES_MIN && !is_overtaken {
+            return None;
+        }
+        let allowed = (3 * self.longest).max(SPARE_MIN);
+        Some(((started + allowed).second(), run))
     }
 }
 
 /// Whether the run is among the successes or errors of its job, as it is before its fire has ended.
 fn is_counted(execution: &Execution) -> bool {
-    let ending = execution.run.outcome().filter(|_| !execution.run.retried);
-    ending.is_some_and(|ending| ending.end == FinalState::Succeeded || ending.is_error())
+    let Some(ending) = execution.run.outcome() else { return false };
+    !execution.run.retried && (ending.end == FinalState::Succeeded || ending.is_error())
+}
+
+/// Whether the schedule expects a success of `due`. One that has only reruns may be a backfill,
+/// which nobody has expected in time.
+fn is_expected_in_time(due: &DueTime<'_>) -> bool {
+    let is_scheduled = matches!(due.trigger(), FireTrigger::Schedule | FireTrigger::Catchup);
+    let is_cancelled =
+        due.worst().is_some_and(|(_, ending)| ending.reason == Some(Reason::Suspended));
+    is_scheduled && !is_cancelled
+}
+
+/// Whether `job` has counted more successes and errors than this number of `runs` explains.
+fn has_more_results_than(job: &Job, runs: usize) -> bool {
+    // The due times that a recovery has given up count as errors, but have no runs.
+    let lost_skips = job.skips().filter(|entry| entry.skip.reason == SkipReason::Lost);
+    let lost: u64 = lost_skips.map(|entry| u64::from(entry.skip.count)).sum();
+    let counts = job.counts();
+    counts.success_count + counts.error_count > runs as u64 + lost
 }
 
 /// How long a run of `job` usually takes: the median of its last successful runs. `None` if too few
@@ -194,43 +225,56 @@ pub fn usual_duration(job: &Job) -> Option<Duration> {
 /// How many of the newest ended fires of `job` were all replaced before they ended. `None` if they
 /// are fewer than two, or if the job no longer replaces its runs.
 pub fn replaced_in_a_row(job: &Job) -> Option<u32> {
-    let runs = job.newest_executions().take(SEARCHED_MAX);
-    let ended = runs.filter_map(|run| Some((run.group, run.run.outcome()?)));
-    let started = ended.filter(|(_, ending)| ending.end.may_have_started());
-    let replaced = started.take_while(|(_, ending)| ending.is_replaced());
-    let fires: BTreeSet<Index> = replaced.map(|(group, _)| group).collect();
-    let count = u32::try_from(fires.len()).ok()?;
-    (count >= REPLACED_MIN && job.facts.overlap == Overlap::Replace).then_some(count)
+    if job.facts.overlap != Overlap::Replace {
+        return None;
+    }
+    let mut replaced_fires = BTreeSet::new();
+    for execution in job.newest_executions().take(SEARCHED_MAX) {
+        let Some(ending) = execution.run.outcome() else { continue };
+        if ending.is_replaced() {
+            replaced_fires.insert(execution.group);
+        } else if ending.end.may_have_started() {
+            break;
+        }
+    }
+    let count = u32::try_from(replaced_fires.len()).ok()?;
+    if count >= REPLACED_MIN { Some(count) } else { None }
 }
 
 /// Since when `job` has been able to run: it exists, is enabled, and has reached its `starts_at`.
 fn active_since(job: &Job) -> Wall {
-    let enabled = job.revisions().iter().rfind(|revision| revision.disabled);
-    let later = enabled.map(|revision| revision.until).max(job.timing.starts.map(Second::wall));
-    later.map_or(job.created, |later| later.max(job.created))
+    let mut since = job.created;
+    if let Some(disabled) = job.revisions().iter().rfind(|revision| revision.disabled) {
+        since = since.max(disabled.until);
+    }
+    if let Some(starts) = job.timing.starts {
+        since = since.max(starts.wall());
+    }
+    since
 }
 
 /// The job above `job` whose deadline it has, because it has none of its own: the nearest one with
 /// `expect`, or else the first of its chain.
-pub fn deadline_giver<'a>(state: &'a State, job: &'a Job) -> Option<&'a Job> {
+pub fn deadline_source<'a>(state: &'a State, job: &'a Job) -> Option<&'a Job> {
     let now = state.newest_wall().second();
-    let mut giver = job;
+    let mut source = job;
     for _ in 0..ANCESTORS_MAX {
-        if giver.timing.parent.is_empty() || !SpecReader::new(&giver.spec).expect().is_default() {
-            return (giver.id != job.id && state.supports(Feature::OwedWork)).then_some(giver);
+        if source.timing.parent.is_empty() || !SpecReader::new(&source.spec).expect().is_default() {
+            let is_inherited = source.id != job.id && state.supports(Feature::OwedWork);
+            return if is_inherited { Some(source) } else { None };
         }
-        if !giver.is_enabled_at(now) {
+        if !source.is_enabled_at(now) {
             return None;
         }
-        giver = state.job_named(&giver.timing.parent)?;
+        source = state.job_named(&source.timing.parent)?;
     }
     None
 }
 
 /// The job whose runs say whether `job` is late, with these runs.
 fn judged_job<'a>(state: &'a State, job: &'a Job, recent: &RecentRuns) -> (&'a Job, RecentRuns) {
-    match deadline_giver(state, job) {
-        Some(giver) => (giver, RecentRuns::of(giver)),
+    match deadline_source(state, job) {
+        Some(source) => (source, RecentRuns::of(source)),
         None => (job, *recent),
     }
 }
@@ -252,7 +296,7 @@ impl Scheduler {
     }
 
     /// The time from which a success of `job` is overdue. `None` for disabled jobs, and for those
-    /// that have no `expect`, due times or [`deadline_giver`]. While the cluster is paused, the
+    /// that have no `expect`, due times or [`deadline_source`]. While the cluster is paused, the
     /// caller must not call a job late.
     pub fn late_from(
         &self,
@@ -291,7 +335,7 @@ impl Scheduler {
             Some(since) if recent.failures > 0 => timeline.next_after(since.second()),
             Some(_) | None => None,
         };
-        let first = match dropped.into_iter().chain(recent.unsettled).min() {
+        let first = match earliest(dropped, recent.unsettled) {
             Some(first) => first,
             // Due times during a pause, or while the job was disabled, do not count.
             None => {
@@ -299,10 +343,14 @@ impl Scheduler {
                 timeline.next_after(job.decided_until.max(since))?
             }
         };
-        let due = (1..after).try_fold(first, |due, _| timeline.next_after(due))?;
+        let mut due = first;
+        for _ in 1..after {
+            due = timeline.next_after(due)?;
+        }
         let start_deadline = SpecReader::new(&job.spec).start_deadline().try_get()?;
         let spread = Spread::of(&job.spec).map_or(Duration::ZERO, |spread| spread.0);
         let spare = spread + start_deadline + (2 * recent.longest).max(SPARE_MIN);
-        Some(due.max(recent.caught_up.unwrap_or(due)).plus(whole_seconds(spare)))
+        let may_start = recent.caught_up.map_or(due, |claimed| claimed.max(due));
+        Some(may_start.plus(whole_seconds(spare)))
     }
 }

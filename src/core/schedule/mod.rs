@@ -39,7 +39,7 @@ use backlog::{Backlog, runs_in};
 pub use budget::Budget;
 pub use catchup::{AwaitedCatchup, CatchupView, NodeCatchups, awaited_catchup};
 pub use deadlines::{
-    RecentRuns, RunStarts, deadline_giver, earliest_start, replaced_in_a_row, usual_duration,
+    RecentRuns, RunStarts, deadline_source, earliest_start, replaced_in_a_row, usual_duration,
 };
 pub use fire::NODES_WITHIN;
 use fire::{NodeWait, Reach};
