@@ -8,7 +8,7 @@ use bellwether_base::time::Second;
 use crate::cron::{self, JobTraits, Schedule, Zone, Zones};
 use crate::store::{DueTime, InterruptionCause, Job, JobTiming, RecordedSkip, Skip, State};
 
-/// Most due times of one skip that are looked at.
+/// Most due times of one skip that are searched.
 const SEARCHED_MAX: usize = 20_000;
 /// Most of them that are passed on the way to the last one, for a list of jobs.
 const LEFT_MAX: usize = 1_000;
@@ -20,6 +20,16 @@ pub struct PastTimes<'a> {
     pub state: &'a State,
     /// The time zones of this node.
     pub zones: &'a dyn Zones,
+}
+
+/// A time in which a job has had one schedule.
+struct Period<'a> {
+    /// The last second before it.
+    after: Second,
+    /// Its last second.
+    until: Second,
+    timing: &'a JobTiming,
+    disabled: bool,
 }
 
 impl<'a> PastTimes<'a> {
@@ -66,46 +76,66 @@ impl<'a> PastTimes<'a> {
         skip: &'a Skip,
         range: &RangeInclusive<Second>,
     ) -> Box<dyn Iterator<Item = Second> + 'a> {
-        let from = skip.first.max(*range.start());
-        let to = skip.until.min(*range.end());
         if skip.parent.is_some() || skip.first == skip.until {
             let due = if range.contains(&skip.until) { Some(skip.until) } else { None };
             return Box::new(due.into_iter());
         }
-        let former = job.revisions().iter().map(|it| (it.until.second(), &it.timing, it.disabled));
-        let periods = former.chain([(Second(i64::MAX), &job.timing, job.facts.disabled)]);
-        let mut began = Second(i64::MIN);
-        let times = periods.filter_map(move |(ended, timing, disabled)| {
-            let after = std::mem::replace(&mut began, ended);
-            let last = to.min(ended).min(timing.expires.unwrap_or(to));
-            let first = from.max(after.plus(1)).max(timing.starts.unwrap_or(from));
-            if disabled || first > last {
-                return None;
-            }
-            let (schedule, zone) = self.schedule(timing)?;
-            // Only `@every` depends on this. It counts from the change of the schedule.
-            let anchor = if after < skip.first {
-                skip.first
-            } else if *timing == job.timing {
-                job.anchor
-            } else {
-                after
-            };
-            let next = move |&at: &Second| {
-                let traits = JobTraits { zone: &zone, name: &job.name, anchor };
-                schedule.next_after(at, &traits).filter(|&due| due <= last)
-            };
-            let start = if first == skip.first { Some(first) } else { next(&first.plus(-1)) };
-            Some(std::iter::successors(start, next))
-        });
-        let pauses =
-            self.state.interruptions().filter(|it| matches!(it.cause, InterruptionCause::Pause(_)));
-        let pauses = pauses.map(|pause| pause.from.second().plus(1)..=pause.until.second());
-        // A pause cannot contain a due time, unless the clock was set back during it.
-        let pauses = pauses.filter(|it| skip.first < *it.start() && *it.end() < skip.until);
-        let pauses: Vec<_> = pauses.filter(|it| *it.start() <= to && from <= *it.end()).collect();
+        let from = skip.first.max(*range.start());
+        let to = skip.until.min(*range.end());
+        let pauses = self.pauses_within(skip, from, to);
+        let times =
+            periods_of(job).filter_map(move |period| self.skipped_in(job, skip, &period, from, to));
         let is_owed = move |due: &Second| !pauses.iter().any(|pause| pause.contains(due));
         Box::new(times.flatten().take(SEARCHED_MAX).filter(is_owed))
+    }
+
+    /// The due times of `skip` in `period`, between `from` and `to`, regardless of pauses. `None`
+    /// if the job had none there, or its schedule can't be read.
+    fn skipped_in(
+        self,
+        job: &'a Job,
+        skip: &Skip,
+        period: &Period<'_>,
+        from: Second,
+        to: Second,
+    ) -> Option<impl Iterator<Item = Second> + use<'a>> {
+        let timing = period.timing;
+        let first = from.max(period.after.plus(1)).max(timing.starts.unwrap_or(from));
+        let last = to.min(period.until).min(timing.expires.unwrap_or(to));
+        if period.disabled || first > last {
+            return None;
+        }
+        let (schedule, zone) = self.schedule(timing)?;
+        // Only `@every` depends on this. It counts from the change of the schedule.
+        let anchor = if period.after < skip.first {
+            skip.first
+        } else if *timing == *job.timing {
+            job.anchor
+        } else {
+            period.after
+        };
+        let next = move |&at: &Second| {
+            let traits = JobTraits { zone: &zone, name: &job.name, anchor };
+            schedule.next_after(at, &traits).filter(|&due| due <= last)
+        };
+        let start = if first == skip.first { Some(first) } else { next(&first.plus(-1)) };
+        Some(std::iter::successors(start, next))
+    }
+
+    /// The pauses inside `skip` that overlap the seconds between `from` and `to`.
+    fn pauses_within(self, skip: &Skip, from: Second, to: Second) -> Vec<RangeInclusive<Second>> {
+        let mut pauses = Vec::new();
+        for interruption in self.state.interruptions() {
+            let InterruptionCause::Pause(_) = interruption.cause else { continue };
+            let first = interruption.from.second().plus(1);
+            let last = interruption.until.second();
+            // A pause cannot contain a due time, unless the clock was set back during it.
+            let is_inside = skip.first < first && last < skip.until;
+            if is_inside && first <= to && from <= last {
+                pauses.push(first..=last);
+            }
+        }
+        pauses
     }
 
     /// The due times in `range` by the schedule that `job` has now, oldest first, whether or not
@@ -133,4 +163,26 @@ impl<'a> PastTimes<'a> {
         let zone = self.zones.zone(expression.zone.as_deref().unwrap_or(&timing.timezone))?;
         Some((expression.schedule, zone))
     }
+}
+
+/// The periods of the revisions of `job`, oldest first, and then that of its current schedule.
+fn periods_of(job: &Job) -> impl Iterator<Item = Period<'_>> {
+    let revisions = job.revisions();
+    (0..=revisions.len()).map(move |at| {
+        let after = if at == 0 { Second(i64::MIN) } else { revisions[at - 1].until.second() };
+        match revisions.get(at) {
+            Some(former) => Period {
+                after,
+                until: former.until.second(),
+                timing: &former.timing,
+                disabled: former.disabled,
+            },
+            None => Period {
+                after,
+                until: Second(i64::MAX),
+                timing: &job.timing,
+                disabled: job.facts.disabled,
+            },
+        }
+    })
 }

@@ -67,7 +67,8 @@ impl Scheduler {
         }
         let is_new = found.until.is_some() && found.until != self.waits_until;
         self.waits_until = found.until;
-        (is_new || !found.continuing.is_empty() || is_pause_ahead && can_continue).then_some(found)
+        let needs_record = !found.continuing.is_empty() || (is_pause_ahead && can_continue);
+        if is_new || needs_record { Some(found) } else { None }
     }
 
     /// The record that lets `job`, which has an undecided due time, continue from where it was
@@ -111,7 +112,7 @@ impl Scheduler {
 /// The latest time in the records of `state`, if the clock shows an earlier one without a reason.
 pub fn clock_behind(state: &State, now: Wall) -> Option<Wall> {
     let latest = state.latest_known_wall();
-    (latest.second() - now.second() > AHEAD_MAX).then_some(latest)
+    if latest.second() - now.second() > AHEAD_MAX { Some(latest) } else { None }
 }
 
 impl Timeline<'_> {
