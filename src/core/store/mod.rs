@@ -89,7 +89,7 @@ use interruptions::Interruptions;
 use jobs::Timings;
 use jobs::controls::Expiries;
 use jobs::dependencies::Chains;
-use jobs::restore::{Joining, Staged};
+use jobs::restore::{Restoring, Staged};
 use jobs::sets::Sets;
 use jobs::versions::Versions;
 use members::FormerNames;
@@ -156,7 +156,7 @@ pub struct State {
     backups: Backups,
     staged: Staged,
     /// The restore that the newest record commits or discards.
-    joining: Option<Box<Joining>>,
+    restoring: Option<Box<Restoring>>,
     events: RecordEvents,
 }
 
@@ -304,8 +304,8 @@ impl State {
             _ => None,
         };
         let Some(change) = self.apply_record(record, index, wall) else {
-            if let Some(joining) = &mut self.joining {
-                joining.key = Some(key);
+            if let Some(restoring) = &mut self.restoring {
+                restoring.key = Some(key);
             }
             return None;
         };

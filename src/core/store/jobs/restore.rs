@@ -55,7 +55,7 @@ struct StagedJob {
 /// A restore that is being committed or discarded, step by step.
 #[derive(Debug)]
 #[cfg_attr(any(test, feature = "testing"), derive(PartialEq, Eq))]
-pub(in crate::store) struct Joining {
+pub(in crate::store) struct Restoring {
     staged: Staged,
     /// Index and wall time of the record that commits or discards the restore.
     index: Index,
@@ -128,11 +128,12 @@ impl Staged {
         self.parts.remove_entry(&index)
     }
 
-    /// Discards one staged job. Returns false when none is left.
-    fn forget(&mut self, timings: &mut Timings) -> bool {
+    /// Discards one staged job, if there is any.
+    fn forget_one(&mut self, timings: &mut Timings) {
         self.names.pop_first();
-        let part = self.parts.pop_first();
-        part.inspect(|(_, part)| timings.put_back(&part.definition.timing)).is_some()
+        if let Some((_, part)) = self.parts.pop_first() {
+            timings.put_back(&part.definition.timing);
+        }
     }
 
     /// The definition of the staged job `name`.
@@ -208,7 +209,9 @@ impl State {
     fn forget_all_but(&mut self, restore: u64) {
         if self.staged.restore != restore && !self.staged.parts.is_empty() {
             self.void_snapshot();
-            while self.staged.forget(&mut self.timings) {}
+            while !self.staged.parts.is_empty() {
+                self.staged.forget_one(&mut self.timings);
+            }
             self.staged = Staged::default();
         }
     }
@@ -216,7 +219,7 @@ impl State {
     /// Discards the staged jobs. The record that causes this then reports the change `then`.
     pub(in crate::store) fn drop_staged(&mut self, then: StateChange, index: Index, wall: Wall) {
         let none = RestoreCommit { restore: 0, jobs: None, replace: false };
-        self.join(none, RestoreStep::Forget(then), index, wall);
+        self.begin_steps(none, RestoreStep::Forget(then), index, wall);
     }
 
     pub(in crate::store) fn commit_restore(
@@ -232,73 +235,78 @@ impl State {
         } else {
             RestoreStep::Forget(StateChange::Void(None))
         };
-        self.join(commit, next, index, wall);
+        self.begin_steps(commit, next, index, wall);
     }
 
-    fn join(&mut self, commit: RestoreCommit, next: RestoreStep, index: Index, wall: Wall) {
+    /// Takes the staged jobs, so that [`State::step`] continues with `next`.
+    fn begin_steps(&mut self, commit: RestoreCommit, next: RestoreStep, index: Index, wall: Wall) {
         let staged = std::mem::take(&mut self.staged);
         if !staged.parts.is_empty() {
             self.void_snapshot();
         }
-        let replace = commit.replace;
-        let sound = BTreeSet::new();
-        let restored = Vec::new();
-        let key = None;
-        let joining = Joining { staged, index, wall, replace, next, sound, restored, key };
-        self.joining = Some(Box::new(joining));
+        self.restoring = Some(Box::new(Restoring {
+            staged,
+            index,
+            wall,
+            replace: commit.replace,
+            next,
+            sound: BTreeSet::new(),
+            restored: Vec::new(),
+            key: None,
+        }));
     }
 
     /// Whether a restore is only partly committed. The jobs must not be shown then.
     pub fn is_half_restored(&self) -> bool {
-        let is_half =
-            |joining: &Joining| matches!(joining.next, RestoreStep::Put | RestoreStep::Remove(_));
-        self.joining.as_deref().is_some_and(is_half)
+        let Some(restoring) = &self.restoring else { return false };
+        matches!(restoring.next, RestoreStep::Put | RestoreStep::Remove(_))
     }
 
     /// Whether [`State::step`] must be called before the next record can be applied.
     pub fn is_applying(&self) -> bool {
-        self.joining.is_some()
+        self.restoring.is_some()
     }
 
     /// Does the next step of the record that [`State::begin`] started, with at most `jobs` jobs.
     /// Returns what the record changed after its last step, else `None`.
     pub fn step(&mut self, jobs: usize) -> Option<StateChange> {
-        let mut joining = self.joining.take()?;
-        let Some(change) = (0..jobs).find_map(|_| self.join_next(&mut joining)) else {
-            self.joining = Some(joining);
-            return None;
-        };
-        let Joining { index, wall, key, .. } = *joining;
-        self.complete_record(&change, index, wall);
-        Some(match key {
-            Some(key) => self.remember(key, change, None, index, wall),
-            None => change,
-        })
+        let mut restoring = self.restoring.take()?;
+        for _ in 0..jobs {
+            let Some(change) = self.restore_next(&mut restoring) else { continue };
+            let Restoring { index, wall, key, .. } = *restoring;
+            self.complete_record(&change, index, wall);
+            return Some(match key {
+                Some(key) => self.remember(key, change, None, index, wall),
+                None => change,
+            });
+        }
+        self.restoring = Some(restoring);
+        None
     }
 
     /// Processes the next job. Returns what the record changed after the last job, else `None`.
-    fn join_next(&mut self, joining: &mut Joining) -> Option<StateChange> {
-        let Joining { staged, index, wall, restored, .. } = joining;
-        match &mut joining.next {
+    fn restore_next(&mut self, restoring: &mut Restoring) -> Option<StateChange> {
+        let Restoring { staged, index, wall, restored, .. } = restoring;
+        match &mut restoring.next {
             RestoreStep::Check => match staged.linked.pop_front() {
                 Some(record) => {
-                    if let Err(error) = self.check_staged(joining, record) {
-                        joining.next = RestoreStep::Forget(StateChange::Unlinked(error));
+                    if let Err(error) = self.check_staged(restoring, record) {
+                        restoring.next = RestoreStep::Forget(StateChange::Unlinked(error));
                     }
                 }
                 None => {
                     self.void_walks();
                     restored.reserve(staged.parts.len());
-                    joining.next = RestoreStep::Put;
+                    restoring.next = RestoreStep::Put;
                 }
             },
             RestoreStep::Put => match staged.pop() {
                 Some((id, part)) => {
                     restored.push(self.restore_job(JobId(id.0), *part, *index, *wall));
                 }
-                None if joining.replace => joining.next = RestoreStep::Remove("".into()),
+                None if restoring.replace => restoring.next = RestoreStep::Remove("".into()),
                 None => {
-                    joining.next =
+                    restoring.next =
                         RestoreStep::Forget(StateChange::Restored(std::mem::take(restored)));
                 }
             },
@@ -316,15 +324,16 @@ impl State {
                         }
                     }
                     None => {
-                        joining.next =
+                        restoring.next =
                             RestoreStep::Forget(StateChange::Restored(std::mem::take(restored)));
                     }
                 }
             }
             RestoreStep::Forget(change) => {
-                if !staged.forget(&mut self.timings) {
+                if staged.parts.is_empty() {
                     return Some(std::mem::replace(change, StateChange::Void(None)));
                 }
+                staged.forget_one(&mut self.timings);
             }
         }
         None
@@ -332,8 +341,8 @@ impl State {
 
     /// Checks that all ancestors of the job in this record will exist after the restore, and that
     /// neither the job nor its parent will be an ephemeral job with a child.
-    fn check_staged(&self, joining: &mut Joining, record: Index) -> Result<(), ChainError> {
-        let Joining { staged, replace, sound, .. } = joining;
+    fn check_staged(&self, restoring: &mut Restoring, record: Index) -> Result<(), ChainError> {
+        let Restoring { staged, replace, sound, .. } = restoring;
         let Some(part) = staged.parts.get(&record) else { return Ok(()) };
         let stored = |name: &str| if *replace { None } else { self.job_named(name) };
         let link = |name: &str| match staged.definition(name) {
@@ -371,8 +380,8 @@ impl State {
         // The restore keeps due times decided, unless `decided_until` only excludes the time before
         // a start in the future.
         let decided = stored.filter(|job| !job.waits_for_start()).map(|job| job.decided_until);
-        let is_due_otherwise = |job: &Job| !Rc::ptr_eq(&job.timing, &definition.timing);
-        if definition.anchor.is_none() && stored.is_some_and(is_due_otherwise) {
+        let has_other_timing = |job: &Job| !Rc::ptr_eq(&job.timing, &definition.timing);
+        if definition.anchor.is_none() && stored.is_some_and(has_other_timing) {
             definition.anchor = Some(now);
         }
         let start = definition.timing.starts.map(|starts| starts.plus(-1));
