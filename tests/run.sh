@@ -63,7 +63,7 @@ browser=browser::
 skip() { printf -- '--skip %s ' "$@"; }
 
 # These unit tests start processes and have deadlines, so they must not starve.
-waiting="bellwether_launcher bellwether_sys bellwether"
+waiting="bellwether_launcher bellwether_sys bellwether_agent bellwether_cli"
 # The longest come first. A program that is named nowhere comes last.
 computing="bellwether_node bellwether_consensus bellwether_core bellwether_api parsers"
 for program in $programs; do

@@ -369,6 +369,7 @@ fn other_users_get_an_error_and_root_acts_as_the_owner() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table")]
 fn recovery_keeps_all_records_before_the_damage() {
     type Damage = fn(&Stopped);
     // Each row: a name, whether there is a snapshot, the damage, parts of the message, and the jobs

@@ -54,6 +54,7 @@ fn each_verb_has_its_action() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table")]
 fn a_wrong_line_is_refused_with_one_clause() {
     let rows: &[(&[&str], &str)] = &[
         (&["agnet"], "\"agnet\" is not a command; did you mean agent?"),

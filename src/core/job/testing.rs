@@ -50,6 +50,7 @@ pub(super) fn random_text(rng: &mut Rng, max_chars: u64) -> String {
 
 /// A random definition that is valid under [`context`]. It sets every field explicitly, so that the
 /// compiler reports a new field that is missing here.
+#[expect(clippy::too_many_lines, reason = "one line for each key")]
 pub fn random_spec(rng: &mut Rng) -> Spec {
     let texts = |rng: &mut Rng, name: &str| {
         (0..rng.below(4)).map(|n| (format!("{name}{n}"), random_text(rng, 6))).collect()

@@ -530,6 +530,7 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use bellwether_api::{Caller, CallerOrigin, Role, Scope};
+    use bellwether_base::ident::NodeId;
     use bellwether_core::job::{Catchup, Spec};
     use bellwether_http::{Body, Method, Request};
 

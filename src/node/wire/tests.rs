@@ -121,6 +121,7 @@ fn part(chunks: Vec<Vec<u8>>) -> SnapshotPart {
 /// One message of each kind, with the kind, the epoch and the bytes of the body. A cluster may
 /// contain nodes of different versions, which all use these bytes. If you change them, you must
 /// change the version of frames.
+#[expect(clippy::too_many_lines, reason = "one value for each kind of message")]
 fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
     let words = Program::Words(vec!["a".into(), String::new()]);
     vec![

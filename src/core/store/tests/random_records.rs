@@ -91,6 +91,7 @@ const SKIP_REASONS: [SkipReason; 8] = [
     SkipReason::Hindered(Hindrance::Pause),
 ];
 
+#[expect(clippy::too_many_lines, reason = "one arm for each kind of record")]
 pub(super) fn any_record(rng: &mut Rng, kind: u8) -> Record {
     let record = match kind {
         1 => Record::EpochStart { leader: any_node(rng) },

@@ -77,6 +77,7 @@ impl World {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of record")]
     pub(super) fn record(&self, words: &[&str]) -> Record {
         let flag = |name: &str| words.contains(&name);
         let value =

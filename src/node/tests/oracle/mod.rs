@@ -107,6 +107,7 @@ impl Oracle {
     }
 
     /// Checks and applies the next durable record.
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of record")]
     pub(super) fn take(&mut self, entry: Entry, launchers: &dyn Launchers) -> StateChange {
         let index = entry.index;
         let wall = entry.wall;
