@@ -81,7 +81,7 @@ impl Dispatch {
                     self.append(Record::Release(run));
                     continue;
                 }
-                Some(Queue::Job) => state.refusal(Some(state.why_unreplaced(run)), now.wall),
+                Some(Queue::Job) => state.refusal(state.why_unreplaced(run), now.wall),
                 Some(Queue::Lock) => {
                     Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::Timeout), now.wall)
                 }

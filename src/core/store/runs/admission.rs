@@ -1,17 +1,14 @@
-//! Decides when a run may start. Every run passes here, whatever has triggered it.
+//! Decides when a run may start. Every run passes here, one with an offset when that has passed.
+//! [The parent module](super) defines fire, claim and group.
 //!
-//! A run first needs its *place* in its job, as `concurrency` says. Two runs of a job overlap if
-//! they are on the same node or, unless the job runs on all nodes, if they are open at the same
-//! time. Owed work waits for its place, as its [`FireKind`] says. Another run that gets no place is
-//! skipped if an ordinary run is at work there, and otherwise missed.
+//! A run first needs its *place*. A job has one place, or one on each node if it runs on all nodes.
+//! The runs of one fire share a place; `concurrency` says what happens if another fire holds it.
+//! *Owed work*, which is each [`FireKind`] but `Ordinary`, then waits instead of being refused.
+//! A "rerun" here is any [serial](FireKind::is_serial) fire, also that of a rerun's child job.
 //!
 //! A run that has its place then needs a slot of its lock, and keeps the place while it waits for
-//! that. A retry has the place of the failed attempt, and needs a slot again.
-//!
-//! A run with an offset comes here only when that has passed: see `offsets`.
-//!
-//! A queued run starts with the record that ends the run before it: no crash can come between the
-//! two.
+//! that. A retry has the place of the failed attempt, and needs a slot again. The journal record
+//! that ends a run also starts the queued run behind it, so no crash can come between the two.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,8 +41,10 @@ pub struct ReplacedRuns {
 enum Admission {
     Start,
     Wait,
-    /// With what hinders it; `None` if `concurrency` waives the run.
-    Refuse(Option<Hindrance>),
+    /// The run is left out, as `concurrency` intends.
+    Skip,
+    /// The run is refused for a reason that nobody has intended.
+    Miss(Hindrance),
 }
 
 /// The places of one job that are taken.
@@ -67,18 +66,19 @@ struct Occupants {
 }
 
 impl Occupants {
-    /// Why a further run is refused; `None` if `concurrency` waives it.
-    fn hindrance(&self) -> Option<Hindrance> {
+    /// What becomes of a further run that may not wait.
+    fn refusal(&self) -> Admission {
         if self.has_stuck_holder {
-            Some(Hindrance::StuckRun)
+            Admission::Miss(Hindrance::StuckRun)
         } else if self.has_ordinary_holder {
-            None
+            Admission::Skip
         } else if self.has_rerun_holder {
-            Some(Hindrance::Rerun)
+            Admission::Miss(Hindrance::Rerun)
         } else if self.has_caught_up_waiter {
-            Some(Hindrance::CaughtUp)
+            Admission::Miss(Hindrance::CaughtUp)
         } else {
-            None
+            // The holder is a caught-up run, and no more of those wait.
+            Admission::Skip
         }
     }
 }
@@ -134,11 +134,7 @@ impl TakenPlaces {
             Overlap::Queue(max) => occupants.queued < usize::from(max),
             Overlap::Replace => true,
         };
-        if may_wait || kind != FireKind::Ordinary {
-            Admission::Wait
-        } else {
-            Admission::Refuse(occupants.hindrance())
-        }
+        if may_wait || kind != FireKind::Ordinary { Admission::Wait } else { occupants.refusal() }
     }
 }
 
@@ -162,19 +158,20 @@ impl EarlierReruns {
         match kind {
             FireKind::Ordinary | FireKind::CaughtUp => false,
             FireKind::Rerun => self.has_any,
+            // Unlike `CaughtUp`, this repeats a due time, for nodes that were away.
             FireKind::NodeCatchup => self.places.contains(&place),
         }
     }
 }
 
 impl Job {
-    /// The open fires that are reruns, in order of claim.
+    /// The open fires that repeat a due time of this job, in order of claim.
     pub fn open_reruns(&self) -> impl Iterator<Item = &Fire> {
         self.open_fires().filter(|fire| fire.is_rerun())
     }
 
-    /// The runs that a fire on `nodes` replaces, unless it is a rerun. `own` is its group, if it
-    /// has one yet.
+    /// The runs that a fire on `nodes` replaces. `own` is its group, if it has one yet. Do not call
+    /// this for a rerun, which replaces nothing.
     pub fn replaced_runs(&self, own: Option<Index>, nodes: &[NodeId]) -> ReplacedRuns {
         if self.facts.overlap != Overlap::Replace {
             return ReplacedRuns::default();
@@ -182,17 +179,18 @@ impl Job {
         let places: BTreeSet<Place> = nodes.iter().map(|&node| self.facts.place(node)).collect();
         let is_replaced =
             |run: &RunId| Some(run.group) != own && places.contains(&self.facts.place(run.node));
-        // In this order, no run that is to end gets the place of another one.
-        let queued = self.skippable_runs(Queue::Job).chain(self.skippable_runs(Queue::Lock));
-        let active = self.skippable_fires().flat_map(Fire::active_runs);
+        // Those that wait for a place end first. A run that waits for its lock holds a place, and
+        // its end would pass that on to one of them.
+        let queued = self.preemptible_runs(Queue::Job).chain(self.preemptible_runs(Queue::Lock));
+        let active = self.preemptible_fires().flat_map(Fire::active_runs);
         ReplacedRuns {
             queued: queued.filter(is_replaced).collect(),
             active: active.filter(is_replaced).collect(),
         }
     }
 
-    /// The queued runs whose place is free, in order of claim. If only the end of a run on the node
-    /// `freed` can have caused that, the other nodes of a job that runs on each are not searched.
+    /// The queued runs whose place is free, in order of claim. For a job with a place on each node,
+    /// `freed` limits the search to that node.
     fn next_runs(&self, freed: Option<NodeId>) -> Vec<RunId> {
         let Facts { overlap, per_node, .. } = self.facts;
         if !per_node && overlap != Overlap::Allow && self.is_only_place_taken() {
@@ -204,6 +202,8 @@ impl Job {
         let mut waiting = Vec::new();
         let mut earlier_reruns = EarlierReruns::default();
         for fire in self.open_fires() {
+            // Under `forbid`, an ordinary run is queued only while `adapt_queue` is ending such
+            // runs after an edit. The end of one must not start the next.
             let may_start = fire.kind != FireKind::Ordinary || overlap != Overlap::Forbid;
             for run in fire.runs_on(searched_node) {
                 let place = self.facts.place(run.node);
@@ -224,7 +224,7 @@ impl Job {
         for run in waiting {
             let place = self.facts.place(run.node);
             let mut holders = taken.range((place, Index(0))..=(place, Index(u64::MAX)));
-            // The runs of one fire may overlap.
+            // The runs of one fire share their place.
             if overlap == Overlap::Allow || holders.all(|&(_, group)| group == run.group) {
                 taken.insert((place, run.group));
                 next.push(run);
@@ -241,7 +241,7 @@ impl Job {
     }
 
     /// The open fires that `concurrency` may end, in order of claim.
-    fn skippable_fires(&self) -> impl Iterator<Item = &Fire> {
+    fn preemptible_fires(&self) -> impl Iterator<Item = &Fire> {
         self.open_fires().filter(|fire| match fire.kind {
             FireKind::Ordinary => true,
             FireKind::CaughtUp => self.facts.overlap == Overlap::Replace,
@@ -250,8 +250,8 @@ impl Job {
     }
 
     /// The runs in `queue` that `concurrency` may end.
-    fn skippable_runs(&self, queue: Queue) -> impl Iterator<Item = RunId> + '_ {
-        self.skippable_fires().flat_map(move |fire| fire.runs_in(queue))
+    fn preemptible_runs(&self, queue: Queue) -> impl Iterator<Item = RunId> + '_ {
+        self.preemptible_fires().flat_map(move |fire| fire.runs_in(queue))
     }
 
     /// Whether [`OWED_WAITING_MAX`] fires of owed work wait for their turn.
@@ -260,10 +260,10 @@ impl Job {
         owed.filter(|fire| fire.has_run_in(Queue::Job)).count() >= OWED_WAITING_MAX
     }
 
-    /// Whether each run that waits for its place waits for another one.
+    /// An invariant: no queued run could start, and `forbid` has no ordinary run in the queue.
     pub(in crate::store) fn has_valid_queue(&self) -> bool {
         let may_wait = self.facts.overlap != Overlap::Forbid
-            || self.skippable_runs(Queue::Job).next().is_none();
+            || self.preemptible_runs(Queue::Job).next().is_none();
         may_wait && self.next_runs(None).is_empty()
     }
 
@@ -292,13 +292,13 @@ impl State {
         self.admission_among(&taken, job, kind, targets, wall)
     }
 
-    /// The end of a run that gets no place at `wall` because of `hindrance`, or else by a waiver.
-    pub fn refusal(&self, hindrance: Option<Hindrance>, wall: Wall) -> Ending {
-        match hindrance {
-            Some(cause) if self.supports(Feature::OwedWork) && rules::hindered_run_is_missed() => {
-                Ending::decided(FinalState::Missed, Reason::Hindered(cause), wall)
-            }
-            Some(_) | None => Ending::decided(FinalState::Skipped, Reason::Overlap, wall),
+    /// The end of a run that gets no place at `wall` because of `hindrance`. It is missed, except
+    /// under an older schema, or if a test has broken that one of the `rules`.
+    pub fn refusal(&self, hindrance: Hindrance, wall: Wall) -> Ending {
+        if self.supports(Feature::OwedWork) && rules::hindered_run_is_missed() {
+            Ending::decided(FinalState::Missed, Reason::Hindered(hindrance), wall)
+        } else {
+            skipped_for_overlap(wall)
         }
     }
 
@@ -317,8 +317,8 @@ impl State {
         self.job(self.open_run(run)?)
     }
 
-    /// The state of `run` of the job `id`, whose offset has passed. The runs of one fire may
-    /// overlap, so it has the place that another one of them has taken for all nodes.
+    /// The state of `run` of the job `id`, whose offset has passed. If the job has one place, and
+    /// an earlier run of the same fire holds it, `run` shares it.
     pub(super) fn late_admission(&self, id: JobId, run: RunId, wall: Wall) -> RunState {
         let Some(job) = self.job(id) else { unreachable!("a deleted job has no queue") };
         let Some(fire) = job.fire(run.group) else { unreachable!("a queued run has an open fire") };
@@ -328,6 +328,7 @@ impl State {
             let holders = job.open_fires().filter(|other| other.has_place());
             let is_only_holder = holders.map(|holder| holder.group).eq([fire.group]);
             if is_only_holder {
+                // The runs of other fires wait for this one, so they must not hold it up.
                 taken.places.clear();
             }
         }
@@ -364,7 +365,7 @@ impl State {
             }
             let place = job.facts.place(node);
             let admission = if predecessor_places.contains(&place) {
-                Admission::Refuse(Some(Hindrance::DeletedJob))
+                Admission::Miss(Hindrance::DeletedJob)
             } else if earlier_reruns.block(kind, place) {
                 Admission::Wait
             } else {
@@ -375,13 +376,15 @@ impl State {
                 Admission::Start => RunState::Open,
                 Admission::Wait if exceeds_owed_limit => missed(Reason::Hindered(Hindrance::Limit)),
                 Admission::Wait => RunState::Queued(Queue::Job),
-                Admission::Refuse(hindrance) => RunState::Ended(self.refusal(hindrance, wall)),
+                Admission::Skip => RunState::Ended(skipped_for_overlap(wall)),
+                Admission::Miss(hindrance) => RunState::Ended(self.refusal(hindrance, wall)),
             });
         }
         states
     }
 
-    /// Whether a new fire of this `kind` must not wait, because too much owed work of `job` does.
+    /// Whether a new fire of this `kind` is missed rather than queued, because too much owed work
+    /// of `job` waits already.
     fn exceeds_owed_limit(&self, job: &Job, kind: FireKind) -> bool {
         if kind == FireKind::Ordinary || !self.supports(Feature::OwedWork) {
             return false;
@@ -410,8 +413,9 @@ impl State {
         runs
     }
 
-    /// Whether `new` is the job of a file that was named `old` before its node was renamed. The
-    /// name of such a job ends in that of its node.
+    /// Whether `old` and `new` are the same job of a file, before and after its node was renamed.
+    /// The name of such a job is a stem and the name of its node: when `web1` becomes `web2`, only
+    /// that suffix changes.
     fn is_renamed(&self, old: &Job, new: &Job) -> bool {
         let Some(run) = old.open_runs().next() else { return false };
         let Some(node) = self.member(run.node) else { return false };
@@ -445,6 +449,7 @@ impl State {
     /// to get.
     pub(super) fn request_lock(&mut self, id: JobId, run: RunId, lock: Option<&Lock>) -> RunState {
         let Some(lock) = lock else { return RunState::Open };
+        // Each run needs it, unless a test has broken that rule.
         if !rules::needs_lock(run) {
             return RunState::Open;
         }
@@ -481,10 +486,11 @@ impl State {
         let queued = &mut fire.runs[at];
         debug_assert!(queued.is_queued(), "invariant: only a queued run leaves a queue");
         queued.not_before = if queued.awaits_offset() && state == RunState::Open {
-            // Its start deadline counts from its offset, however late this record is.
+            // Its start deadline counts from its offset, however late this record is. Such a run
+            // always has a `not_before`.
             queued.not_before.min(Some(wall))
         } else if queued.is_retry() {
-            // Its backoff may not have passed yet.
+            // Its backoff may not have passed yet. Without one, this is `wall`.
             queued.not_before.max(Some(wall))
         } else {
             Some(wall)
@@ -503,8 +509,8 @@ impl State {
         if let Some(job) = self.job(id)
             && job.facts.overlap == Overlap::Forbid
         {
-            let refused = job.skippable_runs(Queue::Job).collect();
-            self.end_queued(refused, self.refusal(Some(Hindrance::Edit), wall), index, wall);
+            let refused = job.preemptible_runs(Queue::Job).collect();
+            self.end_queued(refused, self.refusal(Hindrance::Edit, wall), index, wall);
         }
         if let Some(job) = self.job(id) {
             self.start(id, job.next_runs(None), wall);
@@ -523,10 +529,9 @@ impl State {
     ) {
         let Some(job) = self.job(id) else { return };
         let ReplacedRuns { queued, active } = job.replaced_runs(Some(group), nodes);
-        let skipped = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
-        self.end_queued(queued, skipped, index, wall);
+        self.end_queued(queued, skipped_for_overlap(wall), index, wall);
         for run in active {
-            if self.owed.contains_key(&run) {
+            if self.owed_retry(run).is_some() {
                 self.end_retries(id, run, index, wall);
                 continue;
             }
@@ -549,4 +554,9 @@ impl State {
             self.finish(Finished { run, ending, tail: Vec::new() }, index, wall);
         }
     }
+}
+
+/// The end of a run that `concurrency` leaves out on purpose.
+fn skipped_for_overlap(wall: Wall) -> Ending {
+    Ending::decided(FinalState::Skipped, Reason::Overlap, wall)
 }

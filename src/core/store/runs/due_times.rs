@@ -1,6 +1,11 @@
 //! What has become of each due time of a job, over all its nodes, attempts and reruns.
 //!
-//! This is the only place that decides an outcome. The API, the metrics and the notifications read
+//! [The parent module](super) defines fire, claim, group and skip. Each run that is over has an
+//! [`Ending`], whose `end` is a [`FinalState`]. The *result* for a node is the ending of the run
+//! that counts there. The *outcome* of the due time is the final state of its worst result. Its
+//! *verdict* is the [`Status`] that the results give the job.
+//!
+//! Only this file combines results into an outcome. The API, the metrics and the notifications read
 //! a [`DueTime`]. A manual run and a run after a parent job count as due when they were claimed.
 
 use std::cmp::Reverse;
@@ -20,9 +25,9 @@ use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
 pub struct DueTime<'a> {
     /// The due time, or the last one of the range.
     pub at: Second,
-    /// The number of due times. That of a range leaves out those that were rerun.
+    /// 1, or for a range the number of its due times that were not rerun.
     pub count: u32,
-    /// The skip that contains it, if it was skipped.
+    /// The skip that contains it, if any. Its reason decides between `skipped` and `missed`.
     pub skip: Option<&'a RecordedSkip>,
     /// All its runs that the history keeps, in order of claim, node and attempt.
     pub runs: Vec<DueRun>,
@@ -97,30 +102,30 @@ impl<'a> DueTime<'a> {
         self.nodes_with(|ending| !ending.was_tried())
     }
 
-    /// The results, and the retries that did not start after them.
+    /// The results, and the retries that ended without a process and so did not become results.
     pub(super) fn last_attempts(&self) -> impl Iterator<Item = (&Execution, Ending)> {
         let superseded = self.runs.iter().filter(|run| run.role == Role::Superseded);
         let unstarted_retries = superseded.filter(|run| run.execution.run.is_unstarted_retry());
         self.results().chain(unstarted_retries.filter_map(DueRun::with_outcome))
     }
 
-    /// The most severe result: a failure, else a run that did not start, else a success, else a run
-    /// that has had nothing to do.
+    /// The result with the highest `Severity`. A success outranks a run that had nothing to do,
+    /// and a later attempt an earlier one.
     pub fn worst(&self) -> Option<(&Execution, Ending)> {
         self.results().max_by_key(|(execution, ending)| {
             (severity(ending), !ending.is_idle(), execution.run.attempt)
         })
     }
 
-    /// The most severe result among the runs that may have had a process.
+    /// The most severe result among the runs that may have begun their work. That leaves out
+    /// those with nothing to do, which [`Ending::was_tried`] includes.
     pub fn worst_started(&self) -> Option<(RunId, Ending)> {
         let started = self.results().filter(|(_, ending)| ending.end.may_have_started());
-        let (execution, ending) =
-            started.max_by_key(|(_, ending)| (ending.is_error(), severity(ending)))?;
+        let (execution, ending) = started.max_by_key(|(_, ending)| severity(ending))?;
         Some((execution.id(), ending))
     }
 
-    /// The range that it stands for, if it is the part of a skip that was not rerun.
+    /// Its skip, if it stands for a range. A skipped due time that was rerun stands for itself.
     pub fn range(&self) -> Option<&'a Skip> {
         match self.skip {
             Some(entry) if self.runs.is_empty() => Some(&entry.skip),
@@ -175,8 +180,8 @@ impl<'a> DueTime<'a> {
 
     /// When it first failed on a node, after all attempts there.
     pub fn first_failure(&self) -> Option<Wall> {
-        let last_attempts = self.executions().filter(|execution| !execution.run.retried);
-        let ends = last_attempts.filter_map(|execution| execution.run.outcome());
+        let not_retried = self.executions().filter(|execution| !execution.run.retried);
+        let ends = not_retried.filter_map(|execution| execution.run.outcome());
         ends.filter(Ending::is_error).map(|ending| ending.finished).min()
     }
 
@@ -189,7 +194,8 @@ impl<'a> DueTime<'a> {
         }
     }
 
-    /// The time that its processes get. A manual run has milliseconds, which its reruns keep.
+    /// The time in `BELLWETHER_SCHEDULED_FOR`. That of a manual run is precise to the millisecond,
+    /// and its reruns get the same.
     pub fn scheduled_for(&self) -> Wall {
         self.first_execution().map_or(self.at.wall(), Execution::scheduled_for)
     }
@@ -204,36 +210,37 @@ impl<'a> DueTime<'a> {
         self.runs.chunk_by(|run, next| run.execution.group == next.execution.group)
     }
 
-    /// Adds the runs of the next rerun. [`EarlierResults::accepts`] says which of them count.
-    pub(super) fn add_rerun(&mut self, rerun: FireRuns) {
-        let rerun_nodes: BTreeSet<NodeId> =
-            rerun.iter().map(|run| run.execution.run.node).collect();
-        let earlier = EarlierResults::of(self, &rerun_nodes);
-        self.add_results(rerun, &|execution| earlier.accepts(execution), &rerun_nodes);
+    /// Adds the runs of its next fire, the original or a rerun. [`EarlierResults::accepts`] says
+    /// which of them count.
+    pub(super) fn add_fire(&mut self, fire: FireRuns) {
+        let fire_nodes: BTreeSet<NodeId> = fire.iter().map(|run| run.execution.run.node).collect();
+        let earlier = EarlierResults::of(self, &fire_nodes);
+        self.add_results(fire, &|execution| earlier.accepts(execution), &fire_nodes);
     }
 
-    /// Adds the runs of `rerun`. Those for which `counts` is true replace earlier results. A result
-    /// on one of the `pinned` nodes is replaced only by a run on the same node.
+    /// Adds the runs of `fire`. Those for which `counts` is true replace earlier results. A result
+    /// on one of the `protected_nodes` is replaced only by a run on the same node.
     pub(super) fn add_results(
         &mut self,
-        mut rerun: FireRuns,
+        mut fire: FireRuns,
         counts: &dyn Fn(&Execution) -> bool,
-        pinned: &BTreeSet<NodeId>,
+        protected_nodes: &BTreeSet<NodeId>,
     ) {
         let has_counting_run =
-            rerun.iter().any(|run| run.role == Role::Result && counts(&run.execution));
-        let has_results = self.worst().is_some();
-        let stays_skipped = self.skip.is_some() && !has_counting_run;
-        // Otherwise there is no earlier outcome to keep, and all results of the rerun count.
-        if has_results || stays_skipped {
-            for run in &mut rerun {
+            fire.iter().any(|run| run.role == Role::Result && counts(&run.execution));
+        // A run that does not count gives way to an earlier outcome: to earlier results, or to a
+        // skip, unless another run of this fire counts. If there is neither, it stays a result.
+        let has_earlier_outcome =
+            self.worst().is_some() || (self.skip.is_some() && !has_counting_run);
+        if has_earlier_outcome {
+            for run in &mut fire {
                 if run.role == Role::Result && !counts(&run.execution) {
                     run.role = Role::Superseded;
                 }
             }
         }
-        self.supersede(&rerun, pinned);
-        self.runs.append(&mut rerun);
+        self.supersede(&fire, protected_nodes);
+        self.runs.append(&mut fire);
     }
 
     /// The due time of `job` as it was without its fire `group`.
@@ -241,16 +248,18 @@ impl<'a> DueTime<'a> {
         let mut before = Self::new(self.at, self.skip);
         for fire in self.fires() {
             if fire[0].execution.group != group {
-                before.add_rerun(with_roles(job, fire.to_vec()));
+                before.add_fire(with_roles(job, fire.to_vec()));
             }
         }
         before
     }
 
-    /// Each result of `rerun` replaces the earlier one on its node. If its node has none, it
-    /// replaces the most severe one on another node, unless that node is `pinned`.
-    fn supersede(&mut self, rerun: &FireRuns, pinned: &BTreeSet<NodeId>) {
+    /// Each result of `rerun` replaces the earlier one on its node. If its node has none, the rerun
+    /// has moved there from a node that it could not use. It then replaces the most severe result
+    /// whose work is not done, except on the `protected_nodes`.
+    fn supersede(&mut self, rerun: &FireRuns, protected_nodes: &BTreeSet<NodeId>) {
         let new_results = rerun.iter().filter(|run| run.role == Role::Result);
+        // Sorted, as the runs of a fire are.
         let mut unmatched_nodes: Vec<NodeId> =
             new_results.map(|run| run.execution.run.node).collect();
         let mut replaceable = Vec::new();
@@ -262,7 +271,8 @@ impl<'a> DueTime<'a> {
             if let Ok(at) = unmatched_nodes.binary_search(&node) {
                 unmatched_nodes.remove(at);
                 earlier.role = Role::Superseded;
-            } else if severity_of_run(earlier) > 0 && !pinned.contains(&node) {
+            } else if severity_of_run(earlier) > Severity::Done && !protected_nodes.contains(&node)
+            {
                 replaceable.push(earlier);
             }
         }
@@ -278,30 +288,33 @@ struct EarlierResults {
     has_error: bool,
     /// The nodes whose run did not start. Only needed, and only filled, if there is an error.
     unstarted_nodes: BTreeSet<NodeId>,
-    /// The nodes that have a result, if the rerun is on all of them. Otherwise empty.
-    repeated_nodes: BTreeSet<NodeId>,
+    /// The nodes that the rerun adds to those with a result. After a result on A, a rerun on A and
+    /// B adds B. After results on A and B, a rerun on A and C adds none: C stands in for B.
+    added_nodes: BTreeSet<NodeId>,
 }
 
 impl EarlierResults {
     fn of(due: &DueTime<'_>, rerun_nodes: &BTreeSet<NodeId>) -> Self {
         let has_error = due.has_error();
         let unstarted_nodes = if has_error { due.unstarted_nodes() } else { BTreeSet::new() };
-        let mut repeated_nodes = BTreeSet::new();
-        if due.results().all(|(execution, _)| rerun_nodes.contains(&execution.run.node)) {
-            repeated_nodes.extend(due.results().map(|(execution, _)| execution.run.node));
+        let result_nodes = due.nodes_with(|_| true);
+        let mut added_nodes = BTreeSet::new();
+        if !result_nodes.is_empty() && result_nodes.is_subset(rerun_nodes) {
+            added_nodes.extend(rerun_nodes.difference(&result_nodes));
         }
-        Self { has_error, unstarted_nodes, repeated_nodes }
+        Self { has_error, unstarted_nodes, added_nodes }
     }
 
     /// Whether `execution`, a run of the rerun, becomes a result.
     fn accepts(&self, execution: &Execution) -> bool {
         let Some(ending) = execution.run.outcome() else { return false };
         let node = execution.run.node;
-        // An additional node replaces no other one, so it has a result of its own.
-        if !self.repeated_nodes.is_empty() && !self.repeated_nodes.contains(&node) {
+        // Such a run replaces no result, so it counts even if it did not start.
+        if self.added_nodes.contains(&node) {
             return true;
         }
-        // A run with nothing to do makes up for a miss, but does not end a failure.
+        // A run with nothing to do must not hide an error, so it then counts only on a node whose
+        // run did not start. Without an error, it counts like any run that was tried.
         if ending.is_idle() && self.has_error {
             return self.unstarted_nodes.contains(&node);
         }
@@ -309,20 +322,35 @@ impl EarlierResults {
     }
 }
 
-fn severity_of_run(run: &DueRun) -> u8 {
-    run.execution.run.outcome().map_or(0, |ending| severity(&ending))
+/// How urgently an operator must know of a result, from least to most.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    /// The work is done, or there was none.
+    Done,
+    /// The work was left out on purpose.
+    Waived,
+    Missed,
+    /// The run was killed or lost.
+    Aborted,
+    Failed,
 }
 
-/// 0 if the work is done, and higher the more an operator must know of the end.
-fn severity(ending: &Ending) -> u8 {
+fn severity_of_run(run: &DueRun) -> Severity {
+    match run.execution.run.outcome() {
+        Some(ending) => severity(&ending),
+        None => Severity::Done,
+    }
+}
+
+fn severity(ending: &Ending) -> Severity {
     match ending.end {
-        FinalState::Succeeded => 0,
-        FinalState::Skipped if ending.is_idle() => 0,
-        FinalState::Killed if ending.is_replaced() => 1,
-        FinalState::Skipped => 1,
-        FinalState::Missed => 2,
-        FinalState::Killed | FinalState::Lost => 3,
-        FinalState::Failed | FinalState::TimedOut => 4,
+        FinalState::Succeeded => Severity::Done,
+        FinalState::Skipped if ending.is_idle() => Severity::Done,
+        FinalState::Killed if ending.is_replaced() => Severity::Waived,
+        FinalState::Skipped => Severity::Waived,
+        FinalState::Missed => Severity::Missed,
+        FinalState::Killed | FinalState::Lost => Severity::Aborted,
+        FinalState::Failed | FinalState::TimedOut => Severity::Failed,
     }
 }
 
@@ -370,13 +398,13 @@ fn is_retried_on_own_node(runs: &FireRuns, at: usize) -> bool {
 }
 
 impl Job {
-    /// Whether the work of a result is certainly still wanted. A lost run may have succeeded, and
-    /// other ends were intended.
+    /// Whether the work of a result should be done again. That of a run that was skipped, or killed
+    /// on purpose, should not. A lost run may have succeeded, so its job must be idempotent.
     pub fn needs_rerun(&self, ending: &Ending) -> bool {
         match ending.end {
             FinalState::Succeeded | FinalState::Skipped => false,
             FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
-            // The node may have reported its end later.
+            // A run stays lost when its node reports the end later, but gets the exit code.
             FinalState::Lost => self.facts.ends.is_idempotent() && ending.exit_code != Some(0),
             FinalState::Killed => ending.is_interrupted(),
         }
@@ -403,8 +431,11 @@ impl Job {
     pub fn may_lack_runs_of(&self, due: &DueTime<'_>) -> bool {
         match due.skip {
             Some(entry) => {
-                let oldest = self.executions().next().map(|run| run.group);
-                !due.runs.is_empty() && oldest > Some(entry.index) && self.has_full_history()
+                // Both are journal indexes. Reruns follow their skip, so none of them was dropped
+                // while the history still has a fire from before it.
+                let oldest_run = self.executions().next();
+                let begins_after_skip = oldest_run.is_some_and(|run| run.group > entry.index);
+                !due.runs.is_empty() && begins_after_skip && self.has_full_history()
             }
             None => due.trigger() == FireTrigger::Rerun,
         }

@@ -135,7 +135,7 @@ fn has_worked(execution: &Execution, follows_error: bool) -> bool {
 }
 
 impl DueTime<'_> {
-    /// Like [`DueTime::add_rerun`], by the rules of those schemas: the runs that have worked count.
+    /// Like [`DueTime::add_fire`], by the rules of those schemas: the runs that have worked count.
     /// If there are any, the miss of another node also replaces that node's success.
     pub(super) fn add_guessed_rerun(&mut self, rerun: FireRuns) {
         let succeeded_nodes = self.nodes_with(|ending| ending.end == FinalState::Succeeded);

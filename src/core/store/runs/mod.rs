@@ -1,6 +1,8 @@
 //! Applies the records that start, retry and end runs, and tells what became of each due time.
 //!
-//! A due time becomes a *skip*, or a *fire* with a *run* on each target. Read in this order:
+//! A due time becomes a *skip*, which has no runs, or a *fire*: one triggering of a job, with a
+//! *run* for each attempt on each node. A *claim* is the journal record that decides a fire. The
+//! index of that record identifies the fire, and is called its *group*. Read in this order:
 //! 1. `fires` has these types. This file applies a claim, the end of a run, and a retry.
 //! 2. `admission` decides whether a run starts, waits or is refused; `locks` adds the named locks.
 //! 3. `skips` and `history` keep what is over, with a `summary` of 64 bytes for each run.

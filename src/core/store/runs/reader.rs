@@ -177,7 +177,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     /// Adds the reruns that name `original` to `due`, oldest first.
     fn add_named(&mut self, due: &mut DueTime<'a>, original: Original) {
         for rerun in self.take_reruns(due.at, Some(original)).into_iter().rev() {
-            due.add_rerun(rerun);
+            due.add_fire(rerun);
         }
     }
 
