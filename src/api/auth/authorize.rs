@@ -1,5 +1,9 @@
 //! Decides whether a caller may use a route. [`admit`] runs before each handler, and [`revocation`]
 //! when rights may have changed while a request is open.
+//!
+//! Both look at the active grant, which [`caller_for`](crate::caller_for) has chosen before.
+//! Whether a particular job is in its scope is checked later, when the handler looks the job up
+//! through `scoped_view`.
 
 use bellwether_core::cron::civil::format_utc;
 use bellwether_http::{Request, Response};
@@ -18,18 +22,21 @@ const INVALID_TOKEN: &str = "Bearer error=\"invalid_token\"";
 /// Checks whether a request may reach the handler of `route`.
 ///
 /// # Errors
-/// The error response: 401, 403, 405, 421 or 429.
+/// The error response: 421 for a foreign `Host`, 405 for a browser's `GET` that would change
+/// something, 429 after too many wrong tokens, and otherwise 401 or 403.
 pub(crate) fn admit(
     view: &ApiView<'_>,
     request: &Request,
     caller: &Caller,
     route: &Route,
 ) -> Result<(), ApiError> {
-    // Health checks name an address, a load balancer, or nothing, and show only codes.
+    // Only `/health` and `/ready` need no role. Probes send any `Host` or none, so it is not
+    // checked for these routes; they show no names to a caller that may be a foreign web page.
     if route.role.is_some() {
         check_host(view, request, caller)?;
     }
-    if route.changes {
+    let is_change = route.changes;
+    if is_change {
         check_not_prefetch(request)?;
         check_origin(view.hosts, request)?;
     }
@@ -41,15 +48,16 @@ pub(crate) fn admit(
         let message = format!("this needs the role {}; you have {}", needed.name(), role.name());
         return Err(forbidden(&message));
     }
-    if scope.is_limited() && route.scoping == Scoping::Refused {
+    let needs_all_jobs = route.scoping == Scoping::Refused;
+    if needs_all_jobs && scope.is_limited() {
         let message = format!("this concerns all jobs; your role {} is for {scope}", role.name());
         return Err(forbidden(&message));
     }
     Ok(())
 }
 
-/// The response to a request that was admitted for `admitted`, if that caller has lost any part of
-/// its active grant. `current` is the same caller now.
+/// The refusal of an open request, if its caller can no longer do all that its grant allowed.
+/// `admitted` is the caller as it was when the request began, and `current` as it is now.
 pub fn revocation(admitted: &Caller, current: &Caller) -> Option<Response> {
     let grant = admitted.active_grant()?;
     if current.covers(grant) {
@@ -61,7 +69,8 @@ pub fn revocation(admitted: &Caller, current: &Caller) -> Option<Response> {
     Some(revoked())
 }
 
-/// The response to a request whose caller has fewer rights than at its beginning.
+/// The response to a request whose caller has fewer rights than at its beginning. A change gets it
+/// only before it is in the journal. A stream that has begun is aborted instead.
 pub fn revoked() -> Response {
     forbidden("your rights have changed since this request began, and nothing was done").into()
 }
@@ -79,6 +88,7 @@ fn without_rights(origin: CallerOrigin) -> ApiError {
         ),
         CallerOrigin::NotSignedOn(why) => not_signed_on(why),
         CallerOrigin::WithoutToken(why) => without_token(why),
+        // Only `Network` is expected: a valid token has a role, and `admit` precedes forwarding.
         CallerOrigin::Network | CallerOrigin::WithToken | CallerOrigin::Forwarded => unauthorized(
             NEEDS_TOKEN,
             "this address serves root and the user that the agent runs as; call as one of them, \
@@ -111,6 +121,7 @@ fn without_token(why: TokenError) -> ApiError {
             NEEDS_TOKEN,
             &format!("a token is needed, as in \"Authorization: Bearer TOKEN\"; {hint}"),
         ),
+        // With Basic authentication a client also sends a name, which must be that of the token.
         TokenError::Wrong => unauthorized(
             INVALID_TOKEN,
             &format!(

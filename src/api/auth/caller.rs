@@ -11,8 +11,9 @@ use super::scope::Scope;
 /// The client that sent a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caller {
-    /// Its rights; empty if it has none. A request is handled with the first grant alone, which
-    /// [`caller_for`](crate::caller_for) chooses. Only a client of a Unix socket can have several.
+    /// Its rights; empty if it has none. Only a client of a Unix socket can have several. The first
+    /// is the *active grant*, with which alone a request is handled. For each request,
+    /// [`caller_for`](crate::caller_for) makes a copy in which the best grant is the first.
     pub grants: Vec<Grant>,
     /// Who it is.
     pub who: Actor,
@@ -34,18 +35,20 @@ pub struct Grant {
 /// How a request reached this node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CallerOrigin {
-    /// Over a network connection that needs no token, so it may come from any page in a browser.
+    /// Over a network connection that needs no token. The request proves no knowledge of a secret,
+    /// so a foreign web page may have made a browser send it.
     Network,
     /// Over a network connection, with a valid token.
     WithToken,
     /// Over a network connection that needs a token, without a valid one.
     WithoutToken(TokenError),
-    /// Over the Unix socket, which browsers can't use.
+    /// Over the Unix socket: from a local user, or from a person whom the sign-on proxy names and
+    /// who has a role. Browsers reach the socket only through a proxy.
     UnixSocket,
     /// Over the Unix socket, from a user with the `socket-role` `own` whose name is not known, so
     /// that no job is theirs.
     Nameless,
-    /// Over the Unix socket, from the sign-on proxy or with its header fields, and without a role.
+    /// Over the Unix socket, with a sign-on that has failed. The caller has no rights.
     NotSignedOn(SignOnError),
     /// From another node, which has already checked the request.
     Forwarded,
@@ -97,6 +100,7 @@ impl Caller {
                         grants.push(Grant { role: Role::Write, scope: scope.clone() });
                     }
                 }
+                // The proxy has no rights of its own: the people whom it names do.
                 SocketRole::Proxy => {}
             }
         }
@@ -112,6 +116,7 @@ impl Caller {
         grants.sort_by_key(|grant| (grant.scope.is_limited(), Reverse(grant.role.rank())));
         let mut caller = Self::new(None, who, CallerOrigin::UnixSocket);
         for grant in grants {
+            // A grant with a scope is always kept, and `whoami` lists it.
             let is_redundant = !grant.scope.is_limited() && caller.covers(&grant);
             if !is_redundant {
                 caller.grants.push(grant);
@@ -120,13 +125,14 @@ impl Caller {
         caller
     }
 
-    /// The same caller with `scope` in its active grant. One without rights gets none.
+    /// The same caller after [`Caller::set_scope`]. For tests.
     pub fn with_scope(mut self, scope: Scope) -> Self {
         self.set_scope(scope);
         self
     }
 
-    /// Replaces the scope of the active grant, if there is one.
+    /// Replaces the scope of the active grant, if there is one. This can widen the grant, so no
+    /// handler may call it. It serves to forward a request to a leader that knows no `run_as_uid`.
     pub fn set_scope(&mut self, scope: Scope) {
         if let Some(grant) = self.grants.first_mut() {
             grant.scope = scope;
@@ -143,8 +149,8 @@ impl Caller {
         self.active_grant().map(|grant| grant.role)
     }
 
-    /// The scope of the active grant. A caller without rights has no limit here: it reaches only
-    /// the routes that need no role.
+    /// The scope of the active grant. This is no check of rights: a caller without any gets all
+    /// jobs here. It reaches only the routes that need no role, which must ask [`Caller::role`].
     pub fn scope(&self) -> &Scope {
         match self.active_grant() {
             Some(grant) => &grant.scope,
@@ -157,8 +163,8 @@ impl Caller {
         self.role().is_some_and(|role| role.includes(needed))
     }
 
-    /// Whether the caller may see secrets in definitions. Whoever may change jobs can read them
-    /// anyway.
+    /// Whether the caller sees the values in definitions that are masked for others, also in jobs
+    /// that it may not change. This is not about the key `secrets`.
     pub(crate) fn sees_secrets(&self) -> bool {
         self.has(Role::Write)
     }
@@ -172,7 +178,11 @@ impl Caller {
     }
 
     /// The position of the first grant with the role `needed` whose scope allows the name `job`.
-    /// Failing that, of the first with this role, so that the job is not found instead of refused.
+    /// Failing that, of the first with this role, so that the response is 404 rather than 403.
+    ///
+    /// The definition of the job is not known here, so the user and the node of a scope are not
+    /// compared. If they do not fit, the handler does not find the job: a wrong choice can deny a
+    /// request, but never allow one.
     fn grant_for(&self, needed: Role, job: Option<&str>) -> Option<usize> {
         let mut first_with_role = None;
         for (position, grant) in self.grants.iter().enumerate() {
@@ -210,7 +220,8 @@ impl Grant {
         if self.scope.is_limited() {
             return false;
         }
-        // Outside a scope with their user, only `admin` may change the jobs of that user.
+        // `write` for the jobs of one user may change jobs with that `run_as_user`. `write` for all
+        // jobs may not, unless a policy lists the user in `any-writer`, which is not known here.
         if other.role == Role::Write && other.scope.user().is_some() {
             return self.role.includes(Role::Admin);
         }
