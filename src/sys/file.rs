@@ -356,7 +356,7 @@ pub fn access_acl(file: &File) -> Vec<u8> {
 ///
 /// # Errors
 /// Those of fcntl(2).
-pub fn lock_exclusive(file: &File) -> io::Result<bool> {
+pub fn try_lock_exclusive(file: &File) -> io::Result<bool> {
     let lock = FlockOperation::NonBlockingLockExclusive;
     match retry_on_intr(|| rustix::fs::fcntl_lock(file, lock)) {
         Ok(()) => Ok(true),
@@ -668,20 +668,20 @@ mod tests {
         reader.read_exact(&mut number).unwrap();
         let child = libc::pid_t::from_ne_bytes(number);
         assert!(child > 1, "the lock was free");
-        assert!(!lock_exclusive(&ours).unwrap());
+        assert!(!try_lock_exclusive(&ours).unwrap());
         let read_only = dir.file("lock", Access::Read).unwrap();
         assert!(is_locked(&read_only).unwrap());
         kill(holder);
         // SAFETY: waits for a child of this test; asks for no status.
         assert_eq!(unsafe { libc::waitpid(holder, std::ptr::null_mut(), 0) }, holder);
         assert!(!is_locked(&read_only).unwrap());
-        assert!(lock_exclusive(&ours).unwrap());
+        assert!(try_lock_exclusive(&ours).unwrap());
         kill(child);
     }
 
     /// Locks, forks, writes the PID of the child or 0, and pauses forever.
     fn hold_lock_and_fork(file: &File, writer: RawFd) -> ! {
-        let locked = matches!(lock_exclusive(file), Ok(true));
+        let locked = matches!(try_lock_exclusive(file), Ok(true));
         // SAFETY: both sides only wait from here on.
         let child = if locked { unsafe { libc::fork() } } else { 0 };
         let number = child.to_ne_bytes();

@@ -103,7 +103,7 @@ pub(crate) fn open_to_change(path: &Path) -> Result<(Dir, AsOwner), String> {
 pub(crate) fn lock(dir: &Dir) -> Result<File, String> {
     let failed = |error: io::Error| format!("cannot lock it: {error}");
     let lock = dir.file(LOCK, Access::Create).map_err(failed)?;
-    if file::lock_exclusive(&lock).map_err(failed)? { Ok(lock) } else { Err(IN_USE.to_owned()) }
+    if file::try_lock_exclusive(&lock).map_err(failed)? { Ok(lock) } else { Err(IN_USE.to_owned()) }
 }
 
 /// The error while an agent uses the directory.

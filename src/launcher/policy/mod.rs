@@ -1,9 +1,10 @@
-//! Decides which user a process gets.
+//! Answers what the policy allows: which user and secrets a process gets, who may give orders, and
+//! where the spool is. It also polls the [`Timers`] of the units that the policy names.
 //!
-//! A launcher that runs as root reads its policy file whenever it has changed. An error in the file
-//! narrows the [`Grants`]. A user that cannot be looked up fails only the jobs of that user.
-//! Directory services need not list the members of a group, so a user whom only a group may admit
-//! is looked up when an order names it.
+//! A launcher that runs as root reads its policy file whenever it has changed. A file with an error
+//! grants no more than the last valid one: see [`grants`]. A user that cannot be looked up fails
+//! only the jobs of that user. Directory services need not list the members of a group, so a user
+//! whom only a group may admit is looked up when an order names it.
 
 mod account;
 pub(crate) mod file;
@@ -41,7 +42,7 @@ use users::{Group, JobUser, Lookup, Users};
 const USER_FILES: [&str; 3] = ["/etc/passwd", "/etc/group", "/etc/shadow"];
 /// How often the files and the lookups are checked while the launcher is awake anyway.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest time without a check. The beats of an agent come more often.
+/// The longest time without a check. The heartbeats of a connected agent wake the launcher sooner.
 const IDLE_INTERVAL: Duration = Duration::from_secs(90);
 /// How long the checks go on after a change. `systemctl enable --now` starts a timer only after a
 /// reload of systemd, which takes seconds on a busy host.
@@ -57,8 +58,8 @@ const REQUESTED_USER_LIFETIME: Duration = Duration::from_secs(90);
 const MEMBERS_MAX: usize = 2_048;
 /// The grants of secrets are not reported if they take more bytes.
 const REPORTED_SECRETS_MAX_BYTES: usize = 256 * 1024;
-/// The user and group ID of notifications while there is no default user. Neither Debian nor
-/// systemd assigns it, so unlike `nobody` it owns no file and no process.
+/// The user and group ID of a delivery that the policy gives no user. Neither Debian nor systemd
+/// assigns it, so unlike `nobody` it owns no file and no process.
 const UNASSIGNED_ID: u32 = 65_530;
 
 /// Which user a job gets.
@@ -84,15 +85,17 @@ pub(super) struct WatchedPolicy {
     data_dir: Dir,
     rights: FileRights,
     agent_uid: u32,
+    /// The metadata of the policy file when it was read last.
     version: Option<FileVersion>,
     user_file_versions: [Option<FileVersion>; USER_FILES.len()],
     check_at: Mono,
     /// `None` if the system has no watch left. The files are then checked each second.
     watch: Option<DirWatch>,
-    /// Until when the last change in a watched directory may go on.
-    settled_at: Mono,
+    /// After a change in a watched directory, the checks run each second until this time.
+    poll_until: Mono,
     /// The file as it was read last, with the grants that are in force.
     current: ParsedPolicy,
+    /// The agent can alter the saved copy, so these only ever restrict what the file grants.
     last_valid: Grants,
     spool_error: Option<String>,
     users: Users,
@@ -103,7 +106,8 @@ pub(super) struct WatchedPolicy {
 
 impl Policy {
     /// Reads the policy file, if there is one, and opens the data directory. This process then
-    /// accesses files as the user of the agent. A launcher that was upgraded knows its `agent`.
+    /// accesses files as the user of the agent. `agent` is `Some` after an upgrade, which keeps
+    /// that user; otherwise the file names it.
     ///
     /// # Errors
     /// If the user of the agent is not known, or if this process is not root.
@@ -125,14 +129,15 @@ impl Policy {
         };
         let rights = FileRights::switch_to_agent(agent)?;
         let data_dir = Dir::create(data_dir)?;
-        // Root makes the spool there, and the path may have become a link before an upgrade.
+        // Root creates the spool there. The agent may have replaced the path with a link before an
+        // upgrade opens it again, and must not lead root to a directory that it cannot write.
         if data_dir.denies_writing() {
             return Err(invalid("the user of the agent may not write to the data directory"));
         }
         let watch = rights.as_root(|| watch_files(&file.path)).ok();
         let mut policy = WatchedPolicy {
             watch,
-            settled_at: Mono(0),
+            poll_until: Mono(0),
             file,
             last_valid: Grants::load(&data_dir),
             data_dir: data_dir.try_clone()?,
@@ -168,10 +173,11 @@ impl Policy {
         self.watched()?.watch.as_ref().map(DirWatch::as_raw_fd)
     }
 
-    /// Checks at once if a file was written, so that a script finds the agent informed.
+    /// Handles the events of the watched directories. A written file is read at once, because a
+    /// script may add a user to the policy and a job of that user in its next line.
     pub(super) fn files_changed(&mut self, now: Mono) {
         let Self::File(policy) = self else { return };
-        policy.settled_at = now + SETTLE_TIME;
+        policy.poll_until = now + SETTLE_TIME;
         let was_written = match &policy.watch {
             Some(watch) => watch.take_events(),
             None => false,
@@ -179,7 +185,8 @@ impl Policy {
         if was_written {
             policy.refresh();
         } else if policy.check_at + CHECK_INTERVAL < now {
-            // An editor may have removed the file to write it anew.
+            // The overdue check would run right now. Put it off, because an editor may have
+            // removed the file and not yet written the new one.
             policy.check_at = now + CHECK_INTERVAL;
         }
     }
@@ -193,7 +200,7 @@ impl Policy {
         policy.refresh();
         policy.expire_requested_users(now);
         policy.users.step(now);
-        if now < policy.settled_at {
+        if now < policy.poll_until {
             policy.timers.hurry(CHECK_INTERVAL);
         }
         policy.rights.as_root(|| policy.timers.step(&policy.current.grants.units, now));
@@ -205,7 +212,7 @@ impl Policy {
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
         let policy = self.watched()?;
         let check_at = policy.check_at;
-        let must_poll = policy.watch.is_none() || check_at <= policy.settled_at;
+        let must_poll = policy.watch.is_none() || check_at <= policy.poll_until;
         if must_poll {
             return Some(check_at);
         }
@@ -224,7 +231,7 @@ impl Policy {
         }
     }
 
-    /// Kills the lookups in progress, of which the next program in this process would not know.
+    /// Kills the lookups in progress before an upgrade: the new program would not know them.
     pub(super) fn cancel_lookups(&mut self) {
         if let Self::File(policy) = self {
             policy.users.invalidate();
@@ -260,6 +267,7 @@ impl Policy {
             Some(identity) => identity.uid,
             None => user::uid(),
         };
+        // An empty `name` has no expiry day: jobs of the default user run even if it has expired.
         account::check(&order.extras, uid, self.expiry_day(name), clock::now().wall)?;
         Ok(user)
     }
@@ -310,7 +318,8 @@ impl Policy {
         }
     }
 
-    /// The directory for the output of runs, if the policy names a usable one.
+    /// The directory for the output of runs, if the policy names a usable one. It is asked for only
+    /// after [`Policy::open`], so a change needs a reload. The spool checks the path again.
     pub(super) fn spool_dir(&self) -> Option<PathBuf> {
         let policy = self.watched()?;
         if policy.spool_error.is_some() {
@@ -327,20 +336,22 @@ impl Policy {
         }
     }
 
-    /// Whether the process `pid` of the user `uid` may be one of a job.
-    pub(super) fn may_be_job(&self, pid: Pid, uid: u32) -> bool {
+    /// Whether the agent may have the process `pid` of the user `uid` ended, as the first process
+    /// of a run that an earlier launcher has left.
+    pub(super) fn may_end_orphan(&self, pid: Pid, uid: u32) -> bool {
         match self {
-            // The kernel refuses what this process may not do.
+            // The kernel refuses the signals that this process may not send.
             Self::Own(_) => true,
-            Self::File(policy) => policy.may_be_job(pid, uid),
+            Self::File(policy) => policy.is_job_user(pid, uid),
         }
     }
 
-    /// Whether jobs are started as the user `uid` of the process `pid`.
-    pub(super) fn is_job_user(&self, pid: Pid, uid: u32) -> bool {
+    /// Whether the mark of the process `pid` of the user `uid` counts in the search for orphans.
+    /// Any process can set any mark, so only the users of jobs are believed.
+    pub(super) fn trusts_mark_of(&self, pid: Pid, uid: u32) -> bool {
         match self {
             Self::Own(_) => uid == user::uid(),
-            Self::File(policy) => policy.may_be_job(pid, uid),
+            Self::File(policy) => policy.is_job_user(pid, uid),
         }
     }
 
@@ -351,7 +362,8 @@ impl Policy {
         let names = &policy.current.grants.any_writer;
         let groups = names.iter().filter_map(|name| policy.group(name));
         let members = groups.flat_map(|group| &group.members);
-        // The launcher refuses the agent's user, and root under any other name.
+        // A group never admits root, but `names` may. The agent's user and other names for user
+        // ID 0 need no filter, because no job starts as them.
         let reported = members.filter(|name| *name != "root").take(MEMBERS_MAX);
         names.iter().chain(reported).cloned().collect()
     }
@@ -377,8 +389,9 @@ impl WatchedPolicy {
             self.users.invalidate();
             self.check_at = Mono(0);
         }
-        // Without an agent-user, the file may just not have been readable at that moment.
-        if version != self.version || self.current.agent_user.is_none() {
+        // A file that could not be read has no agent-user, and may be readable without a change.
+        let may_have_been_unreadable = self.current.agent_user.is_none();
+        if version != self.version || may_have_been_unreadable {
             self.version = version;
             self.read();
             self.check_at = Mono(0);
@@ -477,6 +490,8 @@ impl WatchedPolicy {
                 "run_as_user: the policy file of this node does not name {name:?} or one of its \
                  groups; add it to users in {path}"
             )),
+            // The lookup has failed, so the known part of the account may lack the group. That
+            // state has no message, because a user that the policy admits still runs jobs in it.
             UserState::Unconfirmed => UserState::TimedOut.error(name, &path),
             state => state.error(name, &path),
         }
@@ -489,6 +504,8 @@ impl WatchedPolicy {
         {
             return Some(user.clone());
         }
+        // Whatever the refusal, a notification must get out: it may be about that very problem.
+        // The agent can call any order a delivery, but gets only an ID that owns nothing.
         if is_delivery(order.run) && self.agent_uid != UNASSIGNED_ID {
             return Some(unassigned_user());
         }
@@ -513,9 +530,10 @@ impl WatchedPolicy {
     }
 
     /// Whether jobs may run as the user `uid` of the process `pid`.
-    fn may_be_job(&self, pid: Pid, uid: u32) -> bool {
+    fn is_job_user(&self, pid: Pid, uid: u32) -> bool {
         for name in self.current.grants.names() {
             let is_match = match self.group(name) {
+                // The members of a group may never have been looked up, so the process is asked.
                 Some(group) => {
                     uid != 0 && uid != self.agent_uid && procfs::has_group(pid, group.gid)
                 }
@@ -619,7 +637,7 @@ fn own_user() -> io::Result<JobUser> {
     Ok(JobUser { name, home, identity: None })
 }
 
-/// The user of notifications while there is no default user.
+/// The user with [`UNASSIGNED_ID`].
 fn unassigned_user() -> JobUser {
     let identity = Identity { uid: UNASSIGNED_ID, gid: UNASSIGNED_ID, groups: Vec::new() };
     JobUser { name: UNASSIGNED_ID.to_string(), home: "/".into(), identity: Some(identity) }

@@ -14,7 +14,7 @@ use bellwether_base::ident::RunId;
 use bellwether_base::time::Mono;
 use bellwether_sys::limits::Resource;
 use bellwether_sys::spawn::{
-    self, Containment, Image, OrRoot, SpawnReport, SpawnStep, Spawned, StartError,
+    self, Containment, DirFallback, Image, SpawnReport, SpawnStep, Spawned, StartError,
 };
 use bellwether_sys::{clock, file, limits, signal};
 
@@ -117,11 +117,13 @@ impl Spawner {
             words: c_strings(words)?,
             env: c_strings(env.iter().map(|(name, value)| format!("{name}={value}")))?,
             directory: CString::new(directory)?,
-            or_root: match order.cwd {
-                Some(_) => OrRoot::Never,
+            dir_fallback: match order.cwd {
+                Some(_) => DirFallback::Never,
                 // A request needs no directory, and a notification may be about this one.
-                None if is_delivery(order.run) || order.program.sends_request() => OrRoot::Always,
-                None => OrRoot::IfAbsent,
+                None if is_delivery(order.run) || order.program.sends_request() => {
+                    DirFallback::Always
+                }
+                None => DirFallback::IfAbsent,
             },
             umask: JOB_UMASK,
             descriptors: self.descriptors,
@@ -149,7 +151,7 @@ impl Spawner {
         let mut image = self
             .image(order, &user)
             .map_err(|error| SpawnError::from_io(StartStage::Refused, &error))?;
-        if image.or_root == OrRoot::IfAbsent
+        if image.dir_fallback == DirFallback::IfAbsent
             && let Err(why) = mounts::check(&user.home)
         {
             return Err(SpawnError::with_message(StartStage::Directory, why));
@@ -219,7 +221,7 @@ impl Spawner {
             words: c_strings(words).map_err(failed)?,
             env: c_strings([format!("PATH={DEFAULT_PATH}")]).map_err(failed)?,
             directory: c"/".into(),
-            or_root: OrRoot::Never,
+            dir_fallback: DirFallback::Never,
             umask: 0o077,
             descriptors: self.descriptors,
             limits: Vec::new(),

@@ -243,7 +243,7 @@ impl TrackedRun {
     /// Notes that the run has ended, so that the numbers of its group and sessions may be reused.
     pub(crate) fn detach(&mut self) {
         self.leader = 0;
-        self.tree.forget_sessions();
+        self.tree.forget_reusable_keys();
     }
 
     /// Lets the processes live: no further signal is due.

@@ -1,8 +1,12 @@
 //! Decides which processes belong to a run, given a list of all processes.
 //!
 //! A process leaves its group with setpgid(2), its session with setsid(2), its parent with a double
-//! fork, and its cgroup through `pam_systemd`. It belongs to the run as long as it has one
-//! [`ProcessKey`] that leads to the run or to another of its processes.
+//! fork, and its cgroup through `pam_systemd`. So no single [`ProcessKey`] finds them all. The
+//! *members* of a run are the processes with one of its keys and, repeatedly, the *relatives* of
+//! each member: its children, and the processes in its session and in its login session.
+//!
+//! A process can change its own mark, output and environment. `tracker::list_processes` therefore
+//! reads those only from the launcher's children, and marks also from job users after a crash.
 
 use std::collections::{HashMap, HashSet};
 
@@ -19,7 +23,7 @@ pub(crate) enum ProcessKey {
     Parent(u32),
     /// Its session.
     Session(u32),
-    /// The mark that it has inherited from the first process of a run.
+    /// The [`ProcessMark`] that it has inherited from the first process of a run.
     Mark(ProcessMark),
     /// The name of the cgroup of a run in which it is.
     Cgroup(String),
@@ -27,7 +31,7 @@ pub(crate) enum ProcessKey {
     Login(String),
     /// The inode of the pipe to which it writes.
     Output(u64),
-    /// The id of the execution in its environment.
+    /// The `BELLWETHER_EXECUTION_ID` in its environment, which names a run.
     Execution(String),
 }
 
@@ -89,10 +93,10 @@ impl ListedProcess {
 /// What is known about the processes of one run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ProcessTree {
-    /// The keys that always lead to the run.
+    /// The keys that identify members for as long as the run is tracked.
     roots: Vec<ProcessKey>,
-    /// The keys that its processes had in the last list. A session that was empty there is
-    /// forgotten, because the kernel may reuse its number.
+    /// The identities, sessions and login sessions of the members in the last list. A session that
+    /// was empty there is forgotten, because the kernel may reuse its number.
     found: Vec<ProcessKey>,
 }
 
@@ -102,18 +106,19 @@ impl ProcessTree {
         Self { roots, found: Vec::new() }
     }
 
-    /// Adds a key that always leads to the run.
+    /// Adds a key that identifies members for as long as the run is tracked.
     pub(crate) fn add_root(&mut self, key: ProcessKey) {
         self.roots.push(key);
     }
 
-    /// Adds a key that is known to lead to the run now.
+    /// Adds a key that identifies members in the next list.
     pub(crate) fn add(&mut self, key: ProcessKey) {
         self.found.push(key);
     }
 
-    /// Forgets all that a later process may have too, because no list is made for some time.
-    pub(crate) fn forget_sessions(&mut self) {
+    /// Forgets the sessions and login sessions. Call this before a pause between lists, in which
+    /// one of them could end and its number be reused unnoticed.
+    pub(crate) fn forget_reusable_keys(&mut self) {
         self.found.retain(|key| matches!(key, ProcessKey::Process(..)));
     }
 
@@ -125,7 +130,8 @@ impl ProcessTree {
         let mut member_pids = HashSet::new();
         let mut members = Vec::new();
         while let Some(key) = pending.pop() {
-            // If the leader of such a session turns out to be a member, it brings this key again.
+            // A foreign session is skipped. If its leader turns out to be a member later, that
+            // brings this key again.
             if let ProcessKey::Session(id) = key
                 && list.is_foreign_session(id, &member_pids)
             {
@@ -142,6 +148,8 @@ impl ProcessTree {
                 let Some(member) = list.get(pid) else { continue };
                 pending.push(ProcessKey::Parent(pid));
                 pending.push(ProcessKey::Session(member.stat.session));
+                // Unlike a session, a login session is taken whole, whoever has opened it. Only the
+                // launcher's own is left out, by `tracker::list_processes`.
                 let logins = member.keys.iter().filter(|key| matches!(key, ProcessKey::Login(_)));
                 pending.extend(logins.cloned());
                 self.found.push(member.identity());
@@ -155,7 +163,7 @@ impl ProcessTree {
     }
 }
 
-// The next program after an upgrade reads these.
+// The next program after an upgrade reads these. "tie" names a key in errors of the decoder.
 fields!(ProcessTree { roots, found });
 variants!(ProcessKey "tie" {
     Process = 0 (pid, start_ticks),
@@ -247,7 +255,7 @@ mod tests {
     fn a_number_that_is_reused_between_two_lists_does_not_lead_to_the_run() {
         let mut tree = ProcessTree::new(vec![ProcessKey::Mark(ProcessMark(1))]);
         assert_eq!(tree.find(&list("11 5 10 mark login, 12 11 12, 13 11 13")).len(), 3);
-        tree.forget_sessions();
+        tree.forget_reusable_keys();
         let later = list("12 5 12, 13 1 13 later, 20 1 10, 21 1 21 login");
         assert_eq!(tree.find(&later).iter().map(|it| it.pid.get()).collect::<Vec<_>>(), [12]);
     }

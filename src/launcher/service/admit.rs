@@ -1,7 +1,11 @@
 //! Holds orders back until they can start, and reports the state of the policy.
 //!
-//! An order that waits is not in the table. It is refused if its kill follows or its deadline
-//! passes. It is dropped with the connection, and the agent then sees that its run has not started.
+//! An *order* asks for the process of one run. It waits here for the lookup of its user and for a
+//! turn of the event loop, and only then enters the [table of runs](crate::table). It is *refused*
+//! if a kill for its run arrives first, or if its deadline has passed when its turn comes. That is
+//! not final: it tells the agent that nothing has started, so the run may be ordered again.
+//!
+//! Waiting orders are dropped with the connection. The agent then sees that they have not started.
 
 use bellwether_base::exec::order::{LauncherCommand, SpawnOrder};
 use bellwether_base::exec::policy::PolicyStatus;
@@ -27,12 +31,15 @@ impl Service {
     /// Passes a command to the table, unless it concerns an order that is not carried out yet.
     pub(super) fn handle_command(&mut self, command: LauncherCommand) {
         let now = clock::now();
+        // The agent sends a deadline as a message of its own, right before the order that it is
+        // for. Each command consumes it, so that it cannot apply to a later one.
         let deadline = match &mut self.link {
             Some(link) => link.deadline.take(),
             None => None,
         };
         match command {
             LauncherCommand::Spawn(order) if !self.table.has(order.run) => {
+                // A repeated order replaces the waiting one, which has started nothing.
                 self.waiting.remove(&order.run);
                 if self.waiting.len() < RUNS_MAX {
                     self.waiting.insert(order.run, WaitingOrder { order, deadline });
@@ -54,6 +61,7 @@ impl Service {
                     self.units.remove(run);
                 }
             }
+            // This includes a repeated order for a run in the table, which only reports its state.
             command => self.table.command(command, now),
         }
     }
@@ -64,7 +72,8 @@ impl Service {
             self.policy.refresh();
         }
         for run in self.poll_waiting() {
-            // The starts before this one may have taken long, or the process was suspended.
+            // A kill or a stop may have arrived during the earlier starts, or while the launcher
+            // was suspended. No poll has reported that yet, so read without waiting for an event.
             if let Some(link) = &mut self.link {
                 link.set_readable();
             }
@@ -80,14 +89,16 @@ impl Service {
                 self.table.refuse(run);
                 continue;
             }
+            // `apply_effects` starts the process, and checks this again right before it does.
             self.start_deadline = deadline;
             self.table.command(LauncherCommand::Spawn(order), now);
             self.apply_effects();
         }
     }
 
-    /// Starts the lookups that waiting orders need, and returns the orders for one turn, oldest
-    /// first. Those without a deadline deliver notifications, and go before the others.
+    /// Starts the lookups that waiting orders need, and returns the orders for one turn, earliest
+    /// deadline first. Those without one go before all others: the agent gives none to a
+    /// *delivery*, the process that sends a notification.
     pub(super) fn poll_waiting(&mut self) -> Vec<RunId> {
         let now = clock::mono();
         if self.table.is_stopping {
@@ -105,7 +116,8 @@ impl Service {
     }
 
     /// Refuses the orders that have waited while the launcher was stopping, so that their runs can
-    /// start under another one. Call this when it has stopped: the agent repeats them at once.
+    /// start under another one. Call this only when it has stopped: the agent repeats a refused
+    /// order at once, and it would wait here again.
     pub(super) fn refuse_waiting(&mut self) {
         for run in std::mem::take(&mut self.waiting).into_keys() {
             self.table.refuse(run);
@@ -123,10 +135,10 @@ impl Service {
             self.policy_report = report;
             self.send_policy();
         }
-        if let Some(deadline) = self.report_deadline
+        if let Some(deadline) = self.reload_report_deadline
             && (deadline <= now || self.policy.is_complete())
         {
-            self.report_deadline = None;
+            self.reload_report_deadline = None;
             self.policy_report.send(&self.dir, RELOAD_SOCKET);
         }
     }

@@ -21,7 +21,7 @@ impl Endpoint {
     /// Takes the lock of the directory and listens there; `None` if another launcher has the lock.
     pub(super) fn acquire(dir: &Dir) -> io::Result<Option<Self>> {
         let lock = dir.file(LOCK, Access::Create)?;
-        if !file::lock_exclusive(&lock)? {
+        if !file::try_lock_exclusive(&lock)? {
             return Ok(None);
         }
         let mut pid_file = dir.file(PID, Access::Create)?;

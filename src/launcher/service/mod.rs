@@ -86,7 +86,7 @@ pub(super) struct Service {
     /// The problems of the policy, as the log has them.
     policy_report: ReloadReport,
     /// When the result of a reload is reported, even if lookups are still in progress.
-    report_deadline: Option<Mono>,
+    reload_report_deadline: Option<Mono>,
     children: Children,
     spool: Spool,
     secrets: RunSecrets,
@@ -189,7 +189,7 @@ impl Service {
             has_ready_orders: false,
             start_deadline: None,
             policy_report: ReloadReport::default(),
-            report_deadline: None,
+            reload_report_deadline: None,
             children: Children::new(descriptors.soft),
             unread_output: VecDeque::new(),
             cgroups: Cgroups::open(policy.rights()),
@@ -342,7 +342,7 @@ impl Service {
             self.hello_deadline(),
             self.idle_deadline(),
             self.stop_deadline,
-            self.report_deadline,
+            self.reload_report_deadline,
             self.table.poll_timeout(),
             self.tracker.poll_timeout(),
             self.secrets.poll_timeout(),

@@ -107,9 +107,9 @@ impl Service {
         if pid.get() <= 1 || !process::exists(leader.pid, leader.start_ticks, leader.boot)? {
             return Ok(None);
         }
-        let may_be_job = self.policy.may_be_job(pid, process::owner(pid)?);
+        let may_end = self.policy.may_end_orphan(pid, process::owner(pid)?);
         let Some(stat) = process::stat(pid)? else { return Ok(None) };
         let is_leader = stat.session == pid.get() && stat.group == pid.get();
-        Ok(if may_be_job && is_leader { Some(pid) } else { None })
+        Ok(if may_end && is_leader { Some(pid) } else { None })
     }
 }

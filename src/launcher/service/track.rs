@@ -69,7 +69,7 @@ impl Service {
         if self.table.kills_leftovers.contains(&run)
             && let Some(tracked) = self.tracker.get_mut(run)
         {
-            tracked.tree.forget_sessions();
+            tracked.tree.forget_reusable_keys();
         }
     }
 
@@ -126,7 +126,7 @@ impl Service {
         let policy = &self.policy;
         let may_be_orphan = |pid: Pid| {
             !self.orphans.is_empty()
-                && process::owner(pid).is_ok_and(|uid| policy.is_job_user(pid, uid))
+                && process::owner(pid).is_ok_and(|uid| policy.trusts_mark_of(pid, uid))
         };
         let rights = policy.rights();
         rights.as_root(|| list_processes(&self.cgroups, &may_be_orphan, rights.is_privileged()))

@@ -16,7 +16,7 @@ use bellwether_base::time::Mono;
 use bellwether_sys::file::FileVersion;
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
-use bellwether_sys::spawn::{Image, OrRoot, SpawnReport, Spawned, spawn};
+use bellwether_sys::spawn::{DirFallback, Image, SpawnReport, Spawned, spawn};
 use bellwether_sys::{clock, limits, signal};
 
 use super::Service;
@@ -44,7 +44,7 @@ impl Service {
         self.has_earlier_ends = upgrade_state.has_earlier_ends;
         let is_complete = self.policy.is_complete();
         let delay = if is_complete { Duration::ZERO } else { 2 * LOOKUP_TIMEOUT };
-        self.report_deadline = Some(clock::mono() + delay);
+        self.reload_report_deadline = Some(clock::mono() + delay);
         self.table = Table::resumed(upgrade_state.instance, upgrade_state.slots);
         self.table.kills_leftovers.extend(upgrade_state.header.kills_leftovers);
         self.leftovers.runs.extend(upgrade_state.header.leftovers);
@@ -160,7 +160,7 @@ impl Service {
             words: arguments(Resume::Check)?,
             env: Vec::new(),
             directory: c".".into(),
-            or_root: OrRoot::Always,
+            dir_fallback: DirFallback::Always,
             umask: 0o077,
             descriptors: limits::original_descriptors()?,
             limits: Vec::new(),

@@ -1,7 +1,10 @@
 //! Calls methods of systemd on the system bus.
 //!
 //! systemctl(1) cannot do this work: systemd forgets the result of a unit as soon as no client
-//! holds a reference to it, and `systemctl start` reports a false condition as a success.
+//! holds a reference to it, and `systemctl start` succeeds if a condition in the unit is false.
+//!
+//! In an `io::Result<Reply<T>>`, the outer error is a failure of the connection, and the inner one
+//! is an error reply to this call, after which the connection is still usable.
 
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -23,7 +26,10 @@ const AUTH_RESPONSE_BYTES: usize = 37;
 /// The number of values that `ListUnitsByPatterns` has for each unit. The first is its name.
 const LIST_COLUMNS: usize = 10;
 
-const DAEMON: &str = "org.freedesktop.DBus";
+/// The mode of a job of systemd that cancels conflicting jobs, as systemctl(1) does by default.
+const JOB_MODE: &str = "replace";
+
+const MESSAGE_BUS: &str = "org.freedesktop.DBus";
 const SYSTEMD: &str = "org.freedesktop.systemd1";
 
 /// A connection. It is of no use after an `io::Error`.
@@ -41,7 +47,7 @@ pub(super) struct Bus {
 impl Bus {
     /// Connects as root. Each call may take `call_wait`.
     pub(super) fn connect(call_wait: Duration) -> io::Result<Self> {
-        // Unlike that of `std`, this does not wait if the daemon accepts no connections.
+        // The `connect` of `std` would block while the bus accepts no connections.
         let stream = UnixStream::from(OwnedFd::from(mio::net::UnixStream::connect(SOCKET)?));
         stream.set_nonblocking(false)?;
         stream.set_write_timeout(Some(call_wait))?;
@@ -52,15 +58,16 @@ impl Bus {
         if !response.starts_with(b"OK ") {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
-        bus.call_daemon("Hello", "", &[])?;
+        bus.call_message_bus("Hello", "", &[])?;
         Ok(bus)
     }
 
-    /// Keeps `unit` loaded while this connection lasts, and subscribes to its changes.
+    /// Keeps `unit` loaded while this connection lasts, and receives its changes. That needs no
+    /// `Subscribe`: systemd announces the changes of each unit to which a client has a reference.
     pub(super) fn hold(&mut self, unit: &str) -> io::Result<()> {
         let path = path_of(unit);
         let rule = format!("type='signal',sender='{SYSTEMD}',path='{path}'");
-        self.call_daemon("AddMatch", "s", &[&rule])?;
+        self.call_message_bus("AddMatch", "s", &[&rule])?;
         let reply = self.call(&Call {
             destination: SYSTEMD,
             path: &path,
@@ -80,18 +87,19 @@ impl Bus {
 
     /// Queues a job of systemd that starts `unit`.
     pub(super) fn start_unit(&mut self, unit: &str) -> io::Result<Reply<()>> {
-        let reply = self.call_manager("StartUnit", "ss", &[unit, "replace"])?;
+        let reply = self.call_manager("StartUnit", "ss", &[unit, JOB_MODE])?;
         Ok(reply.map(drop))
     }
 
     /// Queues a job of systemd that stops `unit`.
     pub(super) fn stop_unit(&mut self, unit: &str) -> io::Result<Reply<()>> {
-        let reply = self.call_manager("StopUnit", "ss", &[unit, "replace"])?;
+        let reply = self.call_manager("StopUnit", "ss", &[unit, JOB_MODE])?;
         Ok(reply.map(drop))
     }
 
-    /// The names of the active timers; none if systemd refuses the call.
+    /// The names of the active timers. They serve only a warning, so a refused call counts as none.
     pub(super) fn active_timers(&mut self) -> io::Result<Vec<String>> {
+        // Each `as` is encoded as an array of one string: the states, and the patterns.
         let reply = self.call_manager("ListUnitsByPatterns", "asas", &["active", "*.timer"])?;
         let table = reply.unwrap_or_default();
         Ok(table.into_iter().step_by(LIST_COLUMNS).collect())
@@ -129,11 +137,11 @@ impl Bus {
     }
 
     /// Calls a method of the bus itself.
-    fn call_daemon(&mut self, member: &str, signature: &str, args: &[&str]) -> io::Result<()> {
+    fn call_message_bus(&mut self, member: &str, signature: &str, args: &[&str]) -> io::Result<()> {
         let reply = self.call(&Call {
-            destination: DAEMON,
+            destination: MESSAGE_BUS,
             path: "/org/freedesktop/DBus",
-            interface: DAEMON,
+            interface: MESSAGE_BUS,
             member,
             signature,
             args,
@@ -142,7 +150,8 @@ impl Bus {
         Ok(())
     }
 
-    /// Sends `call` and waits for its reply. Keeps the changes that arrive meanwhile.
+    /// Sends `call` and waits for its reply. Keeps the changes that arrive meanwhile. The two
+    /// decoders ignore the messages that other users of the bus can send to this connection.
     fn call(&mut self, call: &Call<'_>) -> io::Result<Reply<Vec<String>>> {
         // A serial must not be 0.
         self.serial = self.serial.checked_add(1).unwrap_or(1);
@@ -162,14 +171,16 @@ impl Bus {
     fn read_message(&mut self) -> io::Result<Vec<u8>> {
         let mut bytes = self.read(FIXED_BYTES)?;
         let length = message::length_of(&bytes).ok_or(io::ErrorKind::InvalidData)?;
+        // `length_of` includes the bytes that were read, and refuses a message that is too long.
         bytes.extend(self.read(length - FIXED_BYTES)?);
         Ok(bytes)
     }
 
-    /// Reads exactly `count` bytes, so that a signal behind a reply leaves the socket readable.
+    /// Reads exactly `count` bytes. There is no buffer, so that a message that follows a reply
+    /// stays in the socket, where poll(2) sees it.
     fn read(&mut self, count: usize) -> io::Result<Vec<u8>> {
         let timeout = self.deadline.since(clock::mono());
-        // After the deadline, the timeout is zero, which is refused.
+        // After the deadline the timeout is zero, for which `set_read_timeout` fails.
         self.stream.set_read_timeout(Some(timeout)).map_err(|_| io::ErrorKind::TimedOut)?;
         let mut bytes = vec![0; count];
         match self.stream.read_exact(&mut bytes) {

@@ -49,7 +49,7 @@ pub(crate) struct Attempt {
     /// The unit's `InvocationID` before the start.
     pub(super) old_invocation: String,
     /// Its `ConditionTimestampMonotonic` before the start.
-    pub(super) old_check: String,
+    pub(super) old_condition_time: String,
     /// The `InvocationID` of this run; empty until it was seen.
     pub(super) invocation: String,
     /// The lines that come before the output of the unit.
@@ -85,7 +85,7 @@ pub(crate) enum UnitEnd {
 }
 
 fields!(Origin { started, order });
-fields!(Attempt { since, namespace, old_invocation, old_check, invocation, warnings });
+fields!(Attempt { since, namespace, old_invocation, old_condition_time, invocation, warnings });
 fields!(Outcome { end, message, cpu_ms, at });
 variants!(UnitEnd "end" {
     Exited = 0 (status),

@@ -1,8 +1,12 @@
-//! The process that starts a unit and follows it to its end.
+//! The process that starts a unit and follows it to its end. Its files are those of `record`.
 //!
-//! It keeps the unit's file locked, and only the holder of that lock judges. A supervisor that has
-//! outlived its launcher thus still writes the outcome, while that of the next launcher prints the
-//! output from the beginning, stops the unit if it must, and judges if the first one dies.
+//! After a crash of the launcher, a run can have two supervisors: the old one, and one that the
+//! next launcher starts. The new one prints the output from the beginning, and stops the unit if
+//! it must. Each unit has a lock file. Only its holder starts the unit and *judges*, that is,
+//! derives the outcome from the unit's state. So the old supervisor does that unless it dies.
+//!
+//! Two outcomes do not depend on that state, and are written without the lock: that this
+//! supervisor has not started the unit, and that systemd is out of reach.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -37,10 +41,13 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// Within these limits, the pause is this many times as long as the last read.
 const PAUSE_FACTOR: u32 = 20;
 /// How long systemd may be out of reach before the result counts as unknown.
-const SILENCE_MAX: Duration = Duration::from_secs(120);
+const UNREACHABLE_MAX: Duration = Duration::from_secs(120);
 
 /// The end of a supervisor whose order has expired before it could start the unit.
 const EXPIRED: UnitEnd = UnitEnd::Failed(FAILED, AbnormalEnd::DeadlinePassed);
+/// The end of a run that was stopped, or has lost its launcher, before the start. It is reported as
+/// a plain exit code, while [`UnitEnd::Failed`] would also give the run a reason.
+const NOT_STARTED: UnitEnd = UnitEnd::Exited(FAILED);
 
 /// The task of a supervisor.
 #[derive(Clone, Copy, Debug)]
@@ -100,7 +107,7 @@ struct Supervisor {
     bus: Option<Bus>,
     seen: Observation,
     output: Output,
-    /// Whether this process has received SIGTERM.
+    /// Whether this process has received SIGTERM, with which the launcher asks to stop the unit.
     must_stop: bool,
 }
 
@@ -110,13 +117,24 @@ enum StartRequest {
     DeadlinePassed,
 }
 
+/// What has come of [`Supervisor::start`].
+enum StartResult {
+    /// systemd was asked, or may have been. The state of the unit tells the rest.
+    Requested,
+    /// systemd was certainly not asked.
+    NotStarted(Verdict),
+}
+
 impl Supervisor {
     fn open(dir: &Path) -> io::Result<Self> {
         let origin = Origin::read(dir).ok_or(io::ErrorKind::NotFound)?;
         let name = origin.order.extras.unit;
+        // Only root can change the parent of `dir`: see `UnitRuns::add`.
+        // The table has accepted the order, so `name` ends in ".service" and has no slash.
+        let lock_path = dir.with_file_name(&name);
         Ok(Self {
             signals: SignalPipe::new()?,
-            lock: File::create(dir.with_file_name(&name))?,
+            lock: File::create(lock_path)?,
             output: Output::new(&name, dir),
             dir: dir.into(),
             name,
@@ -128,12 +146,12 @@ impl Supervisor {
 
     fn run(&mut self, mode: Mode) -> io::Result<()> {
         match mode {
-            Mode::Start(deadline) => {
-                if let Some(verdict) = self.start(deadline)? {
-                    self.write_outcome(verdict, 0)?;
-                }
-            }
+            Mode::Start(deadline) => match self.start(deadline)? {
+                StartResult::Requested => {}
+                StartResult::NotStarted(verdict) => self.write_outcome(verdict, 0)?,
+            },
             Mode::Resume => {
+                // This process has not seen what the unit has done so far.
                 self.seen.has_gap = true;
                 if let Some(attempt) = Attempt::read(&self.dir) {
                     self.output.watch_streams(&attempt);
@@ -141,7 +159,7 @@ impl Supervisor {
             }
         }
         let outcome = self.follow()?;
-        // The run may be ordered again, and its output begins then.
+        // Print nothing for an expired order: the run may be ordered again, with its own output.
         if outcome.end == EXPIRED {
             return Ok(());
         }
@@ -152,35 +170,38 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Starts the unit, or returns why it was not started.
-    fn start(&mut self, deadline: Option<Mono>) -> io::Result<Option<Verdict>> {
+    /// Starts the unit, unless something speaks against that.
+    fn start(&mut self, deadline: Option<Mono>) -> io::Result<StartResult> {
         let name = self.name.clone();
-        let has_lock = file::lock_exclusive(&self.lock)?;
+        let has_lock = file::try_lock_exclusive(&self.lock)?;
         let unit = match self.call(|bus| bus.properties(&name)) {
             Ok(unit) => unit,
             Err(why) => {
                 let remedy = "the node needs systemd and the system bus of D-Bus";
                 let why = format!("cannot be started: {why}; {remedy}");
-                return Ok(Some(Verdict::new(verdict::failed(UnitFailure::NoSystemd), &why)));
+                let end = verdict::failed(UnitFailure::NoSystemd);
+                return Ok(StartResult::NotStarted(Verdict::new(end, &why)));
             }
         };
         // The changes so far belong to an earlier invocation.
         self.seen = Observation::default();
         let warnings = self.timer_warnings(&unit);
-        if let Some(refusal) = verdict::refusal(&name, &unit, !has_lock) {
+        let has_other_supervisor = !has_lock;
+        if let Some(refusal) = verdict::refusal(&name, &unit, has_other_supervisor) {
             print(&warnings);
-            return Ok(Some(refusal));
+            return Ok(StartResult::NotStarted(refusal));
         }
         self.read_signals()?;
-        // The supervisor of the next launcher may have been faster.
+        // If the launcher has crashed, the next one's supervisor may have had the lock before this
+        // one, found no attempt, and ended the run.
         if self.must_stop || Outcome::read(&self.dir).is_some() {
-            return Ok(Some(Verdict::new(UnitEnd::Exited(FAILED), "was not started")));
+            return Ok(StartResult::NotStarted(Verdict::new(NOT_STARTED, "was not started")));
         }
         let attempt = Attempt {
             since: clock::now().wall,
             namespace: property(&unit, "LogNamespace").into(),
             old_invocation: property(&unit, "InvocationID").into(),
-            old_check: property(&unit, "ConditionTimestampMonotonic").into(),
+            old_condition_time: property(&unit, "ConditionTimestampMonotonic").into(),
             invocation: String::new(),
             warnings,
         };
@@ -189,11 +210,13 @@ impl Supervisor {
         // A new connection may take long, so the deadline is checked after it is made.
         match self.call(|bus| start_before(deadline, bus, &name)) {
             Ok(StartRequest::Sent) => {}
-            Ok(StartRequest::DeadlinePassed) => return Ok(Some(Verdict::new(EXPIRED, ""))),
+            Ok(StartRequest::DeadlinePassed) => {
+                return Ok(StartResult::NotStarted(Verdict::new(EXPIRED, "")));
+            }
             // The call may have worked despite an error, so only the state of the unit decides.
             Err(why) => print(&format!("bellwether: {name} may not have started: {why}\n")),
         }
-        Ok(None)
+        Ok(StartResult::Requested)
     }
 
     /// A line for each active timer that starts the unit, too.
@@ -218,8 +241,8 @@ impl Supervisor {
         let mut last_reply_at = clock::mono();
         let mut is_stopping = false;
         loop {
-            // In this order: whoever had the lock before has written all that it will.
-            let has_lock = file::lock_exclusive(&self.lock)?;
+            // Lock first, then read: an earlier holder cannot write an outcome between the two.
+            let has_lock = file::try_lock_exclusive(&self.lock)?;
             if let Some(outcome) = Outcome::read(&self.dir) {
                 return Ok(outcome);
             }
@@ -247,7 +270,9 @@ impl Supervisor {
                         }
                     }
                 }
-                Err(why) if clock::mono().since(last_reply_at) >= SILENCE_MAX => {
+                // This ends the run with or without the lock. It replaces an outcome that the
+                // holder may have written since the read above.
+                Err(why) if clock::mono().since(last_reply_at) >= UNREACHABLE_MAX => {
                     let why = format!("may still be active: {why}");
                     self.write_outcome(Verdict::new(UnitEnd::Unknown, &why), 0)?;
                 }
@@ -270,18 +295,20 @@ impl Supervisor {
     fn judge(&mut self, unit: &Properties, stored: Option<Attempt>) -> io::Result<bool> {
         let Some(stored) = stored else {
             let why = "was not started, because the launcher has crashed";
-            self.write_outcome(Verdict::new(UnitEnd::Exited(FAILED), why), 0)?;
+            self.write_outcome(Verdict::new(NOT_STARTED, why), 0)?;
             return Ok(true);
         };
         let mut attempt = stored.clone();
         let Some(mut verdict) = verdict::judge(unit, &mut attempt, &self.seen) else {
             if attempt != stored {
-                // Only a later supervisor needs it, and this one notes it again.
+                // A failure is no reason to give up: the next call finds the invocation again, and
+                // repeats the write.
                 let _ = attempt.write(&self.dir);
             }
             return Ok(false);
         };
-        // At a shutdown, systemd stops the unit and the launcher in any order.
+        // At a shutdown, systemd may stop the unit before the launcher hears of it. Any end but
+        // a certain success may then be its doing, and is attributed to the shutdown.
         if verdict.end != UnitEnd::Succeeded && self.call(shutdown::query) == Ok(true) {
             verdict = Verdict::new(UnitEnd::Shutdown, "was stopped, because the system shuts down");
         }

@@ -176,7 +176,7 @@ fn forgotten() -> Verdict {
 /// The end of a run for which systemd has begun no invocation.
 fn not_started(unit: &Properties, attempt: &Attempt) -> Verdict {
     // Otherwise, the results of conditions and assertions are those of an earlier start.
-    let is_checked = property(unit, "ConditionTimestampMonotonic") != attempt.old_check;
+    let is_checked = property(unit, "ConditionTimestampMonotonic") != attempt.old_condition_time;
     if is_checked && property(unit, "ConditionResult") == FALSE {
         Verdict::new(UnitEnd::Skipped(AbnormalEnd::ConditionFalse), "has a condition that is false")
     } else if is_checked && property(unit, "AssertResult") == FALSE {
@@ -404,7 +404,7 @@ mod tests {
         ] {
             let mut attempt = Attempt {
                 old_invocation: "old".into(),
-                old_check: "1".into(),
+                old_condition_time: "1".into(),
                 invocation: seen.into(),
                 ..Attempt::default()
             };

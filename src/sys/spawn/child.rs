@@ -2,7 +2,11 @@
 //!
 //! The child may share the memory of its parent, which continues meanwhile. Therefore, it has its
 //! own stack, writes only there and into its own plan, reads nothing that its parent may change,
-//! and makes its system calls without the C library ([`direct`]).
+//! and makes its system calls without the C library: through [`direct`], as do the functions whose
+//! names end in `_directly`.
+//!
+//! A child that changes its user never shares memory: see [`super::spawn_contained`]. All signals
+//! are blocked until the last step of [`prepare`], so no handler of the parent runs in the child.
 
 use std::cell::Cell;
 use std::ffi::{CStr, CString, OsStr, c_char, c_int, c_void};
@@ -11,7 +15,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use super::image::{FAILED_CODE, Image, OrRoot, SHELL, SpawnStep, StartError};
+use super::image::{DirFallback, FAILED_CODE, Image, SHELL, SpawnStep, StartError};
 use crate::limits::{self, Resource};
 use crate::procfs::ProcessMark;
 use crate::{direct, null_terminated};
@@ -20,7 +24,8 @@ use crate::{direct, null_terminated};
 #[derive(Debug)]
 pub(super) struct ChildPlan {
     pub(super) image: Image,
-    /// [`SHELL`], which only a script without a `#!` line needs, and then the arguments.
+    /// The argv for a script without a `#!` line: [`SHELL`], and then the arguments. Any other
+    /// program gets it without the first element.
     shell_argv: Vec<Cell<*const c_char>>,
     envp: Vec<*const c_char>,
     /// The working directory, and then each directory above it.
@@ -32,7 +37,7 @@ pub(super) struct ChildPlan {
     pub(super) stack: Box<[MaybeUninit<StackLine>]>,
 }
 
-/// The descriptors that a child keeps.
+/// The descriptors that a child keeps of those that it inherits.
 pub(super) struct ChildFds<'a> {
     /// Becomes its standard input.
     pub(super) input: BorrowedFd<'a>,
@@ -43,7 +48,8 @@ pub(super) struct ChildFds<'a> {
 }
 
 impl ChildPlan {
-    /// `label` is that of the [`ProcessMark`] of the child, if it gets one.
+    /// With a `label`, a number that stands for its run, the child sets a [`ProcessMark`] by which
+    /// its descendants can be found.
     pub(super) fn new(image: Image, fds: ChildFds<'_>, label: Option<u32>) -> Self {
         let input = fds.input.as_raw_fd();
         let output = fds.output.as_raw_fd();
@@ -77,8 +83,9 @@ fn ancestors_of(directory: &CStr) -> Vec<CString> {
     trimmed.ancestors().flat_map(|it| CString::new(it.as_os_str().as_bytes())).collect()
 }
 
-/// The stack of a child until its execve(2): twice as much as it needs without optimization. Only
-/// one page, because a thousand children may start at once.
+/// The stack of a child until its execve(2). Only one page, because a thousand children may start
+/// at once. It has no guard page: the child does not recurse, and a test checks that it leaves a
+/// quarter unused, even in a debug build.
 pub(super) const STACK_BYTES: usize = 4 * 1024;
 
 /// The stack pointer must be a multiple of this size.
@@ -93,8 +100,8 @@ pub(super) const REPORT_BYTES: usize = 8;
 /// The code of the child. It allocates no memory, takes no lock, does not call the C library, does
 /// not panic and never returns.
 pub(super) extern "C" fn child(plan: *mut c_void) -> c_int {
-    // SAFETY: `start` and `start_in` pass a pointer to a plan, which is valid for as long as this
-    // process uses it.
+    // SAFETY: `super::start` and `super::start_in` pass a pointer to a plan, which is valid for as
+    // long as this process uses it.
     let plan = unsafe { &*plan.cast::<ChildPlan>() };
     let mut report = plan.report;
     let error = match prepare(plan, &mut report) {
@@ -105,19 +112,19 @@ pub(super) extern "C" fn child(plan: *mut c_void) -> c_int {
     // SAFETY: reads `bytes.len()` bytes from `bytes`. If the write fails, the exit code still
     // reports the error.
     let _ = unsafe {
-        number_call(libc::SYS_write, report, bytes.as_ptr().expose_provenance(), bytes.len())
+        call_with_int(libc::SYS_write, report, bytes.as_ptr().expose_provenance(), bytes.len())
     };
     loop {
         // SAFETY: all arguments are numbers. It ends the child and never returns.
-        let _ = unsafe { number_call(libc::SYS_exit_group, FAILED_CODE, 0, 0) };
+        let _ = unsafe { call_with_int(libc::SYS_exit_group, FAILED_CODE, 0, 0) };
     }
 }
 
-/// A system call whose first argument is a number.
+/// A system call whose first argument is an `int`, such as a descriptor.
 ///
 /// # Safety
 /// That of [`direct::call`].
-unsafe fn number_call(
+unsafe fn call_with_int(
     call: libc::c_long,
     first: c_int,
     second: usize,
@@ -149,6 +156,7 @@ fn prepare(plan: &ChildPlan, report: &mut RawFd) -> Result<(), StartError> {
         create_file(path, *mode);
     }
     in_step(SpawnStep::Directory, change_directory(plan))?;
+    // The signals have no step of their own.
     in_step(SpawnStep::Exec, image.signals.set_defaults())
 }
 
@@ -173,11 +181,13 @@ fn set_descriptors(plan: &ChildPlan, report: &mut RawFd) -> Result<(), i32> {
 fn duplicate(from: RawFd, to: RawFd, flags: c_int) -> Result<(), i32> {
     // SAFETY: all arguments are numbers. The child has its own table of descriptors, and never
     // returns to the owner of `to`.
-    unsafe { number_call(libc::SYS_dup3, from, to as usize, flags as usize) }?;
+    unsafe { call_with_int(libc::SYS_dup3, from, to as usize, flags as usize) }?;
     Ok(())
 }
 
-/// Creates [`Image::new_file`], and leaves it open as the next descriptor after [`REPORT_FD`].
+/// Creates [`Image::new_file`] with the rights of the child's user. The program is meant to inherit
+/// it, as the next descriptor after [`REPORT_FD`], and to report a failure if that is closed. The
+/// launcher uses this for the process that copies a job's output to a file, not for the job.
 fn create_file(path: &CStr, mode: u32) {
     let flags = (libc::O_WRONLY | libc::O_CREAT | libc::O_EXCL) as usize;
     let args =
@@ -204,7 +214,7 @@ pub(crate) fn close_above(last: RawFd) {
     let first = last + 1;
     let highest = libc::c_uint::MAX as usize;
     // SAFETY: all arguments are numbers; no descriptor above is used any more.
-    if unsafe { number_call(libc::SYS_close_range, first, highest, 0) }.is_ok() {
+    if unsafe { call_with_int(libc::SYS_close_range, first, highest, 0) }.is_ok() {
         return;
     }
     // The call fails on Linux before 5.9, or with a seccomp filter that does not know it.
@@ -214,18 +224,18 @@ pub(crate) fn close_above(last: RawFd) {
     };
     for fd in first..RawFd::try_from(limit).unwrap_or(RawFd::MAX) {
         // SAFETY: as above. Closing a descriptor that is not open is harmless.
-        let _ = unsafe { number_call(libc::SYS_close, fd, 0, 0) };
+        let _ = unsafe { call_with_int(libc::SYS_close, fd, 0, 0) };
     }
 }
 
 fn change_directory(plan: &ChildPlan) -> Result<(), i32> {
     let Err(errno) = chdir(&plan.image.directory) else { return Ok(()) };
-    let uses_root = match plan.image.or_root {
-        OrRoot::Always => true,
-        OrRoot::IfAbsent => probe_absence(&plan.ancestors, errno),
-        OrRoot::Never => false,
+    let falls_back = match plan.image.dir_fallback {
+        DirFallback::Always => true,
+        DirFallback::IfAbsent => probe_absence(&plan.ancestors, errno),
+        DirFallback::Never => false,
     };
-    if uses_root { chdir(c"/") } else { Err(errno) }
+    if falls_back { chdir(c"/") } else { Err(errno) }
 }
 
 fn chdir(directory: &CStr) -> Result<(), i32> {
@@ -235,14 +245,16 @@ fn chdir(directory: &CStr) -> Result<(), i32> {
     Ok(())
 }
 
-/// Finds out whether the first of `ancestors`, for which chdir(2) has failed with `errno`, really
-/// does not exist. Behind a broken link or autofs, it may only be unavailable. Walks up to the
-/// nearest directory that exists, which becomes the working directory.
+/// Whether the first of `ancestors`, for which chdir(2) has failed with `errno`, certainly does not
+/// exist. One behind a broken link or below autofs may exist, and just be unavailable now.
+///
+/// The search changes the working directory. The caller then changes it again, or fails.
 fn probe_absence(ancestors: &[CString], mut errno: i32) -> bool {
     for pair in ancestors.windows(2) {
         let directory = &pair[0];
         let parent = &pair[1];
         if errno == libc::ENOTDIR {
+            // A part of the path is not a directory.
             return true;
         }
         if errno != libc::ENOENT || !has_no_entry(directory) {
@@ -253,6 +265,7 @@ fn probe_absence(ancestors: &[CString], mut errno: i32) -> bool {
             Err(parent_errno) => errno = parent_errno,
         }
     }
+    // Each directory below the topmost ancestor is missing.
     true
 }
 
@@ -290,7 +303,7 @@ fn execute(plan: &ChildPlan) -> i32 {
             libc::ENOENT | libc::ENOTDIR => {}
             // Not permitted: report that unless a later path works.
             libc::EACCES => result = libc::EACCES,
-            libc::ENOEXEC if !is_binary(path) => {
+            libc::ENOEXEC if !is_elf(path) => {
                 // The shell gets the path of the script instead of its name.
                 program_name.set(path.as_ptr());
                 // SAFETY: as above; `path` is in the plan, too.
@@ -323,23 +336,24 @@ unsafe fn execve(path: &CStr, argv: &[Cell<*const c_char>], envp: &[*const c_cha
     }
 }
 
-/// Whether the file is a compiled program, which no shell can run: one for another processor.
-fn is_binary(path: &CStr) -> bool {
+/// Whether the file begins like an ELF program. If the kernel has refused it, as one for another
+/// processor, it must not be taken for a script.
+fn is_elf(path: &CStr) -> bool {
     const ELF_MAGIC: [u8; 4] = *b"\x7fELF";
     let path_address = path.as_ptr().expose_provenance();
     let flags = (libc::O_RDONLY | libc::O_CLOEXEC) as usize;
     // SAFETY: reads a string that ends with NUL.
-    let opened = unsafe { number_call(libc::SYS_openat, libc::AT_FDCWD, path_address, flags) };
+    let opened = unsafe { call_with_int(libc::SYS_openat, libc::AT_FDCWD, path_address, flags) };
     // The descriptor is closed by the execve(2) or the exit that follows.
     let Ok(fd) = opened else { return false };
     let mut magic = [0_u8; ELF_MAGIC.len()];
     let magic_address = magic.as_mut_ptr().expose_provenance();
     // SAFETY: the kernel writes at most `magic.len()` bytes to `magic`.
-    let _ = unsafe { number_call(libc::SYS_read, fd as c_int, magic_address, magic.len()) };
+    let _ = unsafe { call_with_int(libc::SYS_read, fd as c_int, magic_address, magic.len()) };
     magic == ELF_MAGIC
 }
 
-/// All steps, each at the index that is its number in a report.
+/// All steps in the order of their declaration, which a test checks: a report has the index.
 pub(super) const STEPS: [SpawnStep; 8] = [
     SpawnStep::Pipe,
     SpawnStep::Fork,

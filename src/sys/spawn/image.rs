@@ -19,7 +19,7 @@ pub struct Image {
     /// The working directory.
     pub directory: CString,
     /// When to use `/` because that directory cannot be entered.
-    pub or_root: OrRoot,
+    pub dir_fallback: DirFallback,
     /// Permission bits that new files do not get, umask(2).
     pub umask: u32,
     /// The limit on open descriptors.
@@ -39,7 +39,7 @@ pub struct Image {
 
 /// When a child starts in `/` instead of its working directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum OrRoot {
+pub enum DirFallback {
     /// The start fails instead.
     Never,
     /// If there is no such directory, unless that is due to a broken link or to autofs.

@@ -22,7 +22,7 @@ fn image(words: &[&str], paths: &[&str]) -> Image {
         words: texts(words),
         env: texts(&["A=1"]),
         directory: c"/".into(),
-        or_root: OrRoot::Never,
+        dir_fallback: DirFallback::Never,
         umask: 0o022,
         descriptors: limits::original_descriptors().unwrap(),
         limits: Vec::new(),
@@ -88,11 +88,11 @@ fn a_directory_behind_a_broken_link_does_not_count_as_absent() {
     ] {
         let directory = CString::new(temp.path().join(name).as_os_str().as_bytes()).unwrap();
         let image = Image { directory, ..image(&["pwd"], &["/bin/pwd"]) };
-        let always = Image { or_root: OrRoot::Always, ..image.clone() };
+        let always = Image { dir_fallback: DirFallback::Always, ..image.clone() };
         assert_eq!(run(&always), Ok("/\n".into()), "{name}");
         let error = errno.map(|errno| StartError { step: SpawnStep::Directory, errno });
         let wanted = error.map_or(Ok("/\n".into()), Err);
-        assert_eq!(run(&Image { or_root: OrRoot::IfAbsent, ..image }), wanted, "{name}");
+        assert_eq!(run(&Image { dir_fallback: DirFallback::IfAbsent, ..image }), wanted, "{name}");
     }
 }
 

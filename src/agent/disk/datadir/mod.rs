@@ -176,7 +176,7 @@ pub(crate) fn open(path: &Path, birth: Birth) -> Result<OpenDirectory, BootError
     let failed = |what| move |error| BootError::Directory(what, error);
     let dir = Dir::create(path).map_err(failed("open"))?;
     let lock = dir.file(LOCK, Access::Create).map_err(failed("write to"))?;
-    if !file::lock_exclusive(&lock).map_err(failed("lock"))? {
+    if !file::try_lock_exclusive(&lock).map_err(failed("lock"))? {
         return Err(BootError::InUse);
     }
     if dir.metadata(UNFINISHED).map_err(failed("open"))?.is_some() {
