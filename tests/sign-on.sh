@@ -105,7 +105,9 @@ prepare_host() {
 
 start_agent() {
     (umask 077; "$PROGRAM" keygen token ci admin >tokens 2>token.txt)
-    printf '%s\n' "$(block ini)" "socket = $BELLWETHER_ADDR" "token-file = $HOME/tokens" \
+    # The host need not have a user nginx.
+    settings=$(block ini | sed 's/user:nginx/user:www-data/')
+    printf '%s\n' "$settings" "socket = $BELLWETHER_ADDR" "token-file = $HOME/tokens" \
         'http-addr = 127.0.0.1:8080' >agent.conf
     "$PROGRAM" agent --config agent.conf --data-dir data >agent.log 2>&1 &
     soon "$PROGRAM" status --quiet

@@ -137,7 +137,7 @@ fn sign_on_example(language: &str) -> &'static str {
 fn with_sign_on(home: &Path) -> (Agent, Nginx) {
     let dir = home.display();
     let socket = format!("{dir}/api.sock");
-    let settings = sign_on_example("ini").replace("user:www-data", &format!("user:{PROXY}"));
+    let settings = sign_on_example("ini").replace("user:nginx", &format!("user:{PROXY}"));
     let settings = format!("{settings}socket = {socket}\nsocket-role = user:{PROXY} admin\n")
         + &format!("socket-role = user:{OTHER} read\n");
     let file = home.join("agent.conf");
