@@ -270,8 +270,9 @@ impl Supervisor {
                         }
                     }
                 }
-                // This ends the run with or without the lock. It replaces an outcome that the
-                // holder may have written since the read above.
+                // The holder of the lock may have written the outcome during this call.
+                Err(_) if Outcome::read(&self.dir).is_some() => continue,
+                // This ends the run with or without the lock.
                 Err(why) if clock::mono().since(last_reply_at) >= UNREACHABLE_MAX => {
                     let why = format!("may still be active: {why}");
                     self.write_outcome(Verdict::new(UnitEnd::Unknown, &why), 0)?;
