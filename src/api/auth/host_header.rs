@@ -76,10 +76,10 @@ fn is_unregistrable(name: &str) -> bool {
         return false;
     }
     let is_address = name.starts_with('[') || is_digits(last_label);
-    let is_single_word = !name.contains('.');
+    let has_no_dot = !name.contains('.');
     let is_reserved =
         RESERVED_DOMAINS.contains(&last_label) || name.ends_with(".svc.cluster.local");
-    is_address || is_single_word || is_reserved
+    is_address || has_no_dot || is_reserved
 }
 
 /// Removes the port from a `Host` value.
