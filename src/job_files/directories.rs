@@ -68,7 +68,7 @@ pub struct Reading {
     pub misnamed: Vec<FileProblem>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<FileProblem>,
-    /// What is valid, but certainly not meant, each with its job if it is a redirection.
+    /// What is valid, but certainly not meant, each with its job if that lacks a shell.
     pub traps: Vec<(FileProblem, Option<String>)>,
 }
 
@@ -239,7 +239,7 @@ impl Reading {
         }
         self.warnings.extend(checked.warnings.into_iter().map(|it| FileProblem::at(path, it)));
         for trap in checked.traps {
-            self.traps.push((FileProblem::at(path, trap.error), trap.redirecting_job));
+            self.traps.push((FileProblem::at(path, trap.error), trap.job_without_shell));
         }
         for (line, message) in checked.errors {
             self.keep(path, Some(line), message);

@@ -16,7 +16,7 @@ use bellwether_core::cron::Zones;
 use bellwether_core::job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_core::job::node_files::{Source, check_together};
 use bellwether_core::job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJob};
-use bellwether_core::problems::dropped_redirection;
+use bellwether_core::problems::missing_shell;
 use serde_json::{Map, Value};
 
 use bellwether_crontab::ImportRules;
@@ -54,8 +54,8 @@ pub struct CheckedFile {
 pub struct Trap {
     /// Its line and its message.
     pub error: FileError,
-    /// The name of the job, if that has a redirection and no shell.
-    pub redirecting_job: Option<String>,
+    /// The name of the job, if its command needs a shell and has none.
+    pub job_without_shell: Option<String>,
 }
 
 /// What a check needs on a host with these `zones`, apart from any cluster.
@@ -102,12 +102,12 @@ pub fn check(
         }
         checked.warnings.extend(job.warnings.iter().cloned());
         for error in &job.traps {
-            checked.traps.push(Trap { error: error.clone(), redirecting_job: None });
+            checked.traps.push(Trap { error: error.clone(), job_without_shell: None });
         }
         if let Some(valid) = valid {
-            if let Some(error) = dropped_redirection(valid.spec()) {
-                let redirecting_job = Some(valid.spec().name.clone());
-                checked.traps.push(Trap { error: located(&job, &error), redirecting_job });
+            if let Some(error) = missing_shell(valid.spec()) {
+                let job_without_shell = Some(valid.spec().name.clone());
+                checked.traps.push(Trap { error: located(&job, &error), job_without_shell });
             }
             // The reader of crontabs has its own words for these.
             if errors.is_empty() && !matches!(kind, FileKind::Cron(_)) {

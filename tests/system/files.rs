@@ -232,15 +232,29 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
         ),
         (
             &format!("{redirects} job >jobs.d/a.conf; chmod 644 jobs.d/*"),
-            "redirection",
+            "shell_missing",
             "a.conf:3: command: no shell",
             "a.n",
             gone,
         ),
         (
             &format!("{redirects} job | bellwether job apply -f -"),
-            "redirection",
+            "shell_missing",
             "a: command: no shell",
+            "a",
+            "bellwether job delete a --yes",
+        ),
+        (
+            "sed 's/= true/= true ; false/' job >jobs.d/a.conf; chmod 644 jobs.d/*",
+            "shell_missing",
+            "a.conf:3: command: no shell reads it, so only its first",
+            "a.n",
+            gone,
+        ),
+        (
+            "sed 's/= true/= true | false/' job | bellwether job apply -f -",
+            "shell_missing",
+            "a: command: no shell reads it, so only its first",
             "a",
             "bellwether job delete a --yes",
         ),
@@ -282,8 +296,8 @@ fn a_problem_of_a_line_concerns_only_the_jobs_that_have_it() {
     let wait_for = |wanted: &str| {
         wait_until(DEADLINE, wanted, || (kinds("/v1/summary") == wanted).then_some(()));
     };
-    wait_for("redirection");
-    assert_eq!([kinds("/v1/jobs/a.n/why"), kinds("/v1/jobs/b.n/why")], ["redirection", ""]);
+    wait_for("shell_missing");
+    assert_eq!([kinds("/v1/jobs/a.n/why"), kinds("/v1/jobs/b.n/why")], ["shell_missing", ""]);
     etc.write("cron.d/d", "DB=1\n@hourly root dump\n");
     let twice = ["cron.d/d:2: the job would run twice: ", "cron.d/c:2 runs the same line"];
     etc.run(Some(&agent), "bellwether job disable a.n; reload", 0, &twice);

@@ -90,7 +90,7 @@ impl JobFiles {
         }
         for (trap, job) in &self.reading.traps {
             let cause =
-                if job.is_some() { ProblemCause::Redirection } else { ProblemCause::FileInvalid };
+                if job.is_some() { ProblemCause::ShellMissing } else { ProblemCause::FileInvalid };
             let job = job.clone().unwrap_or_default();
             findings.push(Finding { job, ..finding(cause, &trap.path, &trap.to_string()) });
         }

@@ -71,6 +71,28 @@ impl CommandWords {
         None
     }
 
+    /// Whether a shell would find more than one command: in a list, a pipeline or further lines.
+    pub fn has_further_commands(&self) -> bool {
+        let Some(program) = self.words.first() else { return false };
+        // It gives its arguments to a shell on another host.
+        if program.text.rsplit('/').next() == Some("ssh") {
+            return false;
+        }
+        let mut is_in_exec_of_find = false;
+        for pair in self.words.windows(2) {
+            let word = &pair[0];
+            let next = &pair[1];
+            let is_operator = word.is_plain && ["&&", "||", "|"].contains(&&*word.text);
+            let has_semicolon = word.is_syntax && word.text.ends_with(';') && !is_in_exec_of_find;
+            let is_new_command = next.begins_line && !next.text.starts_with('-');
+            if is_operator || has_semicolon || is_new_command {
+                return true;
+            }
+            is_in_exec_of_find |= ["-exec", "-execdir"].contains(&&*word.text);
+        }
+        false
+    }
+
     /// The first word of the program that means something else to a shell, and its position.
     pub fn shell_syntax(&self) -> Option<(usize, &str)> {
         let is_syntax = |(at, word): &(usize, &CommandWord)| {
@@ -113,13 +135,14 @@ fn read(command: &str) -> Result<Vec<CommandWord>, Diagnostic> {
     Ok(splitter.words)
 }
 
-#[derive(Default)]
 struct CommandWord {
     text: String,
     /// Whether no part of the word is quoted.
     is_plain: bool,
     /// Whether a shell would not pass the word on as it is.
     is_syntax: bool,
+    /// Whether a line has ended between the previous word and this one.
+    begins_line: bool,
 }
 
 impl CommandWord {
@@ -255,8 +278,13 @@ impl<'a> WordSplitter<'a> {
 
     /// The word being read, or a new one.
     fn word(&mut self) -> &mut CommandWord {
-        let is_syntax = std::mem::take(&mut self.is_next_line);
-        self.word.get_or_insert(CommandWord { is_plain: true, is_syntax, ..CommandWord::default() })
+        let begins_line = std::mem::take(&mut self.is_next_line);
+        self.word.get_or_insert(CommandWord {
+            text: String::new(),
+            is_plain: true,
+            is_syntax: begins_line,
+            begins_line,
+        })
     }
 
     fn quoted_word(&mut self) -> &mut CommandWord {
@@ -310,6 +338,34 @@ mod tests {
     use bellwether_base::rng::Rng;
 
     use super::*;
+
+    #[test]
+    fn further_commands_are_told_from_arguments() {
+        for (command, wanted) in [
+            ("dump && upload", true),
+            ("dump || true", true),
+            ("dump | gzip", true),
+            ("dump; upload", true),
+            ("dump ; upload", true),
+            ("dump 'a b'; upload", true),
+            ("dump\nupload", true),
+            ("dump\r\n  /bin/upload\r\n", true),
+            ("find . -exec rm {} ; && upload", true),
+            ("", false),
+            ("\ndump\n", false),
+            ("dump;", false),
+            ("dump '&&' \\| \"a;\" b", false),
+            ("sh -c 'dump && upload\nclean'", false),
+            ("dump \\\n  shop", false),
+            ("dump\n  --all\n  -v", false),
+            ("grep -E a|b http://a/?b&c file", false),
+            ("find . -exec rm {} ; -print", false),
+            ("/usr/bin/ssh db1 dump && upload", false),
+        ] {
+            let words = command_words(command).unwrap();
+            assert_eq!(words.has_further_commands(), wanted, "{command:?}");
+        }
+    }
 
     /// The expected words are those that `printf '[%s]' …` prints in dash, except where dash
     /// expands something.

@@ -258,13 +258,20 @@ fn after_umask(command: &str) -> Option<&str> {
     is_mask.then_some(rest)
 }
 
-/// Why each run of the job `spec` would succeed without writing its file, if that is so.
-pub fn dropped_redirection(spec: &Spec) -> Option<DefinitionError> {
+/// Why each run of the job `spec` would succeed with a part of its work undone, if that is so.
+pub fn missing_shell(spec: &Spec) -> Option<DefinitionError> {
     if spec.executor != Executor::Shell || spec.shell != Shell::None {
         return None;
     }
-    // Notifications have this text, and what follows a ">" may be the end of a password.
-    command_words(&spec.command).ok()?.redirected_file()?;
-    let why = "no shell reads it, so the redirection to a file has no effect; add shell = true";
+    // Notifications have this text, so it quotes no word: that may be the end of a password.
+    let words = command_words(&spec.command).ok()?;
+    let why = if words.redirected_file().is_some() {
+        "no shell reads it, so the redirection to a file has no effect; add shell = true"
+    } else if words.has_further_commands() {
+        "no shell reads it, so only its first program runs, with the other commands as \
+         arguments; add shell = true, or write them in quotes on one line if that is meant"
+    } else {
+        return None;
+    };
     Some(DefinitionError::new("command", why))
 }

@@ -15,7 +15,7 @@ mod words;
 
 pub use host::{
     CRON_LINES_MAX, HostFacts, HostReport, NODE_FINDINGS_MAX, REPORT_MAX_BYTES, UnitFiles,
-    cron_line, cron_line_of, dropped_redirection, essence, subjects_of,
+    cron_line, cron_line_of, essence, missing_shell, subjects_of,
 };
 pub use tracker::{PROBLEMS_MAX, ProblemTracker};
 pub use words::{describe, node_names, problems_of, title, warning};

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 
-use super::host::{HostFacts, dropped_redirection, subjects_of};
+use super::host::{HostFacts, missing_shell, subjects_of};
 use crate::job::fields::value::Texts;
 use crate::job::{Spec, SpecReader};
 use crate::schedule::fits;
@@ -68,9 +68,9 @@ impl NeedIndex {
             return false;
         }
         let Ok(spec) = Spec::from_bytes(&job.spec) else { return true };
-        if let Some(error) = dropped_redirection(&spec) {
+        if let Some(error) = missing_shell(&spec) {
             let subject = ProblemSubject::Job(spec.name.clone());
-            let finding = Finding::new(ProblemCause::Redirection, subject, &error.to_string());
+            let finding = Finding::new(ProblemCause::ShellMissing, subject, &error.to_string());
             self.of_definitions.insert(job.id, Finding { job: spec.name.clone(), ..finding });
         }
         let mut subjects = Vec::new();
@@ -141,9 +141,11 @@ pub(super) fn with_jobs<'a>(
 /// Most jobs have none of these keys, and this is much faster than parsing all.
 fn may_have_problem(job: &Job) -> bool {
     let mut spec = SpecReader::new(&job.spec);
-    let may_redirect = spec.command().json().contains(&b'>') && spec.shell().is_default();
+    // In JSON, the end of a line begins with a backslash.
+    let has_syntax = spec.command().json().iter().any(|byte| b">&|;\\".contains(byte));
+    let may_need_shell = has_syntax && spec.shell().is_default();
     let has_needs = !spec.run_as_user().is_default()
         || !spec.secrets().is_default()
         || !spec.unit().is_default();
-    (may_redirect || has_needs) && spec.source_file().is_default()
+    (may_need_shell || has_needs) && spec.source_file().is_default()
 }

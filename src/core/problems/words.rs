@@ -2,7 +2,7 @@
 
 use bellwether_base::text::abridged;
 
-use super::host::{dropped_redirection, subjects_of};
+use super::host::{missing_shell, subjects_of};
 use crate::job::Spec;
 use crate::schedule::is_node_of;
 use crate::store::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem, State};
@@ -34,8 +34,8 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
 pub(super) fn is_about(finding: &Finding, spec: &Spec, subjects: &[ProblemSubject]) -> bool {
     match &finding.subject {
         ProblemSubject::Settings | ProblemSubject::Job(_) => false,
-        ProblemSubject::File(path) if finding.cause == ProblemCause::Redirection => {
-            *path == spec.source_file && !spec.disabled && dropped_redirection(spec).is_some()
+        ProblemSubject::File(path) if finding.cause == ProblemCause::ShellMissing => {
+            *path == spec.source_file && !spec.disabled && missing_shell(spec).is_some()
         }
         ProblemSubject::File(path) => {
             let directory = spec.source_file.rsplit_once('/').map(|(directory, _)| directory);

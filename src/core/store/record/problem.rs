@@ -40,8 +40,8 @@ pub enum ProblemCause {
     TimerActive,
     /// Cron or another job runs the same line.
     CronDuplicate,
-    /// A command has a redirection to a file, and no shell.
-    Redirection,
+    /// A command does only a part of its work, because no shell reads it.
+    ShellMissing,
     /// A server has other recipients than the others.
     RecipientsDiffer,
     /// A server lacks the program that delivers to a recipient.
@@ -164,7 +164,7 @@ impl Word for ProblemCause {
         (Self::UnitMissing, "unit_missing"),
         (Self::TimerActive, "timer_active"),
         (Self::CronDuplicate, "cron_duplicate"),
-        (Self::Redirection, "redirection"),
+        (Self::ShellMissing, "shell_missing"),
         (Self::RecipientsDiffer, "recipients_differ"),
         (Self::RecipientUnreachable, "recipient_unreachable"),
         (Self::TooMany, "too_many"),
@@ -182,7 +182,7 @@ variants!(ProblemCause "cause of a problem" {
     UnitMissing = 6 "unit_missing",
     TimerActive = 7 "timer_active",
     CronDuplicate = 8 "cron_duplicate",
-    Redirection = 9 "redirection",
+    ShellMissing = 9 "shell_missing",
     RecipientsDiffer = 10 "recipients_differ",
     RecipientUnreachable = 11 "recipient_unreachable",
     TooMany = 12 "too_many",
