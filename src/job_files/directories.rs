@@ -62,10 +62,10 @@ pub struct Reading {
     confirmed: Option<BTreeSet<u64>>,
     /// Why files or jobs were not taken.
     pub errors: Vec<FileProblem>,
-    /// The files that are passed over because of their names.
+    /// The files that are passed over because of their names, or because they are empty.
     pub ignored: Vec<FileProblem>,
-    /// Those of them that have jobs, and do not look like a backup.
-    pub misnamed: Vec<FileProblem>,
+    /// Those of them that are probably meant to define jobs.
+    pub unread: Vec<FileProblem>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<FileProblem>,
     /// What is valid, but certainly not meant, each with its job if that lacks a shell.
@@ -173,8 +173,8 @@ impl Reading {
             paths.extend(changed.map(|file| file.path.clone()));
             let kept = one.files.kept.iter().filter(|path| !other.files.kept.contains(path));
             paths.extend(kept.cloned());
-            let misnamed = one.misnamed.iter().filter(|file| !other.misnamed.contains(file));
-            paths.extend(misnamed.map(|file| file.path.clone()));
+            let unread = one.unread.iter().filter(|file| !other.unread.contains(file));
+            paths.extend(unread.map(|file| file.path.clone()));
         }
         paths
     }
@@ -190,7 +190,7 @@ impl Reading {
             Err(error) => return self.keep(dir, None, unreadable(&error)),
         };
         let misnamed = listing.ignored.iter().filter(|it| is_meant_to_be_read(Path::new(&it.path)));
-        self.misnamed.extend(misnamed.cloned());
+        self.unread.extend(misnamed.cloned());
         self.ignored.extend(listing.ignored);
         for path in listing.files {
             let read = path_text(&path).and_then(|text| Ok((text, read_regular(&path)?)));
@@ -204,6 +204,11 @@ impl Reading {
             let known_errors = self.errors.len();
             if let Err(error) = check_writers(&found) {
                 self.keep(&path, None, error.to_string());
+            } else if bytes.is_empty() {
+                // A failed copy or template leaves such a file, and its jobs are deleted.
+                let why = "is empty, so it defines no job; restore it, remove it, or add a comment";
+                self.ignored.push(FileProblem::new(&path, why.into()));
+                self.unread.push(FileProblem::new(&path, why.into()));
             } else if kind == FileKind::Jobs && !self.take_as_complete(&bytes) {
                 let why = "its last line has no end, so it may be half written; add one, or reload";
                 self.keep(&path, None, why.into());

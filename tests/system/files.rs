@@ -221,6 +221,8 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
         ("cp -p block jobs.d/a.conf", "file_invalid", "a.conf:6: command: the", "a.n", gone),
         ("cp -p job jobs.d/a.cfg", "file_not_read", "a.cfg: not read", "", gone),
         ("cp -p line cron.d/a.conf~; cp -p job jobs.d/a", "file_not_read", "d/a: not", "", gone),
+        (": >jobs.d/a.conf; chmod 644 jobs.d/*", "file_not_read", "a.conf: is empty", "", gone),
+        (": >cron.d/a; chmod 644 cron.d/*", "file_not_read", "d/a: is empty", "", gone),
         ("mkdir jobs.d/d; cp job jobs.d/d/a.conf", "file_not_read", "is a directory", "", gone),
         (&append("run_as_user = ann"), "user_refused", "a.n would fail on n: run", "a.n", gone),
         (

@@ -85,7 +85,7 @@ impl JobFiles {
     /// The problems that the files have on any host.
     pub(super) fn findings(&self) -> Vec<Finding> {
         let mut findings = [&self.errors[..], &self.changes].concat();
-        for file in &self.reading.misnamed {
+        for file in &self.reading.unread {
             findings.push(finding(ProblemCause::FileNotRead, &file.path, &file.to_string()));
         }
         for (trap, job) in &self.reading.traps {
