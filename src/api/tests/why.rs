@@ -121,6 +121,20 @@ fn runs_are_explained_by_what_became_of_them() {
 }
 
 #[test]
+fn a_first_due_time_in_a_suspension_is_not_called_a_future_one() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    pass(&mut world, 50);
+    world.talk(&[(&hourly(r#","disabled":true"#), "201")]);
+    pass(&mut world, 70);
+    world.talk(&[(&hourly(""), "201")]);
+    check(&mut world, "", "disabled", &["It was due at 2026-06-01 13:00", "12:50"]);
+    pass(&mut world, 80);
+    world.talk(&[(&define("a", r#""schedule":"5 * * * *""#), "201")]);
+    check(&mut world, "", "not_due", &["It is due at 2026-06-01 14:05."]);
+}
+
+#[test]
 fn a_retry_that_did_not_start_names_the_failure_before_it() {
     let mut world = world();
     world.talk(&[(&hourly(r#","retries":1"#), "201")]);

@@ -183,13 +183,24 @@ impl WhyQuestion<'_> {
 
     /// The first due time of a job without any history, if that has passed.
     fn passed_unrun(&self) -> Option<Second> {
-        let mut first = self.job.updated.second().plus(1);
+        let mut first = self.timing_since().plus(1);
         if self.view.scheduler.next_due(self.job, self.view.now).is_none() {
             // Its only due time may have passed in a suspension.
             first = self.job.created.second().max(self.job.anchor).plus(1);
         }
         let decided = self.job.decided_until.min(self.view.now.wall.second());
         self.view.past().scheduled(self.job, &(first..=decided)).next()
+    }
+
+    /// Since when the job is known to have had its present schedule, whether disabled or not.
+    fn timing_since(&self) -> Second {
+        let revisions = self.job.revisions();
+        let Some(oldest) = revisions.first() else { return self.job.updated.second() };
+        match revisions.iter().rfind(|revision| *revision.timing != *self.job.timing) {
+            Some(other) => other.until.second(),
+            // What came before the oldest revision may have been another schedule.
+            None => oldest.until.second(),
+        }
     }
 
     /// Why a job without any history has never run.
