@@ -60,6 +60,8 @@ pub(super) struct NotificationFacts<'a> {
     is_bound: bool,
     /// Whether the recipient knows of missed due times that are not over.
     has_misses: bool,
+    /// Whether it reports a failed or lost run of a deleted job.
+    is_deleted_failure: bool,
     now: Wall,
     pub(super) next: Option<Wall>,
 }
@@ -122,6 +124,9 @@ impl<'a> NotificationFacts<'a> {
                 .map_or_else(String::new, |job| missed(context, job, (execution, skip), &clock)),
             is_bound: execution.is_none() && skip.is_some_and(|entry| entry.skip.node.is_some()),
             has_misses: misses.any(|((_, to), _)| to == notification.recipient),
+            is_deleted_failure: notification.report.is_some()
+                && matches!(alert, NotificationKind::Failure | NotificationKind::Missed)
+                && state.job(notification.job).is_none(),
             clock,
             alert,
             now,
@@ -172,6 +177,10 @@ impl<'a> NotificationFacts<'a> {
         match (&self.about_cluster, &self.failed_node) {
             (Some(about), _) => about.text.clone(),
             (None, Some((_, advice))) => format!("{} {advice}", self.job_text(with_output)),
+            (None, None) if self.is_deleted_failure => {
+                let text = self.job_text(with_output);
+                format!("{text} The job has been deleted, so the run is not retried.")
+            }
             (None, None) => self.job_text(with_output),
         }
     }

@@ -11,6 +11,7 @@ mod alerts;
 mod batch;
 mod cluster;
 mod context;
+mod deleted;
 mod delivery;
 mod dropped;
 mod escaping;

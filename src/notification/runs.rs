@@ -1,4 +1,5 @@
-//! Notifications about single runs: their start, their end and their output.
+//! Notifications about single runs: their start, their end, their output, and the failures of
+//! deleted jobs.
 //!
 //! They are decided in the order of the journal. The state has the [`RunPosition`] up to which that
 //! is done, so a new leader finds the rest in the history of the jobs.
@@ -16,6 +17,8 @@ use bellwether_core::store::{
     StateChange,
 };
 
+use super::deleted;
+
 /// Most events that wait for a decision. Further ones are dropped and counted.
 const RUN_EVENTS_MAX: usize = 100_000;
 /// Most events and notifications for one record, apart from those of the last event in it.
@@ -24,8 +27,8 @@ const DECIDED_AT_ONCE: usize = 1_000;
 /// The events of runs about which nothing is decided yet.
 #[derive(Debug)]
 pub(super) struct RunEvents {
-    /// The events by the record that has caused them.
-    queue: BTreeMap<(Index, RunId), RunEvent>,
+    /// The events by the record that has caused them, their run and [`RunEvent::replaces_alert`].
+    queue: BTreeMap<(Index, RunId, bool), RunEvent>,
     /// Failed runs that need a retry. If that is cancelled, they are the last attempt.
     retrying: BTreeMap<RunId, (JobId, Execution)>,
     /// The last record that was applied before this leader began to watch.
@@ -34,7 +37,7 @@ pub(super) struct RunEvents {
     defaults: u64,
     /// Whether a rule in the settings applies to the runs of all jobs.
     has_each_run: bool,
-    /// Whether a rule about runs has been seen.
+    /// Whether a rule has been seen that may need one of these notifications.
     is_wanted: bool,
     /// How many events had no place.
     pub(super) dropped: u64,
@@ -50,6 +53,8 @@ struct RunEvent {
     has_output: bool,
     /// Whether it is older than the rules in the settings.
     is_before_settings: bool,
+    /// Whether it is the failure of a deleted job, for the recipients of alerts.
+    replaces_alert: bool,
 }
 
 impl RunEvents {
@@ -85,6 +90,7 @@ impl RunEvents {
                 self.push(index, RunEvent::end(job, execution, is_last, at));
             }
         }
+        self.note_deleted_failures(state, change);
         for &(job, run) in state.dequeued().iter().filter(|(_, run)| run.attempt == 1) {
             if let Some(execution) = self.execution(state, job, run) {
                 self.push(index, RunEvent::start(job, execution, at));
@@ -121,6 +127,13 @@ impl RunEvents {
     /// Adds the events of `job` that the former leader has left.
     pub(super) fn catch_up(&mut self, state: &State, job: &Job, defaults: &[NotificationRule]) {
         let Some(position) = state.notifications().position() else { return };
+        for (index, failure) in deleted::failures_in_history(state, job) {
+            if position.index < index && index <= self.began {
+                let finished = failure.run.outcome().map(|ending| ending.finished);
+                let at = finished.max(job.deletion().map(|it| it.until)).unwrap_or_default();
+                self.push(index, RunEvent::deleted_failure(job.id, failure, at));
+            }
+        }
         if !self.concerns(state, job.id) {
             return;
         }
@@ -154,7 +167,7 @@ impl RunEvents {
 
     /// Notes the rules of a job, so that the position is recorded before the job runs.
     pub(super) fn see(&mut self, rules: &[NotificationRule]) {
-        self.is_wanted |= rules.iter().any(NotificationRule::is_about_runs);
+        self.is_wanted |= rules.iter().any(|rule| rule.is_about_runs() || deleted::is_wanted(rule));
     }
 
     /// The notifications about the oldest events.
@@ -174,7 +187,12 @@ impl RunEvents {
                 continue;
             }
             let defaults = if event.is_before_settings { &[] } else { defaults };
-            decided.extend(event.notifications(state, &rules(&job.spec, defaults)));
+            let rules = rules(&job.spec, defaults);
+            if event.replaces_alert {
+                decided.extend(deleted::reports(state, job, &rules, event.execution, event.at));
+            } else {
+                decided.extend(event.notifications(state, &rules));
+            }
             if decided.len() >= DECIDED_AT_ONCE {
                 break;
             }
@@ -186,9 +204,31 @@ impl RunEvents {
     pub(super) fn position(&self, state: &State) -> Option<RunPosition> {
         let is_needed = self.is_wanted || state.notifications().position().is_some();
         let next = self.queue.keys().next();
-        let index = next.map_or(state.applied(), |(index, _)| Index(index.0 - 1));
+        let index = next.map_or(state.applied(), |(index, ..)| Index(index.0 - 1));
         let position = RunPosition { index, defaults: self.defaults };
         (is_needed && state.supports(Feature::Reports)).then_some(position)
+    }
+
+    /// Notes the failures of deleted jobs that the record that was just applied has made final.
+    fn note_deleted_failures(&mut self, state: &State, change: &StateChange) {
+        let mut failures = Vec::new();
+        if let StateChange::JobDeleted(id) = *change {
+            if let Some(job) = state.job_or_deleted(id) {
+                failures.push((id, deleted::failure_at_deletion(state, job)));
+            }
+        } else {
+            for ended in state.ended().iter().filter(|ended| state.job(ended.job).is_none()) {
+                if let Some(job) = state.job_or_deleted(ended.job) {
+                    failures.push((job.id, deleted::failure_of_fire(state, job, ended.execution)));
+                }
+            }
+        }
+        for (job, failure) in failures {
+            if let Some(failure) = failure {
+                let event = RunEvent::deleted_failure(job, failure, state.newest_wall());
+                self.push(state.applied(), event);
+            }
+        }
     }
 
     /// Ends the failed runs that will get no retry after all.
@@ -224,7 +264,7 @@ impl RunEvents {
             return;
         }
         if self.queue.len() < RUN_EVENTS_MAX {
-            self.queue.insert((index, event.execution.id()), event);
+            self.queue.insert((index, event.execution.id(), event.replaces_alert), event);
         } else {
             self.dropped += 1;
         }
@@ -240,7 +280,12 @@ impl RunEvent {
             kind: Some(NotificationKind::Start),
             has_output: false,
             is_before_settings: false,
+            replaces_alert: false,
         }
+    }
+
+    fn deleted_failure(job: JobId, execution: Execution, at: Wall) -> Self {
+        Self { replaces_alert: true, ..Self::end(job, execution, true, at) }
     }
 
     fn end(job: JobId, execution: Execution, is_last: bool, at: Wall) -> Self {
@@ -256,6 +301,7 @@ impl RunEvent {
             kind,
             has_output: execution.may_have_output(),
             is_before_settings: false,
+            replaces_alert: false,
         }
     }
 

@@ -640,3 +640,24 @@ fn a_webhook_uses_a_proxy_that_is_passed_and_the_log_names_one_that_is_not() {
         assert_eq!(agent.log().contains("use no proxy unless pass-env"), !is_passed);
     }
 }
+
+#[test]
+fn a_run_that_fails_after_its_job_was_deleted_is_notified() {
+    let (hook, requests) = serve();
+    let agent = Agent::builder().flag("--notify-webhook", &format!("http://{hook}/hook")).start();
+    let dir = tempfile::tempdir().expect("a directory");
+    let gate = dir.path().join("gate");
+    let command =
+        format!("touch {0}; while test -e {0}; do sleep 0.1; done; exit 3", gate.display());
+    let job =
+        json!({ "name": "backup", "schedule": "@manually", "shell": true, "command": command });
+    agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
+    wait_until(DEADLINE, "the run has started", || gate.exists().then_some(()));
+    agent.delete("/v1/jobs/backup", "").expect(200);
+    fs::remove_file(&gate).expect("the run has made it");
+    let (_, body) = requests.recv_timeout(DEADLINE).expect("a request");
+    let message: Value = serde_json::from_str(&body).expect("JSON");
+    assert_eq!(message["event"], "failure");
+    assert_eq!(message["execution"]["job_deleted"], true);
+    assert!(body.contains("status 3. The job has been deleted"), "{body}");
+}

@@ -17,12 +17,12 @@ impl Office {
     }
 
     /// Restarts the agent with `rules` in its settings.
-    fn use_rules(&mut self, rules: &[NotificationRule]) {
+    pub(super) fn use_rules(&mut self, rules: &[NotificationRule]) {
         self.node.local.settings.notifications.rules = rules.into();
         self.restart(self.journal.len());
     }
 
-    fn delete(&mut self, name: &str) {
+    pub(super) fn delete(&mut self, name: &str) {
         let job = self.node.state().job_named(name).expect("it exists").id;
         self.node.append(Record::JobDelete { job, kill: false }, "test");
     }

@@ -21,6 +21,7 @@ use crate::testing::{answered, ask, at, every_second, node_after, node_id, recor
 use crate::{DiskSpace, Durable, Input, Node};
 
 mod addresses;
+mod deleted;
 mod misses;
 mod reports;
 mod silences;
@@ -217,6 +218,12 @@ impl Office {
 
     /// Appends the beginning of a run. It takes effect in the next turn.
     fn claim(&mut self, name: &str) -> RunId {
+        // A node without a session, so that no process starts.
+        let node = NodeId::new(99).expect("not 0");
+        RunId { group: self.claim_on(name, vec![node]), node, attempt: 1 }
+    }
+
+    fn claim_on(&mut self, name: &str, targets: Vec<NodeId>) -> Index {
         let job = self.node.state().job_named(name).expect("it exists");
         let version = job.version;
         let job = job.id;
@@ -226,13 +233,11 @@ impl Office {
             due: None,
             clock_era: 0,
             trigger: FireTrigger::Manual,
-            // A node without a session, so that no process starts.
-            targets: vec![NodeId::new(99).expect("not 0")],
+            targets,
             parent: None,
             inputs: Inputs::default(),
         });
-        let group = self.node.append(claim, "test");
-        RunId { group, node: NodeId::new(99).expect("not 0"), attempt: 1 }
+        self.node.append(claim, "test")
     }
 
     /// Appends the end of a run.

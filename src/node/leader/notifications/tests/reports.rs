@@ -24,7 +24,7 @@ pub(super) fn plain(name: &str) -> Spec {
 
 impl Office {
     /// Restarts the agent with Dkron's webhooks. That for the ends of runs wants `on`.
-    fn use_webhooks(&mut self, on: &[NotificationKind]) {
+    pub(super) fn use_webhooks(&mut self, on: &[NotificationKind]) {
         let rule = |url: &str, on: &[NotificationKind]| NotificationRule {
             webhook: url.into(),
             on: on.into(),
@@ -39,7 +39,7 @@ impl Office {
     }
 
     /// Appends the end of a run that has printed something.
-    fn finish_printing(&mut self, run: RunId, end: FinalState) {
+    pub(super) fn finish_printing(&mut self, run: RunId, end: FinalState) {
         let decided = Ending::decided(end, Reason::Overlap, at(self.second).wall);
         let ending = Ending { reason: None, output_bytes: 5, ..decided };
         let finished = Finished { run, ending, tail: b"hello".to_vec() };
@@ -253,6 +253,7 @@ fn an_older_server_gets_no_record_that_it_cannot_read() {
     let jobs = [plain("a"), job("b"), job_with("c", &[Recovery])];
     let mut office = Office::new(&jobs);
     office.add_old_server();
+    let joined = office.journal.len();
     office.use_webhooks(&[Failure, Success, Output]);
     for name in ["a", "b", "c"] {
         let run = office.begin(name);
@@ -263,7 +264,8 @@ fn an_older_server_gets_no_record_that_it_cannot_read() {
     office.wait(100);
     let told = sorted(office.told()).join(", ");
     assert_eq!(told, "failure a, failure b, failure b, failure c, start a, start b, start c");
-    assert!(office.journal.iter().all(|record| record.schema() < Feature::Reports.schema()));
+    let written = &office.journal[joined..];
+    assert!(written.iter().all(|record| record.schema() < Feature::Reports.schema()));
     let body = r#"{"name":"d","command":"x","schedule":"@manually",
                    "notify":{"mail":"root","on":["output"]}}"#;
     ask(&mut office.node, Method::Post, "/v1/jobs", body);

@@ -5,7 +5,7 @@ use FinalState::{Failed, Succeeded};
 use bellwether_core::job::NotificationKind::{Failure, Recovery, Success};
 
 impl Office {
-    fn silence(&mut self, seconds: i64) {
+    pub(super) fn silence(&mut self, seconds: i64) {
         let job = self.node.state().job_named("a").expect("it exists").id;
         let until = at(self.second + seconds).wall.second();
         self.append(Record::Operation(Operation::Silence(job, until, String::new())));
