@@ -250,10 +250,10 @@ fn a_new_leader_reports_the_runs_that_its_predecessor_has_left_and_no_others() {
 
 #[test]
 fn an_older_server_gets_no_record_that_it_cannot_read() {
-    let jobs = [plain("a"), job("b"), job_with("c", &[Recovery])];
-    let mut office = Office::new(&jobs);
+    let mut office = Office::new(&[plain("a")]);
     office.add_old_server();
-    let joined = office.journal.len();
+    office.put(&job("b"));
+    office.put(&job_with("c", &[Recovery]));
     office.use_webhooks(&[Failure, Success, Output]);
     for name in ["a", "b", "c"] {
         let run = office.begin(name);
@@ -264,8 +264,7 @@ fn an_older_server_gets_no_record_that_it_cannot_read() {
     office.wait(100);
     let told = sorted(office.told()).join(", ");
     assert_eq!(told, "failure a, failure b, failure b, failure c, start a, start b, start c");
-    let written = &office.journal[joined..];
-    assert!(written.iter().all(|record| record.schema() < Feature::Reports.schema()));
+    assert!(office.journal.iter().all(|record| record.schema() < Feature::Reports.schema()));
     let body = r#"{"name":"d","command":"x","schedule":"@manually",
                    "notify":{"mail":"root","on":["output"]}}"#;
     ask(&mut office.node, Method::Post, "/v1/jobs", body);
