@@ -2,7 +2,9 @@
 //! the package with Ansible.
 
 use crate::common::commands::{command, wait_for_text};
-use crate::common::{Agent, Builder, DEADLINE, Net, leader_of, make_key, program, wait_until};
+use crate::common::{
+    Agent, Builder, DEADLINE, Net, leader_of, make_key, pass, program, wait_until,
+};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -464,6 +466,28 @@ fn the_largest_files_of_a_worker_arrive_and_one_job_more_changes_nothing() {
     etc.run(Some(&worker), "reload", 1, &["at most 1000 jobs"]);
     etc.run(None, "bellwether job check jobs.d", 1, &["more.conf:1: the files of a node may"]);
     assert_eq!(count().as_deref(), Some("1000"));
+}
+
+#[test]
+fn an_agent_catches_up_by_the_files_that_it_finds_at_its_start() {
+    let etc = Etc::new();
+    let log = etc.path().join("log");
+    let section = |name: &str, word: &str| {
+        let command = format!("echo {word} >>{}", log.display());
+        format!("[{name}]\nschedule = @every 4s\nshell = true\ncommand = {command}\n")
+    };
+    etc.write("jobs.d/a.conf", &["edited", "gone", "off"].map(|it| section(it, "old")).concat());
+    let mut agent = etc.agent(Agent::builder()).start();
+    etc.run(Some(&agent), "reload", 0, &[]);
+    agent.stop();
+    let off = section("off", "old") + "disabled = true\n";
+    etc.write("jobs.d/a.conf", &(section("edited", "new") + &off));
+    pass(Duration::from_secs(5));
+    etc.write("log", "");
+    agent.restart();
+    let written = || fs::read_to_string(&log).expect("it exists");
+    wait_until(DEADLINE, "two runs", || written().contains("new\nnew\n").then_some(()));
+    assert!(!written().contains("old"), "{}", written());
 }
 
 #[test]

@@ -280,6 +280,7 @@ impl Leader {
             unapplied: cx.replica.unapplied(),
             scheduler: cx.scheduler,
             can_start: &|node| self.dispatch.can_start(node),
+            awaits_file: &|job, node| self.dispatch.awaits_file_of(cx.replica.state(), job, node),
             has_started: &|run| self.dispatch.has_started(run),
             node_changes: self.dispatch.node_changes(),
             now: cx.now,

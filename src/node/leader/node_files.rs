@@ -1,17 +1,18 @@
 //! Stores the jobs of the files that nodes deliver, and deletes those of nodes that are gone.
 //!
 //! The leader compares the files with the state, appends the differences, and compares again when
-//! these are applied. The node gets its receipt when no difference is left.
+//! these are applied. The node gets its receipt when no difference is left. After the start of a
+//! node, the dispatch holds back the runs of each job until a comparison finds no difference in it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bellwether_api::{self as api, ChangeKey, FileChange};
-use bellwether_base::ident::{Index, JobId, NodeId};
+use bellwether_base::ident::{Boot, Index, JobId, NodeId};
 use bellwether_base::time::Mono;
 use bellwether_core::job::node_files::{FileFault, FileReceipt, NodeFiles};
 use bellwether_core::run::session::SessionBody;
-use bellwether_core::store::{Feature, MemberState, State};
+use bellwether_core::store::{Feature, MemberState, Record, State};
 
 use super::changes::keep_decided_due_times;
 use super::{Context, Leader};
@@ -42,24 +43,42 @@ pub(super) struct FileDeliveries {
 struct Delivery {
     /// `None` for a name that no node has any more.
     from: Option<NodeId>,
+    /// The start of the node that has read the files.
+    boot: Option<Boot>,
     node: String,
     files: Box<NodeFiles>,
     /// It waits until this time, and until this record is applied.
     not_before: Mono,
     after: Index,
     rounds: u8,
+    /// Whether it was compared with the jobs as they are after that record.
+    is_compared: bool,
     /// Whether it is stored, and is compared again when all servers are upgraded.
     awaits_upgrade: bool,
 }
 
 impl Delivery {
     fn new(from: Option<NodeId>, node: String, files: Box<NodeFiles>, not_before: Mono) -> Self {
-        Self { from, node, files, not_before, after: Index(0), rounds: 0, awaits_upgrade: false }
+        Self {
+            from,
+            boot: None,
+            node,
+            files,
+            not_before,
+            after: Index(0),
+            rounds: 0,
+            is_compared: false,
+            awaits_upgrade: false,
+        }
     }
 
-    /// Whether it waits for nothing but its time.
-    fn is_ready(&self, state: &State) -> bool {
-        self.after <= state.applied() && (!self.awaits_upgrade || state.supports(Feature::Privacy))
+    /// Whether it waits for nothing but its time. It is compared even if nothing may be stored, so
+    /// that the jobs without a change run.
+    fn is_ready(&self, state: &State, may_store: bool) -> bool {
+        self.after <= state.applied()
+            && !state.is_applying()
+            && (may_store || !self.is_compared)
+            && (!self.awaits_upgrade || state.supports(Feature::Privacy))
     }
 }
 
@@ -74,13 +93,22 @@ impl Leader {
         let FileDeliveries { queue, next_at, .. } = &mut self.files;
         if let Some(waiting) = queue.iter_mut().find(|it| it.node == member.name) {
             waiting.from = Some(from);
+            waiting.boot = Some(member.boot);
             waiting.files = files;
             waiting.rounds = 0;
+            waiting.is_compared = false;
             waiting.awaits_upgrade = false;
             return;
         }
         let not_before = next_at.get(&from).map_or(view.now.mono, |at| view.now.mono.max(*at));
-        queue.push_back(Delivery::new(Some(from), member.name.clone(), files, not_before));
+        let delivery = Delivery::new(Some(from), member.name.clone(), files, not_before);
+        queue.push_back(Delivery { boot: Some(member.boot), ..delivery });
+    }
+
+    /// Whether `node` has jobs of files, and one may differ from what it has read since its start.
+    pub(crate) fn awaits_files_with_jobs(&self, state: &State, node: NodeId) -> bool {
+        self.dispatch.awaits_files(state, node)
+            && state.member(node).is_some_and(|it| state.jobs_of_files(&it.name).next().is_some())
     }
 
     /// Gives each name that has jobs of files, but no node any more, an empty delivery.
@@ -111,10 +139,11 @@ impl Leader {
 
     /// When [`Leader::store_files`] must be called at the latest.
     pub(super) fn files_timeout(&self, view: View<'_>) -> Option<Mono> {
-        if self.files.queue.is_empty() || !self.may_store_files(view) {
+        if self.files.queue.is_empty() {
             return None;
         }
-        let ready = self.files.queue.iter().filter(|it| it.is_ready(view.state()));
+        let may_store = self.may_store_files(view);
+        let ready = self.files.queue.iter().filter(|it| it.is_ready(view.state(), may_store));
         ready.map(|delivery| delivery.not_before).min()
     }
 
@@ -124,14 +153,25 @@ impl Leader {
         if self.files_timeout(cx.view())? > now {
             return None;
         }
-        let is_ready = |it: &Delivery| it.is_ready(cx.replica.state()) && it.not_before <= now;
+        let may_store = self.may_store_files(cx.view());
+        let is_ready =
+            |it: &Delivery| it.is_ready(cx.replica.state(), may_store) && it.not_before <= now;
         let at = self.files.queue.iter().position(is_ready)?;
         let mut delivery = self.files.queue.remove(at)?;
         let mut plan = api::plan_files(&self.api_view(cx), &delivery.node, &delivery.files);
+        // What can't be changed stays as it is, and must not wait any longer.
+        let pending = if delivery.rounds < ROUNDS_MAX { &plan.changes[..] } else { &[] };
+        self.files_compared(cx, &delivery, pending);
+        delivery.is_compared = true;
+        if !may_store {
+            self.files.queue.push_back(delivery);
+            return None;
+        }
         if let Some(change) = plan.changes.first() {
             if delivery.rounds < ROUNDS_MAX {
-                if self.append_changes(cx, &delivery.node, plan.changes) {
+                if self.append_changes(cx, &delivery, plan.changes) {
                     delivery.rounds += 1;
+                    delivery.is_compared = false;
                 } else {
                     delivery.not_before = now + TRY_AGAIN_AFTER;
                 }
@@ -152,18 +192,29 @@ impl Leader {
     }
 
     fn may_store_files(&self, view: View<'_>) -> bool {
-        view.may_claim()
-            && view.health.space() == DiskSpace::Enough
-            && !view.state().is_applying()
-            && !self.is_restoring()
+        view.may_claim() && view.health.space() == DiskSpace::Enough && !self.is_restoring()
+    }
+
+    /// Lets the jobs run that have waited for these files, except those with `pending` changes.
+    fn files_compared(&mut self, cx: &Context<'_>, delivery: &Delivery, pending: &[FileChange]) {
+        let state = cx.replica.state();
+        let Some(member) = delivery.from.and_then(|from| state.member(from)) else { return };
+        if delivery.boot != Some(member.boot) || !self.dispatch.awaits_files(state, member.id) {
+            return;
+        }
+        let differing = pending.iter().filter_map(|change| change.stored).collect();
+        self.dispatch.files_compared(state, member.id, differing, cx.now);
+        for job in state.jobs_of_files(&member.name) {
+            self.catchups.resume(job.id);
+        }
     }
 
     /// Appends all `changes`, or none if one of them must wait. Returns whether it has.
     fn append_changes(
         &mut self,
         cx: &mut Context<'_>,
-        node: &str,
-        changes: Vec<FileChange>,
+        Delivery { from, node, .. }: &Delivery,
+        mut changes: Vec<FileChange>,
     ) -> bool {
         let waits = |change: &FileChange| {
             self.is_locked(&ChangeKey::Job(change.name.clone()))
@@ -172,13 +223,26 @@ impl Leader {
         if changes.iter().any(waits) {
             return false;
         }
-        let stored: BTreeSet<JobId> = changes.iter().filter_map(|change| change.stored).collect();
-        for job in stored {
+        let mut to_decide = BTreeSet::<JobId>::new();
+        for change in &changes {
+            let Some(job) = change.stored else { continue };
+            // The file may have changed before the undecided due times.
+            let is_awaited =
+                from.is_some_and(|it| self.dispatch.awaits_file_of(cx.replica.state(), job, it));
+            if !is_awaited || !keeps_due_times(&change.record) {
+                to_decide.insert(job);
+            }
+        }
+        for job in to_decide {
             if !self.decide_due_times(cx, job, false) {
                 return false;
             }
         }
-        let fields = vec![("node", node.to_owned()), ("jobs", changes.len().to_string())];
+        if let Some(from) = *from {
+            let mut records = Vec::from_iter(changes.iter_mut().map(|change| &mut change.record));
+            self.dispatch.hand_over_due_times(cx.replica.state(), from, &mut records);
+        }
+        let fields = vec![("node", node.clone()), ("jobs", changes.len().to_string())];
         cx.effects.log(Level::Info, "the files of a node change jobs", fields);
         for FileChange { name, author, mut record, .. } in changes {
             keep_decided_due_times(cx.view(), &mut record);
@@ -210,6 +274,11 @@ impl Leader {
         cx.effects.send_session(from, message);
         None
     }
+}
+
+/// Whether the undecided due times of a job are still owed after `change`.
+fn keeps_due_times(change: &Record) -> bool {
+    change.job_put().is_some_and(|put| put.mark.is_none() && !put.facts.disabled)
 }
 
 fn last_index(view: View<'_>) -> Index {

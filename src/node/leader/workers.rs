@@ -242,6 +242,10 @@ impl Leader {
             let briefing = briefing(state, &remaining, node);
             cx.effects.send_session(node, self.sessions.brief(node, &briefing));
         }
+        // A worker delivers its files only after this, and the runs of their jobs wait for them.
+        if self.awaits_files_with_jobs(cx.replica.state(), node) {
+            cx.effects.send_session(node, self.sessions.ask_for_condition(node));
+        }
         // A node that has left waits only for this response.
         if state == MemberState::Registered {
             self.dispatch.session_began(cx.replica.state(), node, cx.now);

@@ -170,6 +170,13 @@ impl Node {
         // A change that has waited for another one is made before anything else is decided about
         // its job.
         self.retry_waiting_changes();
+        // Likewise, what this node has missed is decided by the files that it has now.
+        if let Some(leader) = &self.leader
+            && leader.awaits_files_with_jobs(self.state(), self.local.me())
+        {
+            self.deliver_files();
+            self.store_files();
+        }
         let Some((leader, mut cx)) = self.leading() else { return };
         leader.decide(&mut cx);
         // One turn of the event loop may bring hundreds of messages, but has only one tick.
@@ -185,7 +192,14 @@ impl Node {
             leader.record_problems(&mut cx);
         }
         leader.send_notifications(&mut cx);
-        if is_tick && let Some(receipt) = leader.store_files(&mut cx) {
+        if is_tick {
+            self.store_files();
+        }
+    }
+
+    fn store_files(&mut self) {
+        let Some((leader, mut cx)) = self.leading() else { return };
+        if let Some(receipt) = leader.store_files(&mut cx) {
             self.files.stored(receipt, &mut self.effects);
         }
     }

@@ -146,6 +146,7 @@ impl Dispatch {
         self.conditions.retain(|&node, _| state.member(node).is_some());
         self.removed.retain(|&node| state.member(node).is_some());
         self.returned.retain(|&node, _| state.member(node).is_some());
+        self.files.forget_removed_nodes(state);
     }
 
     /// A number that changes when a node comes, goes, or changes its condition.

@@ -6,6 +6,7 @@
 //! and does what [`Dispatch::poll`] returns.
 
 mod contacts;
+mod files;
 mod moves;
 mod queued;
 mod results;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 pub use contacts::{BY_HAND_MAX, OpenRunCounts, WAITING_PER_NODE};
 use contacts::{WaitingRuns, is_manual};
+use files::FileChecks;
 use moves::PendingMoves;
 use queued::QueueDeadlines;
 use retries::PendingRetries;
@@ -66,7 +68,8 @@ pub enum RunContact {
     /// The node has not reported the run to this leader yet, and was asked about it.
     Nothing,
     /// The run was claimed by this leader, or has certainly not started before. It can't be ordered
-    /// yet, because its node has no session, or must not be ordered yet, because it is a retry.
+    /// yet, because its node has no session, or must not be ordered yet, because it is a retry or
+    /// its file may have changed.
     Unsent,
     /// The order was sent in the current session of the node, which has not accepted it yet.
     Ordered,
@@ -138,6 +141,7 @@ pub struct Dispatch {
     queued: QueueDeadlines,
     retries: PendingRetries,
     moves: PendingMoves,
+    files: FileChecks,
     /// The runs in `runs` that were given up as lost.
     lost: BTreeSet<RunId>,
     /// The nodes that can be reached.
@@ -502,9 +506,13 @@ impl Dispatch {
         if self.removed.contains(&run.node) {
             return;
         }
+        let awaits_file = self.awaits_file_of(state, job, run.node);
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
         let deadline = tracked.deadline;
-        if self.retired.contains(&run.node) {
+        if self.files.is_outdated(run) && !tracked.is_ordered {
+            return self.decide(run, FinalState::Missed, Reason::Unreachable, now);
+        }
+        if self.retired.contains(&run.node) || (awaits_file && !tracked.is_ordered) {
             self.note(run, RunContact::Unsent);
             self.checks.arm(deadline, run);
             return;

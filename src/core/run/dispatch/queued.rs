@@ -61,6 +61,7 @@ impl Dispatch {
     pub(super) fn update_waits(&mut self, state: &State, now: Now) {
         for run in state.ended() {
             self.moves.forget(run.execution.id());
+            self.files.forget(run.execution.id());
         }
         let ended = state.ended().iter().map(|run| (run.job, run.execution.id()));
         for (job, run) in state.enqueued().iter().chain(state.dequeued()).copied().chain(ended) {

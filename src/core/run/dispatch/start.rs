@@ -26,6 +26,9 @@ impl Dispatch {
     /// Orders the open runs of the fire that the last applied record has claimed.
     pub(super) fn claimed(&mut self, state: &State, scheduler: &Scheduler, job: JobId, now: Now) {
         let Some(fire) = state.fire(job, state.applied()) else { return };
+        for run in fire.open_runs() {
+            self.note_if_unchecked(state, job, run);
+        }
         let runs = fire.started_runs().take(rules::targets_ordered()).collect();
         self.start(state, scheduler, Batch { job, fire, runs, was_queued: false }, now);
         for run in fire.runs_in(Queue::Offset) {

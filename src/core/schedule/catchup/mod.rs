@@ -39,6 +39,8 @@ pub struct CatchupView<'a> {
     pub can_start: NodeReach<'a>,
     /// A number that changes when `can_start` may have changed for any node.
     pub node_changes: u64,
+    /// Whether a job may differ from its file on a node. See [`NodeCatchups::resume`].
+    pub awaits_file: &'a dyn Fn(JobId, NodeId) -> bool,
     /// Whether a process of a run was reported.
     pub has_started: &'a dyn Fn(RunId) -> bool,
     /// The time.
@@ -60,7 +62,7 @@ pub struct NodeCatchups {
     inherited: Vec<JobId>,
     /// When these are examined, because the nodes have had time to connect. `None` without any.
     inherited_at: Option<Mono>,
-    /// The jobs that wait for an open fire, or for an unapplied record.
+    /// The jobs that wait for an open fire, an unapplied record, or their file.
     deferred: BTreeSet<JobId>,
     /// The jobs that wait for further returning nodes: see [`GATHER_FOR`].
     gathering: BTreeSet<JobId>,
@@ -109,8 +111,8 @@ impl NodeCatchups {
         }
     }
 
-    /// Queues `job` again if it is deferred.
-    fn resume(&mut self, job: JobId) {
+    /// Queues `job` again if it is deferred. Must be called when its file is no longer awaited.
+    pub fn resume(&mut self, job: JobId) {
         let was_deferred = self.deferred.remove(&job);
         if was_deferred {
             self.queue.insert(job);
@@ -208,6 +210,10 @@ impl NodeCatchups {
                     self.await_nodes(job.id, &miss, &nodes);
                     continue;
                 };
+                if nodes.iter().any(|&node| (view.awaits_file)(job.id, node)) {
+                    self.deferred.insert(job.id);
+                    continue;
+                }
                 if !is_wanted(view, job, &spec, &due, &miss, returned) {
                     continue;
                 }

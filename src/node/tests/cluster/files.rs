@@ -22,17 +22,17 @@ use crate::{FileDelay, FileProgress, Input};
 const WORKER: usize = 3;
 const LIAR: usize = 4;
 /// The content of a file or directory in which its node has found an error.
-const BAD: &str = "!";
+pub(super) const BAD: &str = "!";
 
 /// The name of each file in `/d`, with its content. `|` separates lines. A section gets the
 /// schedule and the command that it lacks.
-type Files<'a> = [(&'a str, &'a str)];
+pub(super) type Files<'a> = [(&'a str, &'a str)];
 
 fn with_two_workers(seed: u64) -> World {
     calm_with(Crew { voters: 3, spares: 0, workers: 2 }, seed)
 }
 
-fn reload(world: &mut World, at: usize, files: &Files<'_>) {
+pub(super) fn reload(world: &mut World, at: usize, files: &Files<'_>) {
     let number = world.machines[at].files.as_ref().map_or(1, |old| old.number + 1);
     let mut new = Box::new(NodeFiles { number, ..NodeFiles::default() });
     for (name, text) in files {

@@ -7,6 +7,7 @@
 
 mod addresses;
 mod audit;
+mod changed_files;
 mod choices;
 mod clients;
 mod conditions;

@@ -41,6 +41,8 @@ struct Claimed {
     kill_grace: Duration,
     has_lock: bool,
     lock_timeout: Duration,
+    /// The definition, if it is from a file.
+    of_file: Option<Spec>,
 }
 
 pub(super) struct Watch {
@@ -208,6 +210,7 @@ impl Watch {
                     kill_grace: spec.kill_grace,
                     has_lock: spec.lock().is_some(),
                     lock_timeout: spec.lock_timeout,
+                    of_file: (!spec.source_file.is_empty()).then_some(spec),
                 };
                 self.claims.insert(*group, claimed);
             }
@@ -278,6 +281,8 @@ impl Watch {
             (FinalState::Missed, Some(Reason::Unreachable | Reason::Unable(_)))
                 if claimed.has_lock && since != claimed.wall
                     || self.oracle.slots.granted(run).is_some() => {}
+            (FinalState::Missed, Some(Reason::Unreachable))
+                if run.attempt == 1 && self.is_withdrawn_by_file(claimed) => {}
             (FinalState::Missed, _) if !self.steps => {
                 let waited = entry.wall.ms_since(since);
                 let same = entry.epoch == claimed.epoch && retry.is_none();
@@ -287,6 +292,14 @@ impl Watch {
             }
             _ => {}
         }
+    }
+
+    /// Whether the file of the job no longer asks for the process that was `claimed`.
+    fn is_withdrawn_by_file(&self, claimed: &Claimed) -> bool {
+        let Some(old) = &claimed.of_file else { return false };
+        let Some(job) = self.oracle.state.job(claimed.job) else { return true };
+        let new = Spec::from_bytes(&job.spec).unwrap();
+        new.source_disabled || new.command != old.command || new.env != old.env
     }
 
     /// Checks that a new leader has all records that were committed in lower epochs.

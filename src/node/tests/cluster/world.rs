@@ -77,7 +77,7 @@ pub(super) struct World {
 }
 
 /// The nodes of a simulation.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Crew {
     pub(super) voters: usize,
     /// Servers that are no voters at the beginning.

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::{self, JobTraits, Zone};
+use bellwether_core::job::node_files::Source;
 use bellwether_core::job::{Concurrency, RunOn, Spec};
 use bellwether_core::store::{
     Claim, ClockReturn, FireTrigger, Job, JobPut, Record, Restored, SetBack, Skip,
@@ -145,13 +146,32 @@ impl Oracle {
         }
     }
 
+    /// Whether the new job of `put` owes due times before `now` for deleted lines of its crontab,
+    /// none of which has had a process for them.
+    fn replaces_line(&self, put: &JobPut, now: Second) -> bool {
+        let Some(mark) = put.mark.filter(|mark| *mark < now) else { return false };
+        let Some(file) = Source::of(&put.spec).filter(Source::is_crontab) else { return false };
+        let is_alike =
+            |job: &&Job| *job.timing == put.timing && job.source().as_ref() == Some(&file);
+        // One with a dependent job is deleted last.
+        let is_retired = |job: &&Job| job.facts.disabled && self.state.job(job.id).is_some();
+        let jobs = self.state.deleted_jobs().chain(self.state.jobs().filter(is_retired));
+        let former: Vec<&Job> = jobs.filter(is_alike).collect();
+        let mut later =
+            former.iter().flat_map(|job| job.executions()).filter(|it| it.due > Some(mark));
+        !former.is_empty()
+            && later.all(|it| it.run.outcome().is_none_or(|ending| !ending.end.may_have_started()))
+    }
+
     pub(super) fn put(&mut self, put: &JobPut, stored: Option<&Job>, wall: Wall) {
         let spec = Spec::from_bytes(&put.spec).unwrap();
         let now = wall.second();
         let start = spec.starts_at.map_or(now, |at| at.second().plus(-1));
         let expected = now.max(start);
         let Some(job) = stored else {
-            assert_eq!(put.mark, Some(expected), "{}: earlier due times don't count", put.name);
+            if !self.replaces_line(put, expected) {
+                assert_eq!(put.mark, Some(expected), "{}: earlier due times don't count", put.name);
+            }
             return;
         };
         let old = Spec::from_bytes(&job.spec).unwrap();
