@@ -102,7 +102,7 @@ fn root_writes_no_output_through_a_link_of_the_agent() {
 
 #[test]
 fn an_upgraded_launcher_does_not_follow_a_link_in_the_place_of_the_data_directory() {
-    let Some((home, agent)) = start_with(&[], &|_| {}) else { return };
+    let Some((home, mut agent)) = start_with(&[], &|_| {}) else { return };
     let launcher = agent.launcher_pid();
     let victim = Victim::new(home.path());
     victim.replace(&home.path().join("data"));
@@ -111,7 +111,7 @@ fn an_upgraded_launcher_does_not_follow_a_link_in_the_place_of_the_data_director
         victim.check_untouched("data");
         (!alive(launcher)).then_some(())
     });
-    assert!(agent.log().contains("may not write to the data directory"), "{}", agent.log());
+    agent.wait_for_log("may not write to the data directory");
 }
 
 /// Whoever owns the directory could put another file of root in the place of either.
