@@ -127,6 +127,11 @@ impl Stage {
             fs::write(files.path().join(name), text).expect("room");
         }
         let mut stage = Self { agents, files };
+        // The leader follows the first job that has a recipient with a record of its own.
+        wait_until(DEADLINE, "the journal has the position of the notifications", || {
+            let dump = stage.command("journal dump DIR").output().expect("it starts");
+            String::from_utf8_lossy(&dump.stdout).contains(r#""kind":"notices""#).then_some(())
+        });
         stage.provide(needs);
         stage
     }
