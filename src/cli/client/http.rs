@@ -31,6 +31,9 @@ const TOKEN_VARIABLE: &str = "BELLWETHER_TOKEN_FILE";
 /// Where this file is without the variable, in the home directory.
 const TOKEN_PATH: &str = ".config/bellwether/token";
 
+/// A path that needs no token.
+const PROBED_PATH: &str = "/health";
+
 /// The exit code when the agent refuses.
 pub(crate) const REFUSED: u8 = 1;
 /// The exit code when no agent responds, or the cluster has no leader.
@@ -120,6 +123,27 @@ impl Client {
         self
     }
 
+    /// Whether a request would send a token without TLS.
+    pub(crate) fn exposes_token(&self) -> bool {
+        self.token.is_some() && self.link.url.as_ref().is_some_and(|url| !url.is_https)
+    }
+
+    /// Finds out without the token whether the port expects TLS, which is an error.
+    pub(crate) fn probe(self) -> Result<(), NoResponse> {
+        let Link { endpoint, url, .. } = &self.link;
+        let endpoint = endpoint.clone();
+        let Some(url) = url.clone() else { return Ok(()) };
+        let mut response =
+            Self { token: None, ..self }.send("GET", PROBED_PATH, RequestBody::Nothing)?;
+        // A proxy need not pass on this path, so other responses say nothing.
+        if response.status == 400
+            && let Some(why) = response.misdirection(&url, PROBED_PATH)
+        {
+            return Err(NoResponse::new(format!("{endpoint}: {why}"), false));
+        }
+        Ok(())
+    }
+
     /// Sends a request and reads the head of the response. `target` is a path with an optional
     /// query.
     pub(crate) fn request(
@@ -128,7 +152,25 @@ impl Client {
         target: &str,
         sent: RequestBody,
     ) -> Result<ClientResponse, NoResponse> {
-        let Link { mut stream, endpoint, url } = self.link;
+        let endpoint = self.link.endpoint.clone();
+        let url = self.link.url.clone();
+        let mut response = self.send(method, target, sent)?;
+        match url.and_then(|url| response.misdirection(&url, target)) {
+            Some(why) => {
+                let message = format!("{endpoint}: {why}");
+                Err(NoResponse::new(message, response.status == 502 && is_change(method)))
+            }
+            None => Ok(response),
+        }
+    }
+
+    fn send(
+        self,
+        method: &str,
+        target: &str,
+        sent: RequestBody,
+    ) -> Result<ClientResponse, NoResponse> {
+        let Link { mut stream, url, .. } = self.link;
         let (host, prefix) =
             url.as_ref().map_or(("localhost", ""), |url| (&url.authority, &url.prefix));
         let mut head =
@@ -160,14 +202,7 @@ impl Client {
         let response = ClientResponse::read(stream, method != "HEAD")
             .map_err(|error| written.err().unwrap_or(error));
         log_request(method, target, &response, began);
-        let mut response = response.map_err(|error| NoResponse::of(&error, is_change(method)))?;
-        match url.and_then(|url| response.misdirection(&url, target)) {
-            Some(why) => {
-                let message = format!("{endpoint}: {why}");
-                Err(NoResponse::new(message, response.status == 502 && is_change(method)))
-            }
-            None => Ok(response),
-        }
+        response.map_err(|error| NoResponse::of(&error, is_change(method)))
     }
 }
 

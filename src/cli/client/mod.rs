@@ -154,14 +154,29 @@ impl<'a> ApiClient<'a> {
             }
         }
         let timeout = if request.has_timeout { Some(self.timeout.get()) } else { None };
-        let link = self.connector.borrow_mut().connect(self.endpoint.get(), timeout);
-        let client = Client::new(link, self.world)?;
-        self.endpoint.get_or_init(|| client.endpoint().clone());
+        let client = self.connect(timeout)?;
         let header = request.header.iter().map(|(name, value)| (*name, value.as_str()));
         let client = client.with_fields(header);
         let response = client.request(&request.method, &request.target, request.body)?;
         self.warn_if_stale(&response);
         Ok(response)
+    }
+
+    /// Opens a connection. Only an agent that is known not to expect TLS gets a token without it.
+    fn connect(&self, timeout: Option<Duration>) -> Result<Client, Failure> {
+        let link = self.connector.borrow_mut().connect(self.endpoint.get(), timeout);
+        let client = Client::new(link, self.world)?;
+        if self.endpoint.get().is_some() {
+            return Ok(client);
+        }
+        let endpoint = client.endpoint().clone();
+        if !client.exposes_token() {
+            self.endpoint.get_or_init(|| endpoint);
+            return Ok(client);
+        }
+        client.probe()?;
+        self.endpoint.get_or_init(|| endpoint);
+        self.connect(timeout)
     }
 
     /// Says once if the server has responded without its leader.

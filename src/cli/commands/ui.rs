@@ -54,7 +54,12 @@ struct Gate<'a> {
 pub(crate) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let refuse = |why: String| Failure::refused(why);
     // Without an agent, this verb ends as the others do.
-    Client::connect(cx.line, cx.world, TIMEOUT)?;
+    let client = Client::connect(cx.line, cx.world, TIMEOUT)?;
+    if client.exposes_token() {
+        client.probe()?;
+    } else {
+        drop(client);
+    }
     let cannot_listen = |error: io::Error| refuse(format!("cannot listen on 127.0.0.1: {error}"));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(cannot_listen)?;
     let port = listener.local_addr().map_err(cannot_listen)?.port();

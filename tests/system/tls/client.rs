@@ -1,7 +1,7 @@
 //! The command line as a client of agents and of nginx.
 
-use std::io::{BufRead, BufReader};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
 
 use super::{Site, TOKEN, free_address, reload};
 use crate::common::{Agent, Certificate, DEADLINE, Keeper, LOCAL, wait_until};
@@ -44,6 +44,33 @@ fn each_mistake_gets_a_message_that_says_what_to_do() {
         Certificate::new(site.path(), "tls", options);
         site.check(&format!("{}; {trusting}", reload(&agent)), 3, wanted);
     }
+}
+
+#[test]
+fn a_port_that_expects_tls_gets_no_token_without_it() {
+    let site = Site::new();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let at = listener.local_addr().expect("it is bound");
+    let scripts = [format!("jobs --addr {at}"), format!("pause --addr http://{at}")];
+    let count = scripts.len();
+    let server = std::thread::spawn(move || {
+        let mut heads = Vec::new();
+        for stream in listener.incoming().take(count) {
+            let mut stream = stream.expect("a connection");
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            heads.extend(lines.take_while(|line| !line.is_empty()));
+            let response = b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n";
+            stream.write_all(response).expect("the client waits");
+        }
+        heads.join("\n")
+    });
+    site.write("own.token", TOKEN);
+    for script in scripts {
+        let script = format!("BELLWETHER_TOKEN_FILE=own.token bellwether {script}");
+        site.check(&script, 3, "it may need https://");
+    }
+    let heads = server.join().expect("it has served both");
+    assert!(heads.contains("Host: ") && !heads.contains(TOKEN), "{heads}");
 }
 
 #[test]
