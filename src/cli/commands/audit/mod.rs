@@ -156,8 +156,8 @@ impl Feed {
                 && after > page.last.saturating_add(page.pending)
             {
                 return Err(Failure::refused(format!(
-                    "{}: the log ends at entry {}, but entry {after} was shown before; see: \
-                     bellwether help audit verify",
+                    "{}: the log ends at entry {}, but entry {after} was shown before; if the node \
+                     was replaced, move the cursor file away; see: bellwether help audit verify",
                     self.log.name(),
                     page.last
                 )));

@@ -71,6 +71,9 @@ pub(crate) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if !has_files && findings.iter().any(|finding| matches!(finding, Finding::Missing(..))) {
         problems.push("for the repair, see \"A damaged log\" in audit.md of the manual".into());
     }
+    if !has_files && findings.iter().any(may_follow_replacement) {
+        problems.push("if this node was replaced under its name, begin a new head".into());
+    }
     if !problems.is_empty() {
         return Err(Failure::refused(problems.join("\n")));
     }
@@ -85,6 +88,11 @@ pub(crate) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// A new node begins its own logs again, and copies only the shared ones.
+fn may_follow_replacement(finding: &Finding) -> bool {
+    matches!(finding, Finding::Truncated(log, _) | Finding::Rewritten(log, _) if !log.is_shared())
 }
 
 /// Says which entries were read, and returns the logs that had any.
