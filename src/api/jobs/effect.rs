@@ -13,7 +13,7 @@ use bellwether_core::job::Feature;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{
-    Claim, DELETED_KEEP, FinalState, FireTrigger, Job, Member, Operation, Record, Servers,
+    Claim, DELETED_KEEP, DueTime, FinalState, FireTrigger, Job, Member, Operation, Record, Servers,
 };
 
 use crate::cluster::voters::name_of;
@@ -136,6 +136,14 @@ impl Consequences {
                 let nodes = abridged(&Vec::from_iter(nodes), NAMED_MAX);
                 self.add(Kind::Repeat, format!("this due time {what} on {nodes}"));
             }
+        }
+        let is_later_manual = |due: &DueTime<'_>| {
+            due.trigger() == FireTrigger::Manual
+                && due.reruns() == 0
+                && claim.due.is_some_and(|repeated| repeated < due.at)
+        };
+        if job.ended_due_times().filter(is_later_manual).any(|due| due.success().is_some()) {
+            self.add(Kind::Repeat, "a manual run has succeeded since, and may have done this work");
         }
     }
 

@@ -101,6 +101,12 @@ fn a_rerun_says_if_it_repeats_work_that_may_be_done() {
             ("DELETE /v1/jobs/a", &[history, "a restored job will not be silenced"]),
         ],
     );
+    let by_hand = "a manual run has succeeded since, and may have done this work";
+    for (end, wanted) in [(FinalState::Failed, &[][..]), (FinalState::Succeeded, &[by_hand])] {
+        world.body("POST /v1/jobs/a/run", 200);
+        world.end(world.state.applied().0, 1, end, b"");
+        check(&mut world, &[("POST /v1/jobs/a/rerun?at=13:00", wanted)]);
+    }
 }
 
 #[test]

@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 
 use bellwether_api::types::{
-    Backfill, Execution, ExecutionState, Job, JobStateName, PauseState, RerunPlan, RerunPreview,
+    Backfill, ConsequenceKind, DryRunKeys, Execution, ExecutionState, Job, JobStateName,
+    PauseState, RerunPlan, RerunPreview,
 };
 use bellwether_api::{ErrorCode, listed};
 use bellwether_base::english::counted;
@@ -19,7 +20,7 @@ use super::lists::{foreign_zone, with_times};
 use super::selection;
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
-use crate::client::{Request, in_path, job_path};
+use crate::client::{Request, in_path, job_path, read_json};
 use crate::context::Context;
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
@@ -134,6 +135,15 @@ fn repeat_misses(cx: &Context<'_>, name: &str, first: Wall) -> Result<u8, Failur
             "no missed due time of {shown_name} can be rerun now; see: bellwether why {shown_name}"
         )));
     }
+    if let Some((newest, _)) = due_times.last()
+        && let Some(why) = why_done(cx, name, *newest)
+    {
+        let first = shown(cx, first);
+        return Err(Failure::refused(format!(
+            "{shown_name} was missed, but {why}; to repeat it anyway: bellwether rerun \
+             {shown_name} --since {first}"
+        )));
+    }
     let code = rerun_each(cx, name, &due_times, None)?;
     if preview.plan.more {
         log::error!(
@@ -141,6 +151,15 @@ fn repeat_misses(cx: &Context<'_>, name: &str, first: Wall) -> Result<u8, Failur
         );
     }
     Ok(if code == 0 && preview.plan.more { REFUSED } else { code })
+}
+
+/// Why the work of the due time `at` may be done already, as the agent says it.
+fn why_done(cx: &Context<'_>, name: &str, at: Wall) -> Option<String> {
+    // The rerun itself says what is wrong.
+    let response = cx.client.preview(Request::post(&due_path(name, at)).with_effect()).ok()??;
+    let consequences = read_json::<DryRunKeys>(response).ok()?.effect?.consequences;
+    let repeat = consequences.into_iter().find(|it| it.kind.is(ConsequenceKind::Repeat))?;
+    Some(repeat.text.to_string())
 }
 
 /// Reruns the due time of `run`. Returns the exit code.
@@ -173,6 +192,9 @@ fn owed(cx: &Context<'_>, name: &str) -> Result<Owed, Failure> {
         && let Some(ExecutionState::Ended(end)) = run.state.known()
     {
         if matches!(end, FinalState::Failed | FinalState::TimedOut) {
+            if let Some(count @ 2..) = state(JobStateName::Failing).and_then(|it| it.count) {
+                log::warn!("this repeats the last of {count} failures in a row; --since takes all");
+            }
             return Ok(Owed::Failure(Box::new(run)));
         }
         if matches!(end, FinalState::Lost | FinalState::Killed) {

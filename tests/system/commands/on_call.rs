@@ -1,11 +1,13 @@
 //! What the person on call reads and types at a terminal.
 
+use std::time::Duration;
+
 use regex_lite::Regex;
 use serde_json::{Value, json};
 
 use super::mistakes::{line, succeed};
 use super::{check_command, status_with};
-use crate::common::{Agent, DEADLINE, at_terminal, typing_at_terminal, wait_until};
+use crate::common::{Agent, DEADLINE, at_terminal, pass, typing_at_terminal, wait_until};
 
 fn add(agent: &Agent, name: &str, keys: Value) {
     let mut job = json!({"name": name, "schedule": "@manually", "command": "true", "shell": true});
@@ -177,6 +179,32 @@ fn a_rerun_of_a_job_repeats_its_failure_and_no_success() {
     succeed(&agent, "kill a", &[], &[]);
     succeed(&agent, "output a -f", &[], &[]);
     check_command(&mut line(&agent, "rerun a"), 2, &[], &["was killed, so it is repeated only"]);
+}
+
+#[test]
+fn a_miss_is_repeated_only_by_its_time_once_a_manual_run_has_succeeded() {
+    let agent = Agent::start();
+    add(&agent, "a", json!({"schedule": "@every 1s", "tags": {"role": "none"}}));
+    wait_for_stdout(&agent, "runs a", "missed");
+    add(&agent, "a", json!({"schedule": "@every 1000h"}));
+    // The manual run must be of a later second than the last miss.
+    pass(Duration::from_millis(1_100));
+    succeed(&agent, "run a -f", &[], &[]);
+    let refusal = ["a manual run has succeeded since", "rerun a --since"];
+    check_command(&mut line(&agent, "rerun a"), 1, &[], &refusal);
+    assert!(!piped(&agent, "runs a").contains("rerun"));
+    succeed(&agent, "rerun a --since 1h -f", &[], &[]);
+    assert!(piped(&agent, "runs a").contains("rerun"));
+}
+
+#[test]
+fn a_rerun_of_the_last_failure_names_the_others() {
+    let agent = Agent::start();
+    add(&agent, "a", json!({"command": "false"}));
+    for _ in 0..2 {
+        check_command(&mut line(&agent, "run a -f"), 1, &[], &[]);
+    }
+    succeed(&agent, "rerun a", &[], &["the last of 2 failures in a row"]);
 }
 
 fn wait_for_stdout(agent: &Agent, words: &str, text: &str) {
