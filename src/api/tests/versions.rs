@@ -14,6 +14,17 @@ fn patch(keys: &str) -> String {
 }
 
 #[test]
+fn why_takes_a_suspension_for_no_change() {
+    world().talk(&[
+        (&put("a", ""), "201"),
+        ("POST /v1/jobs/a/run", "200"),
+        ("POST /v1/jobs/a/disable", "200"),
+        ("POST /v1/jobs/a/enable", "200"),
+        ("GET /v1/jobs/a/why", "200 | ! was changed since"),
+    ]);
+}
+
+#[test]
 fn each_version_has_its_author_its_definition_and_its_changes_without_secrets() {
     let mut world = world();
     world.talk(&[

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::job::Catchup;
 use bellwether_core::job::fields::params::ParamValues;
-use bellwether_core::job::{Lock, Status};
+use bellwether_core::job::{Lock, Spec, Status, ValidJob};
 use bellwether_core::run::blocked::advice;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{AwaitedCatchup, awaited_catchup, is_node_of};
@@ -189,8 +189,11 @@ impl<'a> WhyQuestion<'a> {
         if run.trigger == FireTrigger::Rerun {
             account.notes.extend(run.due.map(Note::RerunOf));
         }
-        let version = self.view.state.version_at(self.job, run.group);
-        account.notes.extend(version.filter(|&it| it != self.job.version).map(Note::OlderVersion));
+        if let Some(version) = self.view.state.version_at(self.job, run.group)
+            && self.was_changed_since(version)
+        {
+            account.notes.push(Note::OlderVersion(version));
+        }
         if let Some(inputs) = self.job.inputs(run.group).filter(|it| !it.params().is_empty()) {
             account.notes.push(Note::Params(ParamValues(inputs.params().clone())));
         }
@@ -357,6 +360,18 @@ impl<'a> WhyQuestion<'a> {
             InterruptionCause::ClockJump | InterruptionCause::Pause(_) => Outage::Clock,
         };
         Event::Interrupted { cause, from: found.from.second(), until: found.until.second() }
+    }
+
+    /// Whether the job differs from its `version` by more than a suspension, as far as is known.
+    fn was_changed_since(&self, version: u64) -> bool {
+        if version == self.job.version {
+            return false;
+        }
+        let versions = self.view.state.versions(self.job);
+        let former = versions.iter().find(|it| it.number == version);
+        let Some(Ok(former)) = former.map(|it| Spec::from_bytes(&it.spec)) else { return true };
+        let Ok(current) = Spec::from_bytes(&self.job.spec) else { return true };
+        *ValidJob::rolled_back(former, Some(&current), self.view.now.wall).spec() != current
     }
 
     /// How the last due time of the job `parent` ended before the question.

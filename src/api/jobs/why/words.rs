@@ -194,7 +194,7 @@ impl Wording {
     fn parent(&self, ParentEnd { parent, last }: &ParentEnd) -> String {
         let last = match last {
             ParentResult::Hidden => "you cannot see".into(),
-            ParentResult::None => "has no run before that time".into(),
+            ParentResult::None => format!("had not run; see: bellwether why {parent}"),
             ParentResult::Ended { result: end, at, is_in_pause } => {
                 let pause = if *is_in_pause {
                     ", but in a pause, when no dependent job starts"
