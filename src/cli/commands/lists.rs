@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use bellwether_api::types::{
-    ATTENTION, DeletedJob, Execution, ExecutionState, Job, JobGroup, JobStateName, Member,
-    SkippedCount,
+    ATTENTION, DeletedJob, Execution, ExecutionState, Job, JobGroup, JobState, JobStateName,
+    Member, SkippedCount,
 };
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::cron::{self, Zones};
@@ -253,7 +253,7 @@ fn push_group(
     rows.push_with_remark(row, clauses.join("; "))
 }
 
-/// Counts the jobs of a list by their worst problem, or else as disabled or fine.
+/// Counts the jobs of a list by their worst problem, or else as disabled, paused or fine.
 #[derive(Default)]
 struct StateCounts {
     jobs: usize,
@@ -271,10 +271,12 @@ impl StateCounts {
             return;
         }
         let problem = job.states.iter().flatten().find(|state| state.needs_attention());
+        let is_suspended = |state: &JobState| state.state.is(JobStateName::Suspended);
         let word = match problem {
             Some(state) => state.state.to_string(),
             None if is_failing(job) => JobStateName::Failing.as_str().into(),
             None if job.disabled => "disabled".into(),
+            None if job.states.iter().flatten().any(is_suspended) => "paused".into(),
             None => FINE.into(),
         };
         self.count(word, 1);

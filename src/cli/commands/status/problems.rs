@@ -23,6 +23,8 @@ const JOBS_SHOWN: usize = 10;
 const STANDING_SHOWN: usize = 3;
 /// How many causes are shown for a group.
 const CAUSES_SHOWN: usize = 3;
+/// A longer name does not widen the column of names.
+const NAME_COLUMNS_MAX: usize = 24;
 
 /// The jobs that need someone, and why.
 pub(super) fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String, Failure> {
@@ -141,7 +143,8 @@ fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], count: usize) -> Strin
     }
     let count = count.max(groups.iter().map(JobGroup::problem_jobs).sum());
     let shown = &groups[..groups.len().min(shown_max(cx, JOBS_SHOWN))];
-    let width = shown.iter().map(|it| it.name.to_string().chars().count()).max().unwrap_or(0);
+    let widths = shown.iter().map(|it| it.name.to_string().chars().count());
+    let width = widths.filter(|width| *width <= NAME_COLUMNS_MAX).max().unwrap_or(0);
     let mut lines = match count {
         1 => "1 job needs attention:\n".to_owned(),
         count => format!("{count} jobs need attention:\n"),
@@ -162,6 +165,7 @@ fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], count: usize) -> Strin
 /// The problems of one job; or the state of a group, and a line for each cause.
 fn problem_lines(cx: &Context<'_>, group: &JobGroup, width: usize, detail: Detail) -> String {
     let name = group.name.to_string();
+    let width = width.max(name.chars().count());
     if let [GroupPart { first: job, nodes, .. }] = &group.parts[..]
         && nodes.is_empty()
     {
