@@ -4,10 +4,11 @@ use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
 use bellwether_core::job::fields::recipient::{
     OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, program_label,
-    recipients,
+    recipients, rules,
 };
 use bellwether_core::job::shell_words::command_words;
 use bellwether_core::job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
+use bellwether_core::store::Job;
 
 use crate::ApiView;
 
@@ -102,6 +103,22 @@ pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
         ));
     }
     warnings
+}
+
+/// The warning about those of `jobs` that nobody is notified of.
+pub(crate) fn without_recipient<'a>(
+    view: &ApiView<'_>,
+    jobs: impl Iterator<Item = &'a Job>,
+) -> Option<String> {
+    let has_recipient = |job: &Job| {
+        rules(&job.spec, view.notification_rules).iter().flat_map(recipients).next().is_some()
+    };
+    let mut unheard = jobs.filter(|job| !has_recipient(job));
+    let name = &unheard.next()?.name;
+    let others = if unheard.next().is_some() { " and other jobs" } else { "" };
+    Some(format!(
+        "nobody is notified about {name}{others}; set notify-mail, notify-webhook or notify-command"
+    ))
 }
 
 /// The oldest notification that `to` should have got by now, about `job` or about anything. One

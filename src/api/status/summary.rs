@@ -16,6 +16,7 @@ use crate::cluster::operations::pause_object;
 use crate::cluster::{count_members, leader_name};
 use crate::index::job_lists::ListQuery;
 use crate::index::order::Rank;
+use crate::jobs::recipients::without_recipient;
 use crate::jobs::render::undelivered;
 use crate::jobs::state::unaccounted_since;
 use crate::response::etag::Responder;
@@ -28,7 +29,7 @@ use crate::runs::all_jobs::NewestRuns;
 use crate::runs::open_runs;
 use crate::runs::query::RunQuery;
 use crate::runs::render::Style;
-use crate::types::{BriefExecutions, JsonStr, MemberStatus, NextJob, Summary};
+use crate::types::{BriefExecutions, JobProblems, JsonStr, MemberStatus, NextJob, Summary};
 use crate::{ApiView, Call, Handled};
 
 /// Most objects in each list.
@@ -90,7 +91,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             blocked_jobs: blocked.count,
             unstarted: brief(view, unstarted),
             undelivered: undelivered(view, SHOWN_MAX, style),
-            notify_warnings: notify_warnings(view),
+            notify_warnings: notify_warnings(view, &problems.jobs),
             open_runs,
             open: brief(view, &open),
             next,
@@ -109,8 +110,12 @@ fn brief<'a>(view: &ApiView<'a>, runs: &[(JobId, ExecutionItem)]) -> BriefExecut
     BriefExecutions(found.map(|(job, shown)| shown.object(view, job, style, None).into()).collect())
 }
 
-/// Why recipients in the settings can get no notification. A scope does not contain the settings.
-fn notify_warnings(view: &ApiView<'_>) -> Vec<JsonStr<'static>> {
+/// Why recipients in the settings can get no notification, and which of the `problems` have no
+/// recipient. A scope does not contain the settings.
+fn notify_warnings(view: &ApiView<'_>, problems: &[JobProblems]) -> Vec<JsonStr<'static>> {
     let rules = if view.scope.is_limited() { &[] } else { view.notification_rules };
-    JsonStr::all(view.delivery.warnings(rules, view.node_name))
+    let mut warnings = view.delivery.warnings(rules, view.node_name);
+    let jobs = problems.iter().filter_map(|it| view.job_named(it.job_name.raw()));
+    warnings.extend(without_recipient(view, jobs));
+    JsonStr::all(warnings)
 }

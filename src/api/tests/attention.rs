@@ -243,3 +243,29 @@ fn a_child_job_is_late_by_its_own_expect() {
         world.end(world.state.applied().0, 1, FinalState::Succeeded, b"");
     }
 }
+
+#[test]
+fn the_summary_names_the_jobs_with_a_problem_that_nobody_is_notified_of() {
+    let mut world = World::new();
+    world.body(&put("own", r#""notify":[{"mail":"ann@example.org"}]"#), 201);
+    for job in ["a", "b", "good"] {
+        world.body(&put(job, ""), 201);
+    }
+    let warned = |world: &mut World| {
+        let summary = world.body("GET /v1/summary", 200);
+        let warning = summary["notify_warnings"][0].as_str().unwrap_or_default();
+        warning.split(';').next().unwrap().replace("nobody is notified about ", "")
+    };
+    for (job, end, wanted) in [
+        ("good", FinalState::Succeeded, ""),
+        ("own", FinalState::Failed, ""),
+        ("a", FinalState::Failed, "a"),
+        ("b", FinalState::Failed, "b and other jobs"),
+    ] {
+        wait(&mut world, 1);
+        run(&mut world, job, end);
+        assert_eq!(warned(&mut world), wanted, "{job}");
+    }
+    world.notification_rules = vec![NotificationRule { command: "x".into(), ..Default::default() }];
+    assert_eq!(warned(&mut world), "");
+}

@@ -42,7 +42,8 @@ json_struct! {
         pub unstarted: BriefExecutions<'a>,
         /// The notifications that could not be delivered, the oldest for each recipient.
         pub undelivered: Vec<UndeliveredNotification>,
-        /// Why recipients in the settings can get no notification at all.
+        /// Why recipients in the settings can get no notification at all, and which jobs need
+        /// attention and have no recipient.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub notify_warnings: Vec<JsonStr<'a>>,
         /// The number of open runs.
