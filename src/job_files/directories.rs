@@ -28,7 +28,7 @@ use bellwether_sys::user;
 
 use super::misnamed::{has_jobs, is_set_aside};
 use super::watch::Fingerprint;
-use super::{CheckedFile, FileKind, check, located, rules_of_host};
+use super::{CheckedFile, FileKind, IS_EMPTY, check, located, rules_of_host};
 use bellwether_crontab::CrontabKind;
 use bellwether_crontab::files::ignored_name;
 
@@ -205,10 +205,8 @@ impl Reading {
             if let Err(error) = check_writers(&found) {
                 self.keep(&path, None, error.to_string());
             } else if bytes.is_empty() {
-                // A failed copy or template leaves such a file, and its jobs are deleted.
-                let why = "is empty, so it defines no job; restore it, remove it, or add a comment";
-                self.ignored.push(FileProblem::new(&path, why.into()));
-                self.unread.push(FileProblem::new(&path, why.into()));
+                self.ignored.push(FileProblem::new(&path, IS_EMPTY.into()));
+                self.unread.push(FileProblem::new(&path, IS_EMPTY.into()));
             } else if kind == FileKind::Jobs && !self.take_as_complete(&bytes) {
                 let why = "its last line has no end, so it may be half written; add one, or reload";
                 self.keep(&path, None, why.into());

@@ -23,6 +23,9 @@ use bellwether_crontab::ImportRules;
 
 pub use cron::{is_crontab, rules_of_host};
 
+/// What is wrong with an empty file of a node. A failed copy or template leaves one.
+const IS_EMPTY: &str = "is empty, so it defines no job; restore it, remove it, or add a comment";
+
 /// What reads a file, which decides its format and its rules.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileKind<'a> {
@@ -71,6 +74,10 @@ pub fn check(
     context: &Context<'_>,
 ) -> CheckedFile {
     let mut checked = CheckedFile::default();
+    if bytes.is_empty() && kind != FileKind::Applied {
+        let error = (1, format!("the file {IS_EMPTY}"));
+        checked.traps.push(Trap { error, job_without_shell: None });
+    }
     let jobs = match kind {
         FileKind::Cron(_) if !source.is_crontab() => {
             let why = "the name of a crontab in cron-dir must not end with .conf; rename it";

@@ -263,6 +263,13 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
             "bellwether job delete a --yes",
         ),
         (
+            &format!("{add} --lock x -- true; {}", append("lock = x")),
+            "lock_not_shared",
+            "b would overlap with a job of a file on n",
+            "b",
+            "bellwether job delete b --yes; rm jobs.d/*; reload",
+        ),
+        (
             &format!("{add} --unit b.service"),
             "unit_refused",
             "b would fail on n: unit",
@@ -606,6 +613,8 @@ fn files_are_checked_without_an_agent() {
         ("tagged tagged", 1, "tagged:1: name: another job has this name"),
         ("missing tagged", 1, "missing: No such file"),
         ("--jobs-dir fifos", 1, "a.conf: it is not a regular file"),
+        ("--jobs-dir /dev/null", 1, "/dev/null:1: the file is empty"),
+        ("--cron-dir /dev/null", 1, "/dev/null:1: the file is empty"),
         ("/dev/zero", 1, "/dev/zero: it is larger than"),
         ("", 2, "PATH"),
     ] {

@@ -158,9 +158,13 @@ impl HostFacts {
                 let message = format!("{place} runs the same line; remove one of the two");
                 (ProblemCause::CronDuplicate, message)
             }
-            ProblemSubject::Settings | ProblemSubject::File(_) | ProblemSubject::Job(_) => {
-                return None;
-            }
+            ProblemSubject::Settings
+            | ProblemSubject::File(_)
+            | ProblemSubject::Job(_)
+            | ProblemSubject::AllNodes
+            | ProblemSubject::NodeCount(_)
+            | ProblemSubject::Lock(_)
+            | ProblemSubject::Zone(_) => return None,
         };
         Some(Finding::new(cause, subject.clone(), &message))
     }

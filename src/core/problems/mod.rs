@@ -7,6 +7,7 @@
 //! standing problem, and stays among the warnings of a job.
 
 mod host;
+mod left_out;
 mod needs;
 #[cfg(test)]
 mod tests;

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
+use bellwether_base::text::quoted;
 
 use super::host::{HostFacts, missing_shell, subjects_of};
 use crate::job::fields::value::Texts;
 use crate::job::{Spec, SpecReader};
-use crate::schedule::fits;
+use crate::schedule::{fits, wanted_nodes};
 use crate::store::{Finding, Job, Member, ProblemCause, ProblemSubject, State};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -83,6 +84,10 @@ impl NeedIndex {
                 subjects.push(subject);
             }
         }
+        if !spec.lock.is_empty() {
+            subjects.push(ProblemSubject::Lock(spec.lock.clone()));
+        }
+        subjects.extend(node_count(&spec).map(ProblemSubject::NodeCount));
         let needs = Needs { tags: spec.tags, subjects };
         let needs = match self.groups.get_key_value(&needs) {
             Some((shared, _)) => Rc::clone(shared),
@@ -110,8 +115,14 @@ impl NeedIndex {
         for (needs, jobs) in
             self.groups.iter().filter(|(needs, _)| fits(state, member, &needs.tags))
         {
-            for finding in needs.subjects.iter().filter_map(|subject| facts.check(subject)) {
-                findings.extend(with_jobs(finding, jobs.iter().copied().filter_map(live_name)));
+            for subject in &needs.subjects {
+                let found = match subject {
+                    ProblemSubject::Lock(name) => check_lock(state, member, name),
+                    _ => facts.check(subject),
+                };
+                if let Some(finding) = found {
+                    findings.extend(with_jobs(finding, jobs.iter().copied().filter_map(live_name)));
+                }
             }
         }
         for &(line, _) in &facts.cron_lines {
@@ -127,6 +138,61 @@ impl NeedIndex {
         }
         findings
     }
+
+    /// The problems of the jobs that ask for a number of nodes.
+    pub(super) fn check_counts(&self, state: &State, live_name: LiveName<'_>) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (needs, jobs) in &self.groups {
+            if let Some(&ProblemSubject::NodeCount(count)) = needs.subjects.last()
+                && let Some(finding) = check_count(state, &needs.tags, count)
+            {
+                findings.extend(with_jobs(finding, jobs.iter().copied().filter_map(live_name)));
+            }
+        }
+        findings
+    }
+}
+
+/// The number of nodes that the job `spec` asks for, if it can get some and yet too few.
+pub(super) fn node_count(spec: &Spec) -> Option<u64> {
+    let count = wanted_nodes(spec) as u64;
+    if spec.runs_on_each() || count < 2 { None } else { Some(count) }
+}
+
+/// The problem of the jobs that ask for `count` nodes with these `tags`. Without any node they are
+/// missed, and a node that does not respond has an alert of its own.
+pub(super) fn check_count(state: &State, tags: &Texts, count: u64) -> Option<Finding> {
+    let mut found = 0;
+    for member in state.members() {
+        if fits(state, member, tags) && !state.is_drained(member.id) {
+            found += 1;
+        }
+        if found == count {
+            return None;
+        }
+    }
+    if found == 0 {
+        return None;
+    }
+    let message = format!(
+        "fewer nodes are available than the {count} that are asked for; add or undrain a node, or \
+         lower the number"
+    );
+    Some(Finding::new(ProblemCause::TooFewNodes, ProblemSubject::NodeCount(count), &message))
+}
+
+/// The problem of the jobs with the lock `name`, if a file of `member` names it too.
+fn check_lock(state: &State, member: &Member, name: &str) -> Option<Finding> {
+    let of_node: Rc<str> = format!("{name}.{}", member.name).into();
+    state.jobs_with_lock(&of_node).find(|job| !job.facts.disabled && job.source().is_some())?;
+    let message = format!(
+        "in a job file, the lock {} is one of its node, {}; use that name outside of files, or \
+         rename one of the two",
+        quoted(name),
+        quoted(&format!("{name}.NODE"))
+    );
+    let subject = ProblemSubject::Lock(name.to_owned());
+    Some(Finding::new(ProblemCause::LockNotShared, subject, &message))
 }
 
 /// `finding` with the first of the jobs that it concerns; `None` if there is none.
@@ -146,6 +212,11 @@ fn may_have_problem(job: &Job) -> bool {
     let may_need_shell = has_syntax && spec.shell().is_default();
     let has_needs = !spec.run_as_user().is_default()
         || !spec.secrets().is_default()
-        || !spec.unit().is_default();
-    (may_need_shell || has_needs) && spec.source_file().is_default()
+        || !spec.unit().is_default()
+        || !spec.lock().is_default();
+    let is_count = |pair: &[u8]| pair[0] == b':' && pair[1].is_ascii_digit();
+    let may_have_count = !job.facts.per_node
+        && (spec.run_on().json().first().is_some_and(u8::is_ascii_digit)
+            || spec.tags().json().windows(2).any(is_count));
+    (may_need_shell || has_needs || may_have_count) && spec.source_file().is_default()
 }

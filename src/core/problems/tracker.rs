@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NodeId};
+use bellwether_base::text::quoted;
 use bellwether_base::time::{Mono, Now, Wall};
 
 use super::host::{HostFacts, HostReport, condense, subjects_of, too_many};
+use super::left_out::LeftOut;
 use super::needs::{LiveName, NeedIndex, with_jobs};
-use super::words::is_about;
+use super::words::{is_about, zone_of};
 use crate::job::Spec;
 use crate::schedule::Scheduler;
 use crate::store::{
@@ -42,6 +44,7 @@ pub struct ProblemTracker {
     index: NeedIndex,
     /// The jobs that the index does not have yet.
     unread: JobCursor,
+    left_out: LeftOut,
     reports: BTreeMap<NodeId, HostReport>,
     /// The findings of each node that has reported, when it was last examined.
     found: BTreeMap<NodeId, Vec<Finding>>,
@@ -64,6 +67,7 @@ impl ProblemTracker {
         let mut tracker = Self {
             index: NeedIndex::default(),
             unread: JobCursor::START,
+            left_out: LeftOut::new(state),
             reports: BTreeMap::new(),
             found: BTreeMap::new(),
             round: None,
@@ -103,10 +107,14 @@ impl ProblemTracker {
                 let read = state.job(*id).filter(|_| self.unread.has_passed(*id));
                 let is_indexed = read.is_some_and(|job| self.index.add(job));
                 let is_about_job = |finding: &Finding| !finding.job.is_empty();
+                let is_of_file = state.job_or_deleted(*id).is_some_and(|it| it.source().is_some());
                 was_indexed
                     || is_indexed
+                    || (is_of_file && self.index.groups() > 0)
+                    || state.standing_problems().any(|(_, it)| is_about_job(&it.finding))
                     || self.reports.values().any(|it| it.findings.iter().any(is_about_job))
             }
+            StateChange::Claimed(job, group) => self.left_out.claimed(state, *job, *group),
             StateChange::Restored(_) => {
                 self.index = NeedIndex::default();
                 self.unread = JobCursor::START;
@@ -148,7 +156,8 @@ impl ProblemTracker {
         }
         self.round = None;
         self.compared_at = Some(now.mono);
-        let wanted = self.wanted(state, &live_name);
+        self.left_out.prune(state, &live_name);
+        let wanted = self.wanted(state, scheduler, &live_name);
         let review = if !wanted.is_empty() {
             Some(now.mono + REVIEW_EVERY)
         } else if state.kept_problems().len() > 0 {
@@ -160,12 +169,13 @@ impl ProblemTracker {
         differences(state, wanted, now.wall)
     }
 
-    fn has_subjects(&self, state: &State) -> bool {
-        self.index.groups() > 0 || state.kept_problems().len() > 0
+    /// Looks for problems again, as is needed when a job turns out to lack its time zone.
+    pub fn begin_soon(&mut self, now: Mono) {
+        self.next_round = Some(self.compared_at.map_or(now, |at| now.max(at + COMPARE_EVERY)));
     }
 
-    fn begin_soon(&mut self, now: Mono) {
-        self.next_round = Some(self.compared_at.map_or(now, |at| now.max(at + COMPARE_EVERY)));
+    fn has_subjects(&self, state: &State) -> bool {
+        self.index.groups() > 0 || state.kept_problems().len() > 0
     }
 
     fn read_jobs(&mut self, state: &State) {
@@ -196,7 +206,12 @@ impl ProblemTracker {
     }
 
     /// All problems, those of the settings and the files first if not all have room.
-    fn wanted(&self, state: &State, live_name: LiveName<'_>) -> BTreeMap<ProblemId, Wanted> {
+    fn wanted(
+        &self,
+        state: &State,
+        scheduler: &Scheduler,
+        live_name: LiveName<'_>,
+    ) -> BTreeMap<ProblemId, Wanted> {
         let mut wanted = BTreeMap::new();
         for node in self.servers_with_other_recipients(state) {
             let message = "the settings name other recipients than those of other servers, so \
@@ -216,6 +231,16 @@ impl ProblemTracker {
                 add(&mut wanted, finding, Some(*node));
             }
         }
+        for (node, finding) in self.left_out.findings(state, live_name) {
+            add(&mut wanted, &finding, Some(node));
+        }
+        for finding in self.index.check_counts(state, live_name) {
+            add(&mut wanted, &finding, None);
+        }
+        let without_zone = scheduler.jobs_without_zone().filter_map(|id| state.job(id));
+        for job in without_zone.filter(|job| !job.facts.disabled).take(PROBLEMS_MAX) {
+            add(&mut wanted, &missing_zone(job), None);
+        }
         let live = self.index.of_definitions().iter().filter(|(job, _)| live_name(**job).is_some());
         for (_, finding) in live.take(PROBLEMS_MAX) {
             add(&mut wanted, finding, None);
@@ -228,6 +253,9 @@ impl ProblemTracker {
         use ProblemCause::{SecretRefused, TimerActive, UnitMissing, UnitRefused, UserRefused};
         let needs_policy =
             matches!(cause, UserRefused | UnitRefused | SecretRefused | UnitMissing | TimerActive);
+        if cause == ProblemCause::NodeLeftOut {
+            return true;
+        }
         let has_policy = self.facts(node).is_some_and(|facts| facts.policy.is_some());
         self.found.contains_key(&node) && (has_policy || !needs_policy)
     }
@@ -275,6 +303,16 @@ fn confirmed(
     };
     let live = state.jobs_of_files(&member.name).filter(|job| live_name(job.id).is_some());
     with_jobs(finding.clone(), live.filter(has_subject).map(|job| &*job.name))
+}
+
+fn missing_zone(job: &Job) -> Finding {
+    let zone = zone_of(&job.timing.schedule, &job.timing.timezone);
+    let message = format!(
+        "no run is due, because the leader lacks the time zone {}; install it, or choose another",
+        quoted(&zone)
+    );
+    let finding = Finding::new(ProblemCause::ZoneMissing, ProblemSubject::Zone(zone), &message);
+    Finding { job: job.name.to_string(), ..finding }
 }
 
 /// Not so if it is disabled, its only due time has passed, or it has expired.

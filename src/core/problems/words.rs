@@ -3,6 +3,9 @@
 use bellwether_base::text::abridged;
 
 use super::host::{missing_shell, subjects_of};
+use super::left_out::is_for_all_nodes;
+use super::needs::{check_count, node_count};
+use crate::cron;
 use crate::job::Spec;
 use crate::schedule::is_node_of;
 use crate::store::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem, State};
@@ -18,10 +21,10 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
         let mut members = problem.nodes.iter().filter_map(|node| state.member(*node));
         let concerns = match &problem.finding.subject {
             ProblemSubject::Job(name) => *name == spec.name,
-            _ if is_about(&problem.finding, spec, &subjects) => {
-                members.any(|member| is_node_of(state, member, spec))
-            }
-            _ => false,
+            _ if !is_about(&problem.finding, spec, &subjects) => false,
+            ProblemSubject::NodeCount(count) => check_count(state, &spec.tags, *count).is_some(),
+            ProblemSubject::Zone(_) => true,
+            _ => members.any(|member| is_node_of(state, member, spec)),
         };
         if concerns {
             found.push((id, problem));
@@ -43,7 +46,21 @@ pub(super) fn is_about(finding: &Finding, spec: &Spec, subjects: &[ProblemSubjec
         }
         _ if spec.disabled => false,
         ProblemSubject::User(user) => *user == spec.run_as_user && spec.unit.is_empty(),
+        ProblemSubject::AllNodes => is_for_all_nodes(spec),
+        ProblemSubject::NodeCount(count) => node_count(spec) == Some(*count),
+        ProblemSubject::Lock(name) => *name == spec.lock && spec.source_file.is_empty(),
+        ProblemSubject::Zone(zone) => {
+            spec.parent_job.is_empty() && *zone == zone_of(&spec.schedule, &spec.timezone)
+        }
         subject => subjects.contains(subject),
+    }
+}
+
+/// The time zone of a job with these keys. Its schedule may name one.
+pub(super) fn zone_of(schedule: &str, timezone: &str) -> String {
+    match cron::parse(schedule).ok().and_then(|expression| expression.zone) {
+        Some(zone) => zone.to_string(),
+        None => timezone.to_owned(),
     }
 }
 
@@ -76,6 +93,10 @@ pub fn warning(finding: &Finding, jobs: &str, place: &str) -> String {
         ProblemCause::TimerActive | ProblemCause::CronDuplicate => {
             format!("{jobs} would run twice{on}: {message}")
         }
+        ProblemCause::LockNotShared => {
+            format!("{jobs} would overlap with a job of a file{on}: {message}")
+        }
+        ProblemCause::NodeLeftOut => format!("{jobs} did not run{on}: {message}"),
         _ if place.is_empty() => message.clone(),
         _ => format!("on {place}, {message}"),
     }
@@ -95,6 +116,10 @@ pub fn title(state: &State, problem: &StandingProblem) -> String {
         ProblemSubject::User(user) => format!("user {user}"),
         ProblemSubject::Secret(name, _) => format!("secret {name}"),
         ProblemSubject::CronLine(_) => format!("cron line of {}", problem.finding.job),
+        ProblemSubject::AllNodes => "jobs for all nodes".to_owned(),
+        ProblemSubject::NodeCount(count) => format!("jobs for {count} nodes"),
+        ProblemSubject::Lock(name) => format!("lock {name}"),
+        ProblemSubject::Zone(name) => format!("time zone {name}"),
         ProblemSubject::File(name) | ProblemSubject::Job(name) | ProblemSubject::Unit(name) => {
             name.clone()
         }

@@ -58,6 +58,11 @@ impl Scheduler {
         self.unplanned.len() - self.unreadable.len()
     }
 
+    /// Those jobs.
+    pub fn jobs_without_zone(&self) -> impl Iterator<Item = JobId> {
+        self.unplanned.difference(&self.unreadable).copied()
+    }
+
     /// The number of jobs that don't run because this node can't read their schedule or definition.
     /// Only the leader reads a definition, when the job is due.
     pub fn unreadable_jobs(&self) -> usize {

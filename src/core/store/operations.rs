@@ -30,6 +30,11 @@ impl State {
         self.drained.contains(&node)
     }
 
+    /// The nodes that get no new runs.
+    pub fn drained_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.drained.iter().copied()
+    }
+
     /// Whether the node has been drained since the due time `due`, so that it still owes that work.
     pub fn is_drained_after(&self, node: NodeId, due: Second) -> bool {
         self.drain_times.get(&node).is_some_and(|&drained| drained >= due)

@@ -265,7 +265,11 @@ impl Leader {
         ) {
             cx.append(record, BY_SCHEDULER);
         }
-        report_unplanned(cx);
+        let unplanned = cx.scheduler.take_unplanned();
+        if !unplanned.is_empty() {
+            report_unplanned(cx, &unplanned);
+            self.problems.begin_soon(cx.now.mono);
+        }
         self.hand_over_for_zones(cx);
     }
 
@@ -416,8 +420,7 @@ fn stalled_since(state: &State) -> Option<Wall> {
 }
 
 /// Names the jobs that can't run because of their time zone or their definition in the log.
-fn report_unplanned(cx: &mut Context<'_>) {
-    let jobs = cx.scheduler.take_unplanned();
+fn report_unplanned(cx: &mut Context<'_>, jobs: &BTreeSet<JobId>) {
     for &id in jobs.iter().take(UNPLANNED_MAX) {
         let Some(job) = cx.replica.state().job(id) else { continue };
         let name = job.name.to_string();

@@ -50,6 +50,14 @@ pub enum ProblemCause {
     TooMany,
     /// Jobs of the role `write` can run as the user of the sign-on proxy.
     ProxyUserShared,
+    /// Jobs for all nodes have run without a drained one, and not on it since.
+    NodeLeftOut,
+    /// A job asks for more nodes than can run it.
+    TooFewNodes,
+    /// A job and the job of a file name the same lock, and so have two.
+    LockNotShared,
+    /// The leader lacks the time zone of a job.
+    ZoneMissing,
 }
 
 /// What a problem is about, and so which jobs it concerns.
@@ -69,6 +77,14 @@ pub enum ProblemSubject {
     Secret(String, String),
     /// The jobs whose user, schedule, command and variables have this hash.
     CronLine(u64),
+    /// The jobs that run on all of their nodes.
+    AllNodes,
+    /// The jobs that ask for this number of nodes.
+    NodeCount(u64),
+    /// The jobs with this `lock` that no file defines.
+    Lock(String),
+    /// The jobs with this time zone.
+    Zone(String),
 }
 
 /// A problem as it is found on one node.
@@ -126,11 +142,16 @@ impl Finding {
         let is_plain = |text: &str| !text.contains(char::is_control);
         let is_name = |name: &str| name.len() <= NAME_MAX_BYTES && is_plain(name);
         let has_names = match &self.subject {
-            ProblemSubject::Settings | ProblemSubject::CronLine(_) => true,
+            ProblemSubject::Settings
+            | ProblemSubject::CronLine(_)
+            | ProblemSubject::AllNodes
+            | ProblemSubject::NodeCount(_) => true,
             ProblemSubject::File(name)
             | ProblemSubject::Job(name)
             | ProblemSubject::User(name)
-            | ProblemSubject::Unit(name) => is_name(name),
+            | ProblemSubject::Unit(name)
+            | ProblemSubject::Lock(name)
+            | ProblemSubject::Zone(name) => is_name(name),
             ProblemSubject::Secret(name, user) => is_name(name) && is_name(user),
         };
         has_names
@@ -169,6 +190,10 @@ impl Word for ProblemCause {
         (Self::RecipientUnreachable, "recipient_unreachable"),
         (Self::TooMany, "too_many"),
         (Self::ProxyUserShared, "proxy_user_shared"),
+        (Self::NodeLeftOut, "node_left_out"),
+        (Self::TooFewNodes, "too_few_nodes"),
+        (Self::LockNotShared, "lock_not_shared"),
+        (Self::ZoneMissing, "zone_missing"),
     ];
 }
 
@@ -187,6 +212,10 @@ variants!(ProblemCause "cause of a problem" {
     RecipientUnreachable = 11 "recipient_unreachable",
     TooMany = 12 "too_many",
     ProxyUserShared = 13 "proxy_user_shared",
+    NodeLeftOut = 14 "node_left_out",
+    TooFewNodes = 15 "too_few_nodes",
+    LockNotShared = 16 "lock_not_shared",
+    ZoneMissing = 17 "zone_missing",
 });
 
 variants!(ProblemSubject "subject of a problem" {
@@ -197,6 +226,10 @@ variants!(ProblemSubject "subject of a problem" {
     Unit = 4 "unit" (name),
     Secret = 5 "secret" (name, user),
     CronLine = 6 "cron_line" (hash),
+    AllNodes = 7 "all_nodes",
+    NodeCount = 8 "node_count" (count),
+    Lock = 9 "lock" (name),
+    Zone = 10 "zone" (name),
 });
 
 fields!(Finding { cause, subject, message, job, has_other_jobs });

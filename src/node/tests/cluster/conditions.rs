@@ -70,7 +70,7 @@ pub(super) fn add(world: &mut World, name: &str, mut job: Value) {
     assert_eq!(request(world, Method::Post, "/v1/jobs", &job), 201);
 }
 
-fn set_drained(world: &mut World, at: usize, is_drained: bool) {
+pub(super) fn set_drained(world: &mut World, at: usize, is_drained: bool) {
     let verb = if is_drained { "drain" } else { "undrain" };
     let path = format!("/v1/members/n{}/{verb}", at + 1);
     assert_eq!(request(world, Method::Post, &path, &Value::Null), 200);

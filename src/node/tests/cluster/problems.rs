@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use bellwether_base::exec::policy::{PolicyStatus, UserState};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::Rng;
+use bellwether_core::cron::Zone;
 use bellwether_core::cron::civil::format_utc;
 use bellwether_core::job::NotificationKind::{self, Failure, Recovery};
 use bellwether_core::problems::{HostFacts, HostReport, NODE_FINDINGS_MAX, PROBLEMS_MAX};
@@ -18,7 +19,7 @@ use bellwether_core::store::{
 use bellwether_http::Method;
 
 use super::super::disk::decode;
-use super::conditions::{WORKER, add, request, with_two_workers};
+use super::conditions::{WORKER, add, request, set_drained, with_two_workers};
 use super::machine::{MS, SECOND};
 use super::plan::Fault;
 use super::world::World;
@@ -126,6 +127,84 @@ fn a_job_that_will_not_run_again_has_no_problem() {
     assert_eq!(listed(&mut world, "/v1/summary", "job_name"), ["once"]);
     world.pass(65 * SECOND);
     assert_eq!(listed(&mut world, "/v1/summary", "job_name"), [""; 0]);
+}
+
+#[test]
+fn a_job_that_leaves_out_a_drained_node_is_a_problem_until_it_has_run_there() {
+    let mut world = with_two_workers(5);
+    let every = |seconds: u64| format!("@every {seconds}s");
+    add(&mut world, "one", json!({ "schedule": every(5), "run_on": "any" }));
+    add(&mut world, "pinned", json!({ "schedule": every(5), "tags": { "node": "n1" } }));
+    add(&mut world, "all", json!({ "schedule": every(200), "run_on": "all" }));
+    set_drained(&mut world, WORKER, true);
+    world.pass(190 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "kind"), [""; 0]);
+
+    // The drain ends before a notification is due, and so does the office of the leader.
+    world.pass(15 * SECOND);
+    set_drained(&mut world, WORKER, false);
+    world.fault(Fault::Leader(Box::new(Fault::Agent(0, 20 * SECOND))));
+    world.pass(100 * SECOND);
+    let wanted = "all did not run on n4: jobs for all nodes leave out a drained one, and do not \
+                  catch up; their next run after \"bellwether node undrain n4\" includes it";
+    assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted]);
+    assert_eq!(listed(&mut world, "/v1/jobs/all/why", "message"), [wanted]);
+    assert_eq!(listed(&mut world, "/v1/jobs/one/why", "message"), [""; 0]);
+    assert_eq!(told(&world), [[Failure]]);
+    world.pass(170 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "kind"), [""; 0]);
+    assert_eq!(told(&world), [[Failure, Recovery]]);
+}
+
+#[test]
+fn a_job_that_asks_for_more_nodes_than_it_can_get_has_a_problem() {
+    let mut world = with_two_workers(6);
+    add(&mut world, "four", json!({ "run_on": 4 }));
+    add(&mut world, "five", json!({ "run_on": 5 }));
+    add(&mut world, "servers", json!({ "tags": { "server": "true:3" } }));
+    add(&mut world, "nowhere", json!({ "run_on": 2, "tags": { "node": "none" } }));
+    for (at, is_drained, wanted) in [
+        (WORKER, false, &[][..]),
+        (WORKER, true, &["five"]),
+        (0, true, &["servers", "four", "five"]),
+        (WORKER, false, &["servers", "five"]),
+        (0, false, &[]),
+    ] {
+        set_drained(&mut world, at, is_drained);
+        world.pass(SECOND);
+        assert_eq!(listed(&mut world, "/v1/summary", "job_name"), wanted);
+        for job in ["four", "five", "servers", "nowhere"] {
+            let kinds = listed(&mut world, &format!("/v1/jobs/{job}/why"), "kind");
+            assert_eq!(kinds == ["too_few_nodes"], wanted.contains(&job), "{job}: {kinds:?}");
+        }
+    }
+}
+
+#[test]
+fn a_time_zone_that_the_leader_lacks_is_notified() {
+    let mut world = with_two_workers(7);
+    let install = |world: &mut World, names: &[&str]| {
+        for at in 0..WORKER {
+            let zones = BTreeMap::from_iter(names.iter().map(|&it| (it.to_owned(), Zone::utc())));
+            world.machines[at].node.as_mut().expect("it runs").local.zones = Box::new(zones);
+            world.input(at, Input::ZonesChanged);
+        }
+        world.pass(90 * SECOND);
+    };
+    install(&mut world, &["UTC", "Mars/Base"]);
+    add(&mut world, "a", json!({ "schedule": "@daily", "timezone": "Mars/Base" }));
+    add(&mut world, "b", json!({ "schedule": "CRON_TZ=Mars/Base 0 3 * * *" }));
+    add(&mut world, "c", json!({ "schedule": "@daily" }));
+    install(&mut world, &["UTC"]);
+    let wanted = "a and other jobs: no run is due, because the leader lacks the time zone \
+                  \"Mars/Base\"; install it, or choose another";
+    assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted]);
+    assert_eq!(listed(&mut world, "/v1/jobs/b/why", "kind"), ["zone_missing"]);
+    assert_eq!(listed(&mut world, "/v1/jobs/c/why", "kind"), [""; 0]);
+    assert_eq!(told(&world), [[Failure]]);
+    install(&mut world, &["UTC", "Mars/Base"]);
+    world.pass(60 * SECOND);
+    assert_eq!(told(&world), [[Failure, Recovery]]);
 }
 
 #[test]
