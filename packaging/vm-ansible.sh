@@ -36,8 +36,8 @@ block files.md 'Define a job' >backup.conf
 echo '15 2 * * * www-data /usr/local/bin/clean-cache' >/etc/cron.d/shop
 
 step "the playbook creates the jobs, and changes nothing the second time"
-changes 4
-until_true 70 "the jobs come without a reload" jobs_are "$clean" "dump.$node" "upload.$node"
+changes 5
+check "the jobs are there at once" jobs_are "$clean" "dump.$node" "upload.$node"
 check "the old crontab is gone" test ! -e /etc/cron.d/shop
 check "nothing is wrong" prints 'No job needs attention' bellwether status
 check "a line runs" bellwether run "$clean" -f
@@ -85,7 +85,7 @@ step "so is a line that cron still runs"
 check "cron runs" systemctl is-active cron
 echo '45 2 * * * www-data /usr/local/bin/clean-cache' >/etc/cron.d/shop
 stands 80 cron_duplicate /etc/cron.d/shop
-changes 1
+changes 2
 is_mended 80 cron_duplicate /etc/cron.d/shop
 check "status is good again" prints 'No job needs attention' bellwether status
 
