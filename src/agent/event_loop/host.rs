@@ -12,7 +12,7 @@ use mio::unix::SourceFd;
 use bellwether_api::SocketRole;
 use bellwether_api::host::ProblemKind;
 use bellwether_core::problems::{HostFacts, HostReport, warning};
-use bellwether_core::store::ProblemCause;
+use bellwether_core::store::{Finding, ProblemCause, ProblemSubject};
 use bellwether_node::Input;
 use bellwether_sys::watch::DirWatch;
 
@@ -31,6 +31,14 @@ const WATCHED_DIRS: [&str; 6] = [
     "/lib/systemd/system",
     "/usr/lib/systemd/system",
     SYSTEMD_DIR,
+];
+
+/// A running agent keeps its former values after these, but a new one has none.
+const FATAL_AT_START: [ProblemKind; 4] = [
+    ProblemKind::ConfigInvalid,
+    ProblemKind::KeyFileInvalid,
+    ProblemKind::MailPasswordInvalid,
+    ProblemKind::TlsFileInvalid,
 ];
 
 /// What the agent needs to find the problems of its host.
@@ -69,6 +77,7 @@ impl Agent<'_> {
             self.host.watch = self.watch_host();
         }
         let mut findings = self.files.findings();
+        findings.extend(self.check_settings());
         findings.extend(facts.check_default_user());
         if let Some(proxy) = &self.host.proxy_user {
             findings.extend(facts.check_proxy_user(proxy, &self.node.host().any_writer));
@@ -85,6 +94,7 @@ impl Agent<'_> {
         let mut others = Vec::new();
         for finding in &report.findings {
             let has_code = finding.cause == ProblemCause::TimerActive
+                || finding.cause == ProblemCause::SettingsInvalid
                 || finding.cause == ProblemCause::UserRefused && finding.job.is_empty()
                 || self.files.is_error(finding);
             if !has_code {
@@ -95,6 +105,13 @@ impl Agent<'_> {
         self.report(ProblemKind::TimerActive, timers);
         self.report(ProblemKind::Standing, others);
         self.input(Input::Host(Box::new(report)));
+    }
+
+    fn check_settings(&self) -> Option<Finding> {
+        FATAL_AT_START.into_iter().find_map(|kind| self.node.host().problem(kind))?;
+        let message = "the settings, a key or a certificate have an error, so the agent may not \
+                       start again; run bellwether check-config there, correct it, and reload";
+        Some(Finding::new(ProblemCause::SettingsInvalid, ProblemSubject::Settings, message))
     }
 
     fn read_facts(&self) -> HostFacts {

@@ -62,6 +62,7 @@ impl Agent<'_> {
             }
         }
         self.report_tls_files();
+        self.look_at_host();
     }
 
     fn use_server(&mut self, server: Box<dyn Server>, message: &str) {

@@ -111,6 +111,9 @@ pub fn title(state: &State, problem: &StandingProblem) -> String {
         ProblemSubject::Settings if problem.finding.cause == ProblemCause::ProxyUserShared => {
             "the user of the proxy".to_owned()
         }
+        ProblemSubject::Settings if problem.finding.cause == ProblemCause::SettingsInvalid => {
+            "the settings".to_owned()
+        }
         ProblemSubject::Settings => "recipients".to_owned(),
         ProblemSubject::User(user) if user.is_empty() => "the default user".to_owned(),
         ProblemSubject::User(user) => format!("user {user}"),

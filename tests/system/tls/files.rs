@@ -150,8 +150,16 @@ fn a_renewal_needs_no_reload_and_changes_nobodys_access() {
     assert!(agent.wait_for_log("the old certificate stays in use").contains("is not the key"));
     site.check(&jobs("first", "ann"), 0, "");
     assert_eq!(warnings(&agent), r#"["tls_file_invalid"]"#);
+    let wait_for_problem = |wanted: Option<&str>| {
+        wait_until(DEADLINE, "the standing problem", || {
+            let summary = agent.unix().get("/v1/summary").json();
+            (summary["standing_problems"][0]["kind"].as_str() == wanted).then_some(())
+        });
+    };
+    wait_for_problem(Some("settings_invalid"));
 
     site.check("rm tls.key; ln -s new.key tls.key", 0, "");
+    wait_for_problem(None);
     agent.wait_for_log("the certificate has changed");
     site.check(&jobs("new", "ann"), 0, "");
     site.check(&jobs("new", "bob"), 1, "is not issued by a CA");

@@ -58,6 +58,8 @@ pub enum ProblemCause {
     LockNotShared,
     /// The leader lacks the time zone of a job.
     ZoneMissing,
+    /// An agent runs with settings or keys that it could not read again.
+    SettingsInvalid,
 }
 
 /// What a problem is about, and so which jobs it concerns.
@@ -194,6 +196,7 @@ impl Word for ProblemCause {
         (Self::TooFewNodes, "too_few_nodes"),
         (Self::LockNotShared, "lock_not_shared"),
         (Self::ZoneMissing, "zone_missing"),
+        (Self::SettingsInvalid, "settings_invalid"),
     ];
 }
 
@@ -216,6 +219,7 @@ variants!(ProblemCause "cause of a problem" {
     TooFewNodes = 15 "too_few_nodes",
     LockNotShared = 16 "lock_not_shared",
     ZoneMissing = 17 "zone_missing",
+    SettingsInvalid = 18 "settings_invalid",
 });
 
 variants!(ProblemSubject "subject of a problem" {
