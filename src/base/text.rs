@@ -1,5 +1,5 @@
-//! Text from outside in messages: positions, quoting and escaping. Also checks of UTF-8, and the
-//! encodings for URLs and base64.
+//! Text from outside in messages: positions, quoting and escaping. Also patterns for names,
+//! checks of UTF-8, and the encodings for URLs and base64.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -66,6 +66,19 @@ fn one_edit_apart(a: &[char], b: &[char]) -> bool {
         ([a0, a1], [b0, b1]) => a0 == b1 && a1 == b0,
         _ => false,
     }
+}
+
+/// Whether `name` matches `pattern`, in which `*` stands for any characters. Takes linear time.
+pub fn glob_matches(pattern: &str, name: &str) -> bool {
+    let Some((prefix, after_star)) = pattern.split_once('*') else { return pattern == name };
+    let (middle, suffix) = after_star.rsplit_once('*').unwrap_or(("", after_star));
+    let Some(rest) = name.strip_prefix(prefix) else { return false };
+    let Some(mut rest) = rest.strip_suffix(suffix) else { return false };
+    for literal in middle.split('*') {
+        let Some((_, after_literal)) = rest.split_once(literal) else { return false };
+        rest = after_literal;
+    }
+    true
 }
 
 /// The longest beginning of `text` that has at most `max` bytes.

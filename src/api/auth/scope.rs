@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::{check_job_name, check_name};
+use bellwether_base::text::glob_matches;
 use bellwether_core::job::fields::process::check_user;
 use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::{Spec, SpecReader};
@@ -241,19 +242,6 @@ impl Codec for Scope {
 /// Whether the name of a job can match `pattern`.
 fn is_valid_pattern(pattern: &str) -> bool {
     check_job_name(&pattern.replace('*', "x")).is_ok()
-}
-
-/// Whether `name` matches `pattern`, in which `*` stands for any characters. Takes linear time.
-fn glob_matches(pattern: &str, name: &str) -> bool {
-    let Some((prefix, after_star)) = pattern.split_once('*') else { return pattern == name };
-    let (middle, suffix) = after_star.rsplit_once('*').unwrap_or(("", after_star));
-    let Some(rest) = name.strip_prefix(prefix) else { return false };
-    let Some(mut rest) = rest.strip_suffix(suffix) else { return false };
-    for literal in middle.split('*') {
-        let Some((_, after_literal)) = rest.split_once(literal) else { return false };
-        rest = after_literal;
-    }
-    true
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The systemd units that jobs start.
 
 use crate::codec::variants;
+use crate::text::glob_matches;
 
 /// The exit code of a run that has failed although no main process has. env(1) has the same code.
 pub const UNIT_FAILED: i32 = 125;
@@ -95,19 +96,7 @@ pub fn check_pattern(pattern: &str) -> Result<(), &'static str> {
 
 /// Whether one of `patterns` matches the whole `name`.
 pub fn is_listed(name: &str, patterns: &[String]) -> bool {
-    patterns.iter().any(|pattern| matches_pattern(name, pattern))
-}
-
-fn matches_pattern(name: &str, pattern: &str) -> bool {
-    let Some((prefix, after_prefix)) = pattern.split_once('*') else { return pattern == name };
-    let (middle, suffix) = after_prefix.rsplit_once('*').unwrap_or(("", after_prefix));
-    let Some(without_prefix) = name.strip_prefix(prefix) else { return false };
-    let Some(mut unmatched) = without_prefix.strip_suffix(suffix) else { return false };
-    for part in middle.split('*') {
-        let Some((_, after_part)) = unmatched.split_once(part) else { return false };
-        unmatched = after_part;
-    }
-    true
+    patterns.iter().any(|pattern| glob_matches(pattern, name))
 }
 
 /// The warning about a job whose `unit` is also started by the active `timer`.
