@@ -18,7 +18,7 @@ use super::{check, invalid, null_terminated, retry};
 /// The number of a process. It is always positive, so kill(2) never takes it for a process group or
 /// for all processes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub struct Pid(calls::Pid);
+pub struct Pid(pub(super) calls::Pid);
 
 impl Pid {
     /// The process with that number; `None` for 0 and for numbers that the kernel never uses.

@@ -5,7 +5,7 @@ use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, RawFd};
 use std::os::unix::fs::FileExt;
 
-use rustix::process::{Signal, set_parent_process_death_signal};
+use rustix::process::{Signal, kill_process, set_parent_process_death_signal};
 
 use super::process::{Pid, PidFd};
 use super::signal::FatalSignal;
@@ -27,7 +27,8 @@ impl Task {
     /// descriptors, so `body` must use no others. The calling process must have one thread.
     ///
     /// # Errors
-    /// Those of memfd_create(2), fork(2) and pidfd_open(2).
+    /// Those of memfd_create(2), fork(2) and pidfd_open(2). After the last, the child is killed,
+    /// and the caller must still reap it.
     pub fn start(body: impl FnOnce(&mut File)) -> io::Result<Self> {
         let output = file::anonymous()?;
         // SAFETY: the caller must have no other thread, so the child finds no lock held.
@@ -36,8 +37,15 @@ impl Task {
             // fork(2) has returned 0.
             run_child(&output, body)
         };
-        let process = PidFd::open(pid)?.ok_or(io::ErrorKind::NotFound)?;
-        Ok(Self { pid, process, output })
+        match PidFd::open(pid) {
+            Ok(Some(process)) => Ok(Self { pid, process, output }),
+            Ok(None) => Err(io::ErrorKind::NotFound.into()),
+            Err(error) => {
+                // The child is not reaped yet, so no other process has its number.
+                let _ = kill_process(pid.0, Signal::KILL);
+                Err(error)
+            }
+        }
     }
 
     /// The child.
@@ -75,4 +83,28 @@ fn run_child(output: &File, body: impl FnOnce(&mut File)) -> ! {
     }
     // SAFETY: ends the child without running destructors or exit handlers.
     unsafe { libc::_exit(0) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::{self, Limit};
+
+    #[test]
+    fn a_child_for_which_there_is_no_handle_is_killed() {
+        let code = spawn::in_fork(|| {
+            // SAFETY: the argument is a number. The signal ends a test that would wait for ever.
+            unsafe { libc::alarm(10) };
+            // The output gets the last descriptor.
+            let limit = Limit { soft: 4, ..limits::descriptors().unwrap() };
+            limits::set_descriptors(limit).unwrap();
+            let started = Task::start(|_| std::thread::park());
+            assert_eq!(started.unwrap_err().raw_os_error(), Some(libc::EMFILE));
+            let mut status = 0;
+            // SAFETY: the kernel writes one number into `status`.
+            check(unsafe { libc::wait(&raw mut status) }).unwrap();
+            assert_eq!(libc::WTERMSIG(status), libc::SIGKILL);
+        });
+        assert_eq!(code, 0);
+    }
 }
