@@ -226,7 +226,7 @@ mod tests {
 
     fn sweep(left: &mut Leftovers, all: &[ListedProcess]) -> Vec<Vec<Leftover>> {
         let mut responses = Vec::new();
-        let list = ProcessList::new(4, all.to_vec());
+        let list = ProcessList::new(5, 4, all.to_vec());
         let cgroups = Cgroups::none(FileRights::OWN);
         let is_ending = left.sweep(Some(&list), &cgroups, Mono(0), |reply| match reply {
             LauncherReply::Leftovers(_, found) => responses.push(found.unwrap()),

@@ -393,7 +393,7 @@ pub(crate) fn list_processes(
         }
         processes.push(ListedProcess { pid, stat, keys });
     }
-    Ok(Some(ProcessList::new(process::own_session(), processes)))
+    Ok(Some(ProcessList::new(own.get(), process::own_session(), processes)))
 }
 
 /// Whether the cgroup at `path` is one that systemd-logind has made for a login.

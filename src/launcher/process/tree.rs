@@ -3,7 +3,8 @@
 //! A process leaves its group with setpgid(2), its session with setsid(2), its parent with a double
 //! fork, and its cgroup through `pam_systemd`. So no single [`ProcessKey`] finds them all. The
 //! *members* of a run are the processes with one of its keys and, repeatedly, the *relatives* of
-//! each member: its children, and the processes in its session and in its login session.
+//! each member: its children, and the processes in its session and in its login session, if it is
+//! certain that a process of a run has opened these.
 //!
 //! A process can change its own mark, output and environment. `tracker::list_processes` therefore
 //! reads those only from the launcher's children, and marks also from job users after a crash.
@@ -27,7 +28,7 @@ pub(crate) enum ProcessKey {
     Mark(ProcessMark),
     /// The name of the cgroup of a run in which it is.
     Cgroup(String),
-    /// The path of the login session in which it is, such as the one that `su -` opens.
+    /// The path of its login session, such as one that `su -` opens, unless the launcher is in it.
     Login(String),
     /// The inode of the pipe to which it writes.
     Output(u64),
@@ -51,11 +52,13 @@ pub(crate) struct ProcessList {
     own_session: u32,
     by_pid: HashMap<u32, ListedProcess>,
     by_key: HashMap<ProcessKey, Vec<u32>>,
+    /// The processes that descend from the launcher.
+    descendants: HashSet<u32>,
 }
 
 impl ProcessList {
-    /// A list of `processes`, as a launcher in `own_session` sees them.
-    pub(crate) fn new(own_session: u32, processes: Vec<ListedProcess>) -> Self {
+    /// A list of `processes`, as the launcher `own_pid` in `own_session` sees them.
+    pub(crate) fn new(own_pid: u32, own_session: u32, processes: Vec<ListedProcess>) -> Self {
         let mut by_key: HashMap<ProcessKey, Vec<u32>> = HashMap::new();
         for process in &processes {
             let stat_keys = [
@@ -68,12 +71,40 @@ impl ProcessList {
             }
         }
         let by_pid = processes.into_iter().map(|process| (process.pid.get(), process)).collect();
-        Self { own_session, by_pid, by_key }
+        let mut descendants = HashSet::new();
+        let mut parents = vec![own_pid];
+        while let Some(parent) = parents.pop() {
+            let Some(children) = by_key.get(&ProcessKey::Parent(parent)) else { continue };
+            for &child in children {
+                if descendants.insert(child) {
+                    parents.push(child);
+                }
+            }
+        }
+        Self { own_session, by_pid, by_key, descendants }
     }
 
     /// The process with this id.
     pub(crate) fn get(&self, pid: u32) -> Option<&ListedProcess> {
         self.by_pid.get(&pid)
+    }
+
+    /// The keys of the relatives of `member`.
+    fn relatives_of(&self, member: &ListedProcess) -> Vec<ProcessKey> {
+        let pid = member.pid.get();
+        let mut keys = vec![ProcessKey::Parent(pid)];
+        // A descendant is in the session and the login session of the launcher, which never count,
+        // or in ones that a run has opened. Any other process may be in those of strangers: it
+        // may have set its own mark, and an earlier launcher may have been started in a login.
+        let is_descendant = self.descendants.contains(&pid);
+        if is_descendant || member.stat.session == pid {
+            keys.push(ProcessKey::Session(member.stat.session));
+        }
+        if is_descendant {
+            let logins = member.keys.iter().filter(|key| matches!(key, ProcessKey::Login(_)));
+            keys.extend(logins.cloned());
+        }
+        keys
     }
 
     /// Whether the session `id` is that of the launcher, or its leader is alive and not one of
@@ -146,12 +177,7 @@ impl ProcessTree {
                     continue;
                 }
                 let Some(member) = list.get(pid) else { continue };
-                pending.push(ProcessKey::Parent(pid));
-                pending.push(ProcessKey::Session(member.stat.session));
-                // Unlike a session, a login session is taken whole, whoever has opened it. Only the
-                // launcher's own is left out, by `tracker::list_processes`.
-                let logins = member.keys.iter().filter(|key| matches!(key, ProcessKey::Login(_)));
-                pending.extend(logins.cloned());
+                pending.extend(list.relatives_of(member));
                 self.found.push(member.identity());
                 members.push(member);
             }
@@ -203,7 +229,7 @@ mod tests {
             let keys = keys.into_iter().flatten().collect();
             ListedProcess { pid: Pid::new(number(0)).unwrap(), stat, keys }
         };
-        ProcessList::new(4, rows.split_terminator(',').map(process).collect())
+        ProcessList::new(5, 4, rows.split_terminator(',').map(process).collect())
     }
 
     /// A process is "pid parent session keys". The leader of the run is process 10.
@@ -234,7 +260,25 @@ mod tests {
                 &[("10 5 10, 11 10 11", &[10, 11]), ("10 5 10", &[10]), ("12 1 11", &[])],
             ),
             ("su has ended", &[("10 5 10 login", &[10]), ("13 5 13 login", &[13])]),
+            (
+                "a daemon of su - in a script",
+                &[("10 5 10, 11 10 11, 12 11 11 login, 13 5 13 login", &[10, 11, 12, 13])],
+            ),
+            // In the following rows, another launcher has started the run.
+            ("an orphan", &[("10 1 10, 11 1 10, 12 1 12 mark, 13 1 12", &[10, 11, 12, 13])]),
+            ("the daemon of an orphan", &[("12 1 11 mark, 13 12 11", &[12, 13])]),
+            (
+                "the login in which that launcher was started",
+                &[("30 1 30 login, 10 1 10 mark login, 20 1 20 other-mark login", &[10])],
+            ),
+            (
+                "that login has only runs left",
+                &[("10 1 10 mark login, 20 1 20 other-mark login later", &[10])],
+            ),
+            ("a mark in another login", &[("30 1 30 login, 31 30 30 mark login", &[31])]),
+            ("a mark in another session without a leader", &[("31 1 30, 32 31 30 mark", &[32])]),
         ];
+        let mut wrong = Vec::new();
         for (case, lists) in rows {
             let mut tree = ProcessTree::new(vec![
                 ProcessKey::Mark(ProcessMark(1)),
@@ -246,9 +290,12 @@ mod tests {
                 let list = list(processes);
                 let mut found: Vec<u32> = tree.find(&list).iter().map(|it| it.pid.get()).collect();
                 found.sort_unstable();
-                assert_eq!(found, *wanted, "{case}: {processes}");
+                if found != *wanted {
+                    wrong.push(format!("{case}: {processes}: {found:?}"));
+                }
             }
         }
+        assert!(wrong.is_empty(), "{wrong:#?}");
     }
 
     #[test]
