@@ -63,7 +63,7 @@ pub struct Trap {
 
 /// What a check needs on a host with these `zones`, apart from any cluster.
 pub fn local_context(zones: &dyn Zones, now: Wall) -> Context<'_> {
-    Context { zones, default_zone: "UTC", default_run_on: RunOn::All, now: now.second(), nodes: 1 }
+    Context { zones, default_zone: "UTC", default_run_on: RunOn::All, now: now.second(), nodes: 0 }
 }
 
 /// Checks the content of the file `source`.

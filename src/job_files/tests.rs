@@ -60,6 +60,15 @@ fn every_error_is_found_at_once_and_none_that_only_follows_from_another() {
 }
 
 #[test]
+fn a_check_without_a_cluster_has_no_warnings_about_the_number_of_its_nodes() {
+    let source = Source { node: "n".into(), path: "/d/shop".into() };
+    let local = local_context(context().zones, Wall(0));
+    let text = b"[a]\nschedule = @daily\ncommand = x\nrun_on = 3\n";
+    let checked = check(text, &source, FileKind::Applied, &local);
+    assert_eq!((checked.jobs.len(), checked.warnings), (1, Vec::new()));
+}
+
+#[test]
 fn a_trap_is_found_with_its_line_and_leaves_the_job() {
     let block = "shell = true|command <<END|echo one";
     let next = "[b]|schedule = @daily|shell = true|command <<END|echo two|END";

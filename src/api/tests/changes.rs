@@ -207,7 +207,7 @@ fn only_who_may_change_a_job_sees_its_secrets() {
 #[test]
 fn every_answer_about_a_job_has_its_lasting_warnings() {
     let shell = "~ \"warnings\":[\"command: no shell reads it";
-    let tags = "~ no registered node has \\\"dc=north\\\"\"]";
+    let tags = "~ no registered node that runs jobs has \\\"dc=north\\\"\"]";
     let mut world = World::new();
     world.talk(&[
         (
@@ -481,7 +481,7 @@ fn nodes_have_the_tags_of_a_dkron_node_unless_they_set_others() {
         let (stored, started) = if runs {
             ("201 | ! warnings", "200")
         } else {
-            ("201 | ~ no registered node has", "409")
+            ("201 | ~ no registered node that runs jobs has", "409")
         };
         world.talk(&[(&put, stored), (run, started), ("DELETE /v1/jobs/a", "200")]);
     }

@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Value};
 
+use bellwether_base::english::counted;
 use bellwether_base::exec::RunLimits;
 use bellwether_base::exec::SHELL_COMMANDS;
 use bellwether_base::exec::secret::DIRECTORY_VARIABLE;
@@ -150,9 +151,8 @@ pub(super) fn about_command(command: &str, shell: bool) -> Vec<String> {
         ));
     }
     if !words.redirections().is_empty() {
-        let warning = "command: no shell reads it, so that its redirection is left out; the \
-                       history keeps the end of the output; set \"shell\": true if a shell is \
-                       meant";
+        let warning = "command: no shell reads it, so that its redirection is left out; set \
+                       \"shell\": true if a shell is meant";
         warnings.push(warning.to_owned());
     }
     warnings.extend(deceptive);
@@ -162,7 +162,7 @@ pub(super) fn about_command(command: &str, shell: bool) -> Vec<String> {
 fn about_tags(tags: &Texts) -> String {
     let tags: Vec<String> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let tags = quoted(&tags.join(" "));
-    format!("tags: the job can't run, because no registered node has {tags}")
+    format!("tags: the job can't run, because no registered node that runs jobs has {tags}")
 }
 
 /// The warnings about values that a request sets and that have no effect. `unknown` are the keys of
@@ -249,9 +249,8 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
     if let RunOn::Count(count) = spec.run_on {
         let is_more = nodes > 0 && usize::try_from(count).is_ok_and(|count| count > nodes);
         if is_more {
-            warnings.push(format!(
-                "run_on: each run waits 10 seconds for {count} nodes, and there are {nodes}"
-            ));
+            let nodes = counted(nodes, "node");
+            warnings.push(format!("run_on: is {count}, but the job can run on at most {nodes}"));
         }
     }
     warnings
@@ -423,7 +422,7 @@ mod tests {
             assert_eq!(words.join(" "), argv, "{command:?}");
             let spec = Spec { command: command.into(), ..Spec::default() };
             assert_eq!(spec.argv().unwrap(), words, "{command:?}");
-            let message = "so that its redirection is left out";
+            let message = "so that its redirection is left out; set \"shell\": true";
             let warns =
                 about_command(command, false).iter().any(|warning| warning.contains(message));
             assert_eq!(warns, !left_out.is_empty(), "{command:?}");

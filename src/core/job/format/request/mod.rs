@@ -55,7 +55,7 @@ pub struct Context<'a> {
     pub default_run_on: RunOn,
     /// The current time. A schedule without later due times gets a warning.
     pub now: Second,
-    /// The number of nodes that run jobs.
+    /// The number of nodes that run jobs; 0 if it is not known.
     pub nodes: usize,
 }
 

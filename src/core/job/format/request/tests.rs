@@ -1068,7 +1068,7 @@ fn new_jobs_get_warnings_about_probable_mistakes() {
              out of total_memory, cpu_percent and tasks; use run_as_user instead",
         ),
         (r#""run_on":"ANY""#, ""),
-        (r#""run_on":4"#, "run_on: each run waits 10 seconds for 4 nodes, and there are 3"),
+        (r#""run_on":4"#, "run_on: is 4, but the job can run on at most 3 nodes"),
     ] {
         let usual = if keys.contains("run_on") { "" } else { r#","run_on":"any""# };
         let command = if keys.starts_with(r#""command""#) { "" } else { r#""command":"x","# };
