@@ -138,12 +138,12 @@ settings! {
     .gives_access()
     .help(
         "The role of a user or of the members of a group at the Unix sockets, as in \
-         \"user:alice write\" or \"group:ops run\". Several roles add up. The roles are those of \
-         anonymous, audit and own. audit is read with the audit log. own may see and change \
-         only the jobs that run as the caller on this node. root and the user of the agent always \
-         have the role admin. A name may contain spaces. Names are looked up every 30 seconds; one \
-         that is not found has no role. \"user:NAME proxy\" names the user of a sign-on proxy, \
-         which has no role of its own; see proxy-role.",
+         \"user:alice write\" or \"group:ops run\". Of several, a request uses the best. The \
+         roles are those of anonymous, audit and own. audit is read with the audit log. own may \
+         see and change only the jobs that run as the caller on this node. root and the user of \
+         the agent always have the role admin. A name may contain spaces. Names are looked up \
+         every 30 seconds; one that is not found has no role. \"user:NAME proxy\" names the user \
+         of a sign-on proxy, which has no role of its own; see proxy-role.",
     );
     text("proxy-role", "WHO ROLE", ValueKind::ProxyRole).up_to(PROXY_ROLES_MAX).gives_access().help(
         "The role of a person or a group that the sign-on proxy names in the headers \
