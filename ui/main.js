@@ -47,8 +47,9 @@ async function viewOf(hash) {
   if (kind === "nodes") return (await MODULES.cluster()).clusterView(parameters);
   if (kind === "audit") return (await MODULES.audit()).auditView(parameters);
   if (kind !== "jobs") {
-    // The request overlaps with the loading of modules. The view shows an error.
-    const summary = readSummary();
+    // The request overlaps with the loading of modules. The view shows an error. Without the
+    // identity it does not load yet, and this summary would be outdated when it does.
+    const summary = Promise.all([readSummary(), showIdentity()]).then(([first]) => first);
     summary.catch(() => {});
     return (await MODULES.now()).nowView(summary);
   }

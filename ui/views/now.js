@@ -22,6 +22,8 @@ const OPEN_RUNS_SHOWN = 5;
  */
 export function nowView(firstSummary) {
   const unread = [firstSummary];
+  // A failure must not outlast its cause, such as a missing token.
+  firstSummary.catch(() => { unread.length = 0; });
   const problems = problemList();
   const lanes = timeline();
   const upcoming = upcomingCard();

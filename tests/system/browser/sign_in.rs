@@ -121,3 +121,28 @@ fn an_ended_sign_on_is_named_and_a_draft_stays_with_its_author() {
     assert_eq!(tab.eval(&format!("{field}?.value.includes('hunter2') ?? false")), false);
     assert_eq!(proxy.astray(), Vec::<String>::new());
 }
+
+#[test]
+fn each_view_is_shown_after_the_first_sign_in() {
+    let Some(browser) = Browser::start() else { return };
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let file = home.path().join("tokens");
+    fs::write(&file, token_line("ann", Role::Admin, "ann").expect("a name")).expect("room");
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("it is ours");
+    let agent = Agent::builder().flag("--token-file", file.to_str().expect("a path")).start();
+    add_job(&agent, "backup", json!({"command": "true"}));
+    for (view, text) in [
+        ("", "No job needs attention"),
+        ("#/upcoming", "bellwether upcoming"),
+        ("#/jobs/backup", "Definition"),
+        ("#/runs", "No matching runs"),
+        ("#/nodes", "Pause all schedules"),
+        ("#/audit", "backup"),
+        ("#/new", "Save"),
+    ] {
+        let tab = open(&browser, &agent, view);
+        sign_in(&tab, "ann");
+        tab.wait(&format!("!{TROUBLE}"));
+        tab.sees(text);
+    }
+}
