@@ -16,6 +16,7 @@ import { commit, preview } from "./requests.js";
  * @property {string} title of its dialog
  * @property {import("../base/dom.js").Child} [text] what it means, whatever the agent says
  * @property {() => Element[]} [fields]
+ * @property {() => Promise<?Action>} [refine] may find the action to offer in its place
  * @property {(values: object) => Change[] | Promise<Change[]>} changes
  * @property {(values: object) => string} command what does the same in a terminal
  * @property {boolean} [isLight] whether a click is enough if the dry run finds no consequence
@@ -53,10 +54,13 @@ async function begin(action, isByShortcut) {
   pending.add(action.title);
   $("progress").hidden = false;
   try {
-    const dialog = new Confirmation(action);
+    const dialog = new Confirmation(await action.refine?.() ?? action);
     await dialog.tryOut();
     const isPlain = action.isLight && !isByShortcut && !dialog.previews.some(needsConsent);
     if (!isPlain || !await dialog.send()) dialog.show();
+  } catch (failure) {
+    if (failure.status === undefined) throw failure;
+    notice(mark("failed", sentence(failure.message)), action.command({}));
   } finally {
     pending.delete(action.title);
     $("progress").hidden = true;
@@ -64,8 +68,8 @@ async function begin(action, isByShortcut) {
 }
 
 // An older leader tells no effect.
-const needsConsent = ({ change, failure, obstacle, body }) => Boolean(failure || obstacle
-  || (body.effect ? body.effect.consequences.length : change.startsRun));
+const needsConsent = ({ change, failure, obstacle, awaited, body }) => Boolean(failure || obstacle
+  || awaited || (body.effect ? body.effect.consequences.length : change.startsRun));
 
 class Confirmation {
   constructor(action) {
@@ -127,7 +131,7 @@ class Confirmation {
     this.confirm.textContent = this.action.verb + (this.isForced() ? " anyway" : "");
     // Other values may be accepted.
     this.confirm.disabled = isRefused && !this.action.fields;
-    if (isRefused && PASSING.includes(previews[0].failure.status)) {
+    if (isRefused && PASSING.includes(previews[0]?.failure.status)) {
       this.timer = setTimeout(() => this.dialog.open && this.tryOut(), AGAIN_MS);
     }
   }
@@ -138,8 +142,9 @@ class Confirmation {
 
   // What needs consent, apart from the open runs, which come and go.
   concerns() {
-    return this.previews.flatMap(({ change, obstacle, body }) => [
+    return this.previews.flatMap(({ change, obstacle, awaited, body }) => [
       obstacle,
+      awaited && "awaited",
       change.needsSameJob && body?.version,
       ...(body?.effect?.consequences ?? []).map(({ kind }) => kind !== "open_runs" && kind),
     ].filter(Boolean).map((concern) => `${change.path} ${concern}`));
@@ -178,14 +183,15 @@ class Confirmation {
   }
 }
 
-function remarksOn({ change, failure, obstacle, response, body }, all) {
+function remarksOn({ change, failure, obstacle, awaited, response, body }, all) {
   const { consequences = [], changes = [] } = body?.effect ?? {};
   const isOneOfMany = all.length > 1;
   const startsParent = (other) => other.change.subject === body?.parent_job && !other.failure;
   const runsTwice = isOneOfMany && change.startsRun && !obstacle && !body?.disabled
     && all.some(startsParent);
+  const after = runsTwice ? body.parent_job : awaited && nextSuccessOf(awaited);
   const remarks = [
-    runsTwice && h("p", mark("warning", `It runs twice: now, and after ${body.parent_job}.`)),
+    after && h("p", mark("warning", `It runs twice: now, and after ${after}.`)),
     failure && h("p", mark("failed", sentence(failure.message))),
     obstacle && h("p", mark("warning", sentence(obstacle))),
     response?.headers.has("X-Unchanged") && h("p", "Nothing changes."),
@@ -195,6 +201,9 @@ function remarksOn({ change, failure, obstacle, response, body }, all) {
   ].filter(Boolean);
   return remarks.length > 0 && h("div", isOneOfMany && h("b.name", change.subject), remarks);
 }
+
+const nextSuccessOf = ({ name, hasProblem }) => `the next success or rerun of ${name}, which `
+  + (hasProblem ? "needs attention" : "has an open run");
 
 const warningsIn = (body) => (body?.warnings ?? [])
   .map((warning) => h("p", mark("warning", sentence(withLocalTime(warning)))));

@@ -1,11 +1,12 @@
 // The actions on jobs and on runs. A button is absent if the caller lacks the right.
 
-import { getOptional, path } from "../base/api.js";
-import { checkbox, input, select } from "../base/dom.js";
+import { get, getOptional, path } from "../base/api.js";
+import { checkbox, h, input, select } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
 import { isOpen } from "../base/states.js";
-import { count, listed, options, quote, runPath } from "../base/text.js";
+import { MINUTE, count, listed, moment, options, quote, runPath, short } from "../base/text.js";
 import { button } from "./dialog.js";
+import { readEach } from "./requests.js";
 
 /** @typedef {import("./dialog.js").Action} Action */
 
@@ -13,6 +14,10 @@ import { button } from "./dialog.js";
 const STARTED_AMONG = 50;
 /** How many of the selected jobs a dialog names. */
 const NAMED_MAX = 20;
+/** The same for each of its choices. */
+const NAMED_IN_CHOICE_MAX = 5;
+/** Suspensions without a reason belong together if they have begun within this time. */
+const TOGETHER_MS = 10 * MINUTE;
 const DURATIONS = [
   ["1h", "1 hour"], ["4h", "4 hours"], ["12h", "12 hours"], ["24h", "1 day"], ["168h", "1 week"],
 ];
@@ -22,6 +27,7 @@ const DURATIONS = [
  * @type {Object<string, {
  *   verb: string, right: string, command: string, done: string, unchanged?: string, text?: string,
  *   fields?: () => Element[], body?: (values: object) => object,
+ *   ends?: (job: object) => ?{reason: string, since?: string},
  * }>}
  */
 export const JOB_ACTIONS = {
@@ -35,7 +41,7 @@ export const JOB_ACTIONS = {
   },
   unsilence: {
     verb: "Unsilence", right: "write", command: "unsilence", done: "sends notifications again",
-    unchanged: "was not silenced",
+    unchanged: "was not silenced", ends: silenceOf,
   },
   disable: {
     verb: "Disable", right: "write", command: "job disable", done: "is disabled",
@@ -44,7 +50,9 @@ export const JOB_ACTIONS = {
     fields: () => [durationMenu("Until it is enabled"), input("reason", "Reason")],
     body: (values) => ({ for: values.for || undefined, reason: values.reason || undefined }),
   },
-  enable: { verb: "Enable", right: "write", command: "job enable", done: "is enabled" },
+  enable: {
+    verb: "Enable", right: "write", command: "job enable", done: "is enabled", ends: suspensionOf,
+  },
 };
 
 /**
@@ -55,13 +63,14 @@ export const JOB_ACTIONS = {
  * @returns {Action}
  */
 export function actionOn(kind, names, then) {
-  const { verb, command, done, unchanged = done, text, fields, body } = JOB_ACTIONS[kind];
+  const { verb, command, done, unchanged = done, text, fields, body, ends } = JOB_ACTIONS[kind];
   const areMany = names.length > 1;
   return {
     verb,
     title: `${verb} ${areMany ? count(names.length, "job") : names[0]}`,
     text: [areMany && `${listed(names, NAMED_MAX)}.`, text].filter(Boolean).join(" "),
     fields,
+    refine: areMany && ends ? () => byReason(kind, names, then) : undefined,
     command: (values) => `bellwether ${command} ${names.join(" ")}${options(values)}`,
     changes: (values) => names.map((name) => ({
       subject: name,
@@ -69,6 +78,7 @@ export function actionOn(kind, names, then) {
       parameters: { extend: Boolean(fields) },
       body: body?.(values),
       startsRun: kind === "run",
+      skipsParent: kind === "run",
       done: `${name} ${done}.`,
       unchanged: `${name} ${unchanged}.`,
       then: (response) => then?.(name, response),
@@ -226,6 +236,61 @@ export const rollbackButton = (job, version, label) => mayDefine(job) && button(
  */
 export const durationMenu = (endless, chosen) =>
   select("for", "Duration", [["", endless], ...DURATIONS], chosen);
+
+// Lets the user choose which suspensions end, if the jobs have several. Null if they have one.
+async function byReason(kind, names, then) {
+  const { verb, ends } = JOB_ACTIONS[kind];
+  const jobs = await readEach(names, (name) =>
+    get(`${path("jobs", name)}?fields=name,states,planned_silences`)
+      .catch((failure) => (failure.status === 404 ? null : Promise.reject(failure))));
+  const batches = batchesOf(jobs.filter((job) => job && ends(job)), ends);
+  if (batches.length < 2) return null;
+  // If the newest is not also the commonest, either may be the one that is meant.
+  const isClear = batches.every((batch) => batch.names.length <= batches[0].names.length);
+  const choice = ({ reason, since, names }, at) => checkbox(`batch-${at}`,
+    h("span", h("b", reason || "No reason"), since > 0 && ` (since ${short(since)})`,
+      `: ${listed(names.sort(), NAMED_IN_CHOICE_MAX)}`), isClear && at === 0);
+  const chosen = (values) => {
+    const kept = batches.filter((_, at) => !values[`batch-${at}`]).flatMap((batch) => batch.names);
+    const others = names.filter((name) => !kept.includes(name));
+    return actionOn(kind, Object.keys(values).length ? others : [], then);
+  };
+  return {
+    verb,
+    title: `${verb} which jobs?`,
+    text: "Their reasons differ. Jobs that are not ticked stay as they are.",
+    fields: () => batches.map(choice),
+    command: (values) => chosen(values).command({}),
+    changes: (values) => chosen(values).changes({}),
+  };
+}
+
+// The jobs that were suspended together, the newest first.
+function batchesOf(jobs, termsOf) {
+  const all = jobs.map((job) => ({ name: job.name, ...termsOf(job) }))
+    .map((one) => ({ ...one, since: moment(one.since) ?? 0 }));
+  const batches = [];
+  for (const { name, reason, since } of all.sort((one, other) => other.since - one.since)) {
+    const batch = batches.find((known) =>
+      known.reason === reason && (reason || known.since - since < TOGETHER_MS));
+    if (batch) Object.assign(batch, { since, names: [...batch.names, name] });
+    else batches.push({ reason, since, names: [name] });
+  }
+  return batches;
+}
+
+function suspensionOf({ states }) {
+  const state = states.find(({ kind }) => kind === "disabled");
+  return state && { reason: state.note ?? "", since: state.since };
+}
+
+// The planned silences end too.
+function silenceOf({ states, planned_silences: planned = [] }) {
+  const state = states.find((one) => one.state === "silenced");
+  const plans = planned.map(({ since, note }) => `${note || "silence"} from ${short(since)}`);
+  const reason = [state?.reason, ...plans].filter(Boolean).join("; ");
+  return (state || reason) && { reason, since: state?.since };
+}
 
 async function openStartedRun(name, response) {
   const from = location.hash;

@@ -1,6 +1,7 @@
 // Tries changes in a dry run, and sends them.
 
-import { query, request } from "../base/api.js";
+import { getOptional, path, query, request } from "../base/api.js";
+import { isProblem } from "../base/states.js";
 
 /**
  * @typedef {object} Change
@@ -14,6 +15,7 @@ import { query, request } from "../base/api.js";
  * @property {string} [unchanged] the message if the agent has left all as it was
  * @property {boolean} [needsSameJob] whether it fails if the job has changed since the dry run
  * @property {boolean} [startsRun] whether a repeated request would do its work twice
+ * @property {boolean} [skipsParent] whether it starts a run that does not wait for a parent
  * @property {(response: Response) => void} [then] is called after a success
  */
 
@@ -23,12 +25,17 @@ import { query, request } from "../base/api.js";
  * @property {Change} change
  * @property {Error} [failure]
  * @property {string} [obstacle] what only force overcomes
+ * @property {?Awaited} [awaited] the job after which the run would start anyway
  * @property {Response} [response]
  * @property {object} [body]
  */
 
+/** @typedef {{name: string, hasProblem: boolean}} Awaited */
+
 /** More requests would wait in the browser, where their time runs out. */
 const AT_ONCE = 4;
+/** So many jobs above a child are read. */
+const ANCESTORS_MAX = 20;
 
 /**
  * Asks what each change would do.
@@ -63,12 +70,49 @@ export const commit = (previews, key) => inTurns(previews, async (tried, at) => 
   return result;
 });
 
+/**
+ * Reads something for each item, a few at a time.
+ * @param {any[]} items
+ * @param {(item: any) => Promise<any>} read
+ * @returns {Promise<any[]>}
+ */
+export async function readEach(items, read) {
+  const values = [];
+  for (let first = 0; first < items.length; first += AT_ONCE) {
+    values.push(...await Promise.all(items.slice(first, first + AT_ONCE).map(read)));
+  }
+  return values;
+}
+
+/**
+ * The job above a child whose success is outstanding: the first of the chain that needs attention,
+ * or else one with an open run.
+ * @param {{parent_job?: string}} child
+ * @returns {Promise<?Awaited>}
+ */
+export async function readAwaited(child) {
+  let awaited = null;
+  let name = child.parent_job;
+  for (let level = 0; name && level < ANCESTORS_MAX; level += 1) {
+    const job = await getOptional(`${path("jobs", name)}?fields=parent_job,disabled,states`);
+    if (!job) break;
+    if (job.states.some(isProblem)) awaited = { name, hasProblem: true };
+    else if (job.states.some(({ state }) => ["running", "queued"].includes(state))) {
+      awaited ??= { name, hasProblem: false };
+    }
+    name = !job.disabled && job.parent_job;
+  }
+  return awaited;
+}
+
 async function exchange(change, more, headers) {
-  const { path, method = "POST", parameters, body } = change;
+  const { method = "POST", parameters } = change;
   try {
-    const address = path + query({ ...parameters, ...more });
-    const response = await request(method, address, { body, headers });
-    return { change, response, body: await response.json().catch(() => ({})) };
+    const address = change.path + query({ ...parameters, ...more });
+    const response = await request(method, address, { body: change.body, headers });
+    const body = await response.json().catch(() => ({}));
+    const mayRunTwice = more["dry-run"] && change.skipsParent && !body.disabled;
+    return { change, response, body, awaited: mayRunTwice ? await readAwaited(body) : null };
   } catch (failure) {
     return { change, failure };
   }

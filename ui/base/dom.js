@@ -102,11 +102,12 @@ export const input = (name, label, value, attributes) => h("label.control", h("s
 /**
  * A checkbox with its label.
  * @param {string} name
- * @param {string} label
+ * @param {Child} label
+ * @param {boolean} [checked]
  * @returns {Element}
  */
-export const checkbox = (name, label) =>
-  h("label.option", h("input", { type: "checkbox", name }), label);
+export const checkbox = (name, label, checked) =>
+  h("label.option", h("input", { type: "checkbox", name, checked }), label);
 
 /**
  * A menu with its label.

@@ -4,6 +4,7 @@ import { button } from "../actions/dialog.js";
 import {
   actionOn, forgetButton, killButton, rerunButton, runButton, silenceButton,
 } from "../actions/jobs.js";
+import { readAwaited } from "../actions/requests.js";
 import { rerunAction, rerunMissesButton } from "../actions/reruns.js";
 import { parameter, remember } from "../base/address.js";
 import { getOptional, path, query } from "../base/api.js";
@@ -25,6 +26,7 @@ const CAUSES_MAX = 3;
 /** The summary estimates a higher number of jobs with problems. */
 const COUNTED_MAX = 100;
 const DETAILS_MAX_AGE_MS = 45_000;
+const DETAIL_KEYS = `${SCOPE_KEYS},note,params,planned_silences,parent_job`;
 // The words before the time in `since`, where they are not "since".
 const BEFORE_SINCE = {
   late: "should have succeeded by", long: "should have ended by", lost: "at", missed: "at",
@@ -194,10 +196,10 @@ export function nodeRemedies({ state, since, execution_id: id, blocked_by: block
 
 async function readDetails(name, runId) {
   const [job, run] = await Promise.all([
-    getOptional(`${path("jobs", name)}?fields=${SCOPE_KEYS},note,params,planned_silences`),
+    getOptional(`${path("jobs", name)}?fields=${DETAIL_KEYS}`),
     readRun(name, runId),
   ]);
-  return { job, run };
+  return { job, run, awaited: job && await readAwaited(job) };
 }
 
 function problemItem({ job_name: name, states, silenced_until: silencedUntil }, details) {
@@ -215,7 +217,7 @@ function problemItem({ job_name: name, states, silenced_until: silencedUntil }, 
         h("p", headline(other), other.reason !== worst.reason && [": ", causeOf(other)])),
       noteOf(job)),
     h("div.tools", { role: "group", "aria-label": `Actions for ${name}` },
-      remedies(worst, job, run), silenceButton(job, Boolean(silencedUntil))));
+      remedies(worst, job, run, details), silenceButton(job, Boolean(silencedUntil))));
 }
 
 const noteOf = ({ note }) => note && h("p.note", h("b", "Note: "), withLinks(note));
@@ -261,17 +263,22 @@ function groupItem(group, detailsOf) {
       may("write", job) && button(silence)));
 }
 
-function remedies(worst, job, run) {
+function remedies(worst, job, run, details) {
   const { state, execution_id: id, scheduled_for: dueAt } = worst;
   const ofNode = nodeRemedies(worst, job);
   if (ofNode) return ofNode;
   if (!id || ["missed", "late"].includes(state)) {
     const href = `#${path("jobs", job.name)}${query({ why: dueAt }) || "?why"}`;
     return [h("a.button", { href }, "Explain"),
-      state === "missed" ? rerunMissesButton(job, worst) : runButton(job)];
+      state === "missed" ? rerunMissesButton(job, worst) : details && runOrCause(job, details)];
   }
   return [
     h("a.button", { href: runPath({ job_name: job.name, id }) }, "Output"),
     state === "long" ? run && killButton(run, job) : rerunButton(job, { id }),
   ];
 }
+
+// A child would run without the work of its parent, and again after that.
+const runOrCause = (job, { awaited }) => (awaited
+  ? h("a.button", { href: `#${path("jobs", awaited.name)}`, title: awaited.name }, "Show the cause")
+  : runButton(job));

@@ -3,8 +3,9 @@
 use super::access::inspect;
 use super::driver::{Browser, Tab};
 use super::{Cluster, TROUBLE, add_job, open, run_to_end};
-use crate::common::{Agent, DEADLINE, wait_until};
+use crate::common::{Agent, DEADLINE, pass, wait_until};
 use serde_json::{Value, json};
+use std::time::Duration;
 
 /// The number of all runs of a job.
 fn runs(agent: &Agent, job: &str) -> usize {
@@ -178,4 +179,51 @@ fn a_deletion_says_what_is_lost_and_the_job_can_be_found_and_restored() {
     tab.confirm("Restore");
     assert_eq!(agent.get("/v1/jobs/upload").expect(200).json()["command"], "sleep 600");
     tab.go("#/jobs/upload", "The job was created again.");
+}
+
+#[test]
+fn ending_several_suspensions_keeps_those_with_another_reason() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    let names = ["a", "b", "c"];
+    for name in names {
+        add_job(&agent, name, json!({"command": "true"}));
+    }
+    let tab = open(&browser, &agent, "#/runs");
+    for (route, key, verb, filter) in [
+        ("disable", "reason", "Enable", "disabled=true"),
+        ("silence", "note", "Unsilence", "state=silenced"),
+    ] {
+        for (reasons, ticked, unticked, tick, kept) in [
+            (["retired", "outage", "outage"], 1, 1, None, &["a"][..]),
+            (["retired", "outage", "outage"], 1, 1, Some("retired"), &[]),
+            (["retired", "retired", "outage"], 0, 2, Some("outage"), &["a", "b"]),
+            (["outage", "outage", "outage"], 0, 0, None, &[]),
+        ] {
+            for (name, reason) in names.into_iter().zip(reasons) {
+                agent.post(&format!("/v1/jobs/{name}/{}", verb.to_lowercase()), "").expect(200);
+                let terms = json!({"for": "9h", key: reason});
+                agent.post(&format!("/v1/jobs/{name}/{route}"), terms).expect(200);
+                pass(Duration::from_millis(2));
+            }
+            tab.go("#/jobs", "Select all");
+            tab.click_on("document.querySelector('.selected .pick')");
+            tab.click(".selected", verb);
+            tab.sees("Cancel");
+            assert_eq!(tab.texts("dialog label:has(:checked)").len(), ticked, "{}", tab.text());
+            assert_eq!(tab.texts("dialog label").len(), ticked + unticked, "{}", tab.text());
+            if let Some(reason) = tick {
+                inspect(&tab, "reasons");
+                let labels = "[...document.querySelectorAll('dialog label')]";
+                tab.click_on(&format!(
+                    "{labels}.find((one) => one.innerText.includes('{reason}'))"
+                ));
+            }
+            tab.confirm(verb);
+            let left = agent.get(&format!("/v1/jobs?{filter}&fields=name")).expect(200).json();
+            assert_eq!(left, Value::from_iter(kept.iter().map(|name| json!({"name": name}))));
+            tab.go("#/runs", "No matching runs");
+        }
+    }
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
 }

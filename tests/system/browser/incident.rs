@@ -2,6 +2,7 @@
 
 use super::access::inspect;
 use super::driver::Browser;
+use super::fleet::SETTLES_WITHIN;
 use super::{Cluster, add_job, open, run_to_end};
 use crate::common::commands::wait_for_text;
 use crate::common::{Agent, DEADLINE, leader_of, wait_until};
@@ -202,4 +203,40 @@ fn a_lost_run_that_still_has_a_process_can_be_killed() {
     tab.confirm("Kill");
     wait_until(DEADLINE, "it is killed", || (run()["still_running"] != true).then_some(()));
     assert_eq!(run()["state"], "lost");
+}
+
+#[test]
+fn a_late_child_leads_to_its_failing_parent_and_a_manual_run_warns() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "export", json!({"command": "false", "expect": "1m"}));
+    add_job(&agent, "send", json!({"command": "true", "parent_job": "export"}));
+    add_job(&agent, "archive", json!({"command": "true", "parent_job": "send"}));
+    add_job(&agent, "dump", json!({"command": "sleep 600"}));
+    add_job(&agent, "upload", json!({"command": "true", "parent_job": "dump"}));
+    run_to_end(&agent, "export");
+    agent.post("/v1/jobs/dump/run", "").expect(200);
+    let tab = open(&browser, &agent, "#/jobs");
+    for (child, cause) in [
+        ("send", "export, which needs attention"),
+        ("archive", "export, which needs attention"),
+        ("upload", "dump, which has an open run"),
+    ] {
+        tab.go(&format!("#/jobs/{child}"), "Definition");
+        tab.click(".heading", "Run");
+        tab.sees(&format!("It runs twice: now, and after the next success or rerun of {cause}."));
+        tab.confirm("Cancel");
+        assert_eq!(agent.get(&format!("/v1/jobs/{child}/executions?state=all")).json(), json!([]));
+    }
+    let late = || agent.get("/v1/jobs?state=late").header("x-total-count") == Some("3");
+    wait_until(SETTLES_WITHIN, "the chain is late", || late().then_some(()));
+    for child in ["send", "archive"] {
+        let actions = format!("[aria-label=\"Actions for {child}\"]");
+        tab.go("#/", "It runs after export, which is failing");
+        tab.wait(&format!("document.querySelector('{actions}').children.length === 3"));
+        assert_eq!(tab.texts(&format!("{actions} > *")), ["Explain", "Show the cause", "Silence"]);
+        tab.click(&actions, "Show the cause");
+        tab.wait("document.querySelector('h1').innerText === 'export'");
+    }
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
 }
