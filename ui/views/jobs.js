@@ -176,12 +176,19 @@ const groupRow = ({ group, ...first }, runOf) => [
   `${group.name}/${group.file}`,
   [selectBox({ ...first, group }), mark(group.parts[0].state)],
   [groupLink(group.name), h("small.below", group.file)],
-  scheduleOf(first),
+  scheduleOfGroup(group, first),
   time(first.next_run, first),
   [group.text, group.parts.filter(({ state }) => state !== "fine").map((part) =>
     (part.states.length ? problemLine(group, part, runOf(part)) : partLine(group, part)))],
   "",
 ];
+
+function scheduleOfGroup(group, job) {
+  if (group.schedules_differ) return "differs by host";
+  const host = job.name.slice(group.name.length);
+  if (!job.parent_job?.endsWith(host)) return scheduleOf(job);
+  return ["after ", groupLink(job.parent_job.slice(0, -host.length))];
+}
 
 function problemsOfRow({ name, group, states }) {
   if (group) return troubled(group);

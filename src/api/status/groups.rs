@@ -29,6 +29,9 @@ pub(crate) struct GroupTally {
     parts: Vec<Part>,
     /// The part of each kind of failure. It takes far less time to find the kind than the states.
     failures: Vec<(FailureKind, usize)>,
+    /// That of the first job, see [`schedule_of`].
+    schedule: Option<[String; 2]>,
+    schedules_differ: bool,
 }
 
 struct Part {
@@ -50,6 +53,7 @@ struct PartKey {
 enum Condition {
     Problem(JobStateName),
     Disabled,
+    Paused,
     Fine,
 }
 
@@ -58,6 +62,7 @@ impl Condition {
         match self {
             Self::Problem(state) => state.as_str(),
             Self::Disabled => "disabled",
+            Self::Paused => "paused",
             Self::Fine => "fine",
         }
     }
@@ -100,7 +105,14 @@ impl GroupTally {
             state.jobs_of_group(name).filter_map(|id| state.job(id)).collect();
         jobs.sort_unstable_by_key(|job| &job.name);
         let unread = Vec::from_iter(jobs.iter().map(|job| job.id)).into_iter();
-        Self { name: Rc::clone(name), unread, parts: Vec::new(), failures: Vec::new() }
+        Self {
+            name: Rc::clone(name),
+            unread,
+            parts: Vec::new(),
+            failures: Vec::new(),
+            schedule: None,
+            schedules_differ: false,
+        }
     }
 
     /// Reads the next jobs. The last step returns the group, as far as it is in the scope.
@@ -113,6 +125,9 @@ impl GroupTally {
             budget.spend(2);
             let Some(job) = view.job(id) else { continue };
             let node = self.name.node_of(job);
+            let schedule = schedule_of(job, node);
+            let first = self.schedule.get_or_insert_with(|| schedule.map(str::to_owned));
+            self.schedules_differ |= *first != schedule;
             let failure = FailureKind::of(view, job, node);
             let known = self.failures.iter().find(|(kind, _)| Some(kind) == failure.as_ref());
             let part = match known {
@@ -120,7 +135,7 @@ impl GroupTally {
                 None => {
                     budget.read_state(view.scheduler, job);
                     let last_line = failure.as_ref().and_then(|kind| kind.last_line);
-                    let part = self.part_for(job, problems_of(view, job), last_line);
+                    let part = self.part_for(view, job, last_line);
                     self.failures.extend(failure.map(|kind| (kind, part)));
                     part
                 }
@@ -131,7 +146,8 @@ impl GroupTally {
     }
 
     /// The position of the part to which `job` belongs. That may be a new one.
-    fn part_for(&mut self, job: &Job, mut first: JobProblems, last_line: Option<u64>) -> usize {
+    fn part_for(&mut self, view: &ApiView<'_>, job: &Job, last_line: Option<u64>) -> usize {
+        let mut first = problems_of(view, job);
         let cause = String::new();
         let mut key = PartKey { condition: Condition::Fine, is_silenced: false, cause, last_line };
         if let Some(worst) = first.states.first()
@@ -148,6 +164,8 @@ impl GroupTally {
             first.silenced_until = None;
             if job.facts.disabled {
                 key.condition = Condition::Disabled;
+            } else if view.state.paused().is_some() {
+                key.condition = Condition::Paused;
             }
         }
         let is_new = self.parts.iter().all(|part| part.key != key);
@@ -190,9 +208,21 @@ impl GroupTally {
             file: self.name.file.clone().into(),
             jobs,
             text: in_words(counts, jobs).into(),
+            schedules_differ: self.schedules_differ,
             parts: parts.into_iter().map(object).collect(),
         }
     }
+}
+
+/// When the job of a group on `node` runs: its schedule and time zone, or its parent. Each host has
+/// its own job of a parent group, so that one is named without the node.
+fn schedule_of<'a>(job: &'a Job, node: &str) -> [&'a str; 2] {
+    let timing = &job.timing;
+    if timing.parent.is_empty() {
+        return [&timing.schedule, &timing.timezone];
+    }
+    let group = timing.parent.strip_suffix(node).filter(|rest| rest.ends_with('.'));
+    [group.unwrap_or(&timing.parent), ""]
 }
 
 /// Such as `10 of 12 hosts fine, 1 missed, 1 disabled`.

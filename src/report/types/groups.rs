@@ -1,6 +1,6 @@
 //! The responses about groups: the jobs from the same section of the same file on several nodes.
 
-use bellwether_core::json::object::json_struct;
+use bellwether_core::json::object::{is_default, json_struct};
 
 use super::{JobProblems, JsonStr};
 
@@ -17,6 +17,9 @@ json_struct! {
         /// How many hosts are in which state, in words; missing for one job.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub text: JsonStr<'static>,
+        /// Whether the hosts differ in the schedule, its time zone, or the parent job.
+        #[serde(skip_serializing_if = "is_default")]
+        pub schedules_differ: bool,
         /// The jobs by their state and its cause, worst first.
         pub parts: Vec<GroupPart>,
     }
@@ -26,7 +29,7 @@ json_struct! {
         #[serde(flatten)]
         /// The first of these jobs.
         pub first: JobProblems,
-        /// Their worst problem, or else disabled or fine.
+        /// Their worst problem, or else disabled, paused or fine.
         pub state: JsonStr<'static>,
         /// Their nodes, sorted. The name of a job is that of the group, a dot, and its node.
         #[serde(skip_serializing_if = "Vec::is_empty")]

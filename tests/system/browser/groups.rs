@@ -276,3 +276,30 @@ fn the_due_times_that_a_drained_host_has_missed_are_found_and_rerun_once() {
     let starts = fleet.starts("beat.n4");
     assert_eq!(BTreeSet::from_iter(&starts).len(), starts.len(), "{starts:?}");
 }
+
+#[test]
+fn the_row_of_a_group_says_only_what_holds_for_all_hosts() {
+    let Some(browser) = Browser::start() else { return };
+    let mut fleet = Fleet::new(|server| server);
+    for day in [1, 2] {
+        let section = |name, keys: &str| format!("[{name}]\n{keys}\ncommand = true\n");
+        let sections = [
+            section("dump", &format!("schedule = 0 3 {day} 6 *")),
+            section("rotate", "schedule = @every 100h"),
+            section("upload", "parent_job = dump"),
+            section("verify", &format!("parent_job = {}", ["dump", "upload"][day - 1])),
+        ];
+        fleet.write_file("backup.conf", &sections.concat());
+        fleet.add_worker(Agent::builder());
+        fleet.wait_for_jobs("", day * sections.len());
+    }
+    let tab = open(&browser, fleet.follower(), "#/jobs");
+    tab.sees("2 of 2 hosts fine");
+    let schedules = tab.texts("td[data-label=Schedule]");
+    assert_eq!(schedules[0], "differs by host");
+    assert!(schedules[1].starts_with("every "), "{schedules:?}");
+    assert_eq!(schedules[2..], ["after dump", "differs by host"]);
+    fleet.leader().post("/v1/pause", "").expect(200);
+    tab.sees("2 of 2 hosts paused");
+    assert_eq!(tab.texts("td[data-label=State]"), ["paused"; 4]);
+}
