@@ -15,6 +15,8 @@ const AROUND_LINES = 200;
 const TYPING_MS = 300;
 /** How long the browser may take to save a download. */
 const SAVE_MS = 60_000;
+/** So long a view waits for the output. The node that has it may be down. */
+const PATIENCE_MS = 1_000;
 const AT_END_TOLERANCE_PX = 20;
 
 /**
@@ -31,10 +33,15 @@ export function outputPanel(runPath) {
     finder.close();
     tail.scrollToEnd();
   };
+  let reading = null;
   return {
     async follow(run) {
       if (!run.node_name) return;
-      await tail.follow(run);
+      reading ??= tail.follow(run).finally(() => {
+        reading = null;
+        draw(true);
+      });
+      await Promise.race([reading, new Promise((resolve) => setTimeout(resolve, PATIENCE_MS))]);
       finder.follow(run);
     },
     render() {
@@ -54,6 +61,7 @@ function outputTail(runPath) {
   const box = outputBox("Output");
   let excerpt = null;
   let isComplete = false;
+  let placeholder = "Loading…";
   let problem = "";
 
   const scrollToEnd = () => box.scrollTo(0, box.scrollHeight);
@@ -73,6 +81,7 @@ function outputTail(runPath) {
       show(next);
       if (next !== before) scrollToEnd();
       [isComplete, problem] = [!isOpen(run), ""];
+      placeholder = isComplete ? "No output." : "No output yet.";
     } catch (failure) {
       if (failure.status === undefined) throw failure;
       problem = failure.message;
@@ -100,7 +109,7 @@ function outputTail(runPath) {
       excerpt?.start > 0 && h("div.card-foot", { key: "older" },
         button("Show earlier output", showOlder),
         h("span.off", `${size(excerpt.start)} before this`)),
-      box.firstChild ? box : !problem && h("p.empty", isComplete ? "No output." : "No output yet."),
+      box.firstChild ? box : !problem && h("p.empty", placeholder),
     ];
   };
   return { follow, render, scrollToEnd };

@@ -34,6 +34,29 @@ fn following_keeps_characters_whole_and_lets_go_when_the_reader_scrolls_up() {
     tab.wait(&format!("{OUTPUT}.textContent.endsWith('café\\nlast\\n')"));
 }
 
+/// Holds back the output until `release()`, as a node does that has just died.
+const HOLDS_OUTPUT: &str = "const send = window.fetch;
+    const released = new Promise((resolve) => { window.release = resolve; });
+    window.fetch = async (url, options) => {
+        if (url.endsWith('/output')) await released;
+        return send(url, options);
+    };";
+
+#[test]
+fn a_run_is_shown_while_its_node_does_not_send_the_output() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "count", json!({"command": "seq 3"}));
+    let view = run_to_end(&agent, "count");
+    let tab = open(&browser, &agent, "#/jobs");
+    tab.sees("count");
+    tab.eval(HOLDS_OUTPUT);
+    tab.go(&view, "Succeeded.");
+    assert_eq!(tab.texts(".output-card .empty"), ["Loading…"]);
+    tab.eval("release()");
+    tab.sees("1\n2\n3");
+}
+
 #[test]
 fn a_search_says_that_a_part_is_not_kept() {
     let Some(browser) = Browser::start() else { return };
