@@ -240,6 +240,9 @@ fn push_group(
     let mut row = vec![cx.marked(&worst), group.name.to_string()];
     // The other jobs have other last runs.
     row.extend(first.into_iter().skip(1).take(2));
+    if group.schedules_differ {
+        row[2] = "differs by host".into();
+    }
     let mut fine = 0;
     let mut clauses = Vec::new();
     for part in &group.parts {
