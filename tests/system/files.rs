@@ -399,7 +399,7 @@ fn a_job_that_returns_is_still_disabled_and_silenced() {
     etc.run(Some(&agent), "reload", 0, &[]);
     assert_eq!(held(&agent), [both, both]);
     for (edited, wanted) in
-        [(line.replace("a.b", "-v a.b"), both), (line.replace("purge", "x"), neither)]
+        [(line.replace("a.b", "-v a.b"), both), (line.replace("purge.sh a.b", "x"), neither)]
     {
         etc.write("cron.d/b", &edited);
         etc.run(Some(&agent), "reload", 0, &[]);

@@ -15,7 +15,7 @@ use bellwether_core::job::node_files::{
 };
 use bellwether_core::job::{Context, DefinitionError, Draft, Feature, Spec, ValidJob};
 use bellwether_core::schedule::fits;
-use bellwether_core::store::{JOBS_MAX, Job, NewFileJob, Record};
+use bellwether_core::store::{JOBS_MAX, Job, Record};
 
 use super::definition::context;
 use super::edit::times;
@@ -322,17 +322,20 @@ fn definitions(
 ) -> Vec<FileChange> {
     let mut ordered: Vec<&ValidJob> = wanted.values().collect();
     ordered.sort_by_cached_key(|job| wanted_ancestors(job, &wanted));
+    let removed = Vec::from_iter(removed.iter().map(|old| old.job));
     let mut changes = Vec::new();
     for wanted_job in ordered {
         let old = stored.get(&*wanted_job.spec().name);
         let old_spec = old.and_then(|old| old.spec.as_ref());
+        let former = if old.is_none() { former_job(view, wanted_job, &removed) } else { None };
         let mut job = wanted_job.clone();
         if let Some(old_spec) = old_spec {
             job = job.keeping_suspension(old_spec);
-        } else if old.is_none()
-            && let Some(former) = former_spec(view, wanted_job, removed)
+        } else if let Some(former) = former
+            && former.disabled_until().is_none_or(|until| until > view.now.wall.second())
+            && let Ok(former_spec) = Spec::from_bytes(&former.spec)
         {
-            job = job.keeping_suspension(&former);
+            job = job.keeping_suspension(&former_spec);
         }
         let put = put_of(view, &job, times(old_spec, job.spec(), view.now.wall.second()));
         if old.is_none_or(|old| !put.leaves_unchanged(old.job)) {
@@ -369,20 +372,10 @@ fn stored_ancestors(view: &ApiView<'_>, job: &Job) -> usize {
     count
 }
 
-/// The definition of the job that the new `job` continues, unless its suspension has ended. That
-/// one is deleted, or among the `removed` ones.
-fn former_spec(view: &ApiView<'_>, job: &ValidJob, removed: &[&StoredJob<'_>]) -> Option<Spec> {
+/// The job that the new `job` continues. That one is deleted, or among the `removed` ones.
+fn former_job<'a>(view: &ApiView<'a>, job: &ValidJob, removed: &[&'a Job]) -> Option<&'a Job> {
     let Spec { name, schedule, .. } = job.spec();
-    let new = NewFileJob { name, schedule, spec: job.canonical() };
-    let former = if let Some(renamed) = removed.iter().find(|old| new.continues(old.job)) {
-        renamed.job
-    } else if let Some(deleted) = view.state.former_file_job(new, view.now.wall) {
-        deleted
-    } else {
-        removed.iter().find(|old| new.edits(old.job))?.job
-    };
-    let has_ended = former.disabled_until().is_some_and(|until| until <= view.now.wall.second());
-    if has_ended { None } else { Spec::from_bytes(&former.spec).ok() }
+    view.state.former_file_job((name, schedule, job.canonical()), removed, view.now.wall)
 }
 
 /// The changes that delete the jobs in `removed`, each after its child jobs.

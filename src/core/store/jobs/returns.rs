@@ -3,6 +3,7 @@
 //! It gets the suspension and the silences of that one, but neither its history nor the due times
 //! in between.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bellwether_base::ident::JobId;
@@ -19,84 +20,132 @@ const RETURNS_WITHIN: Duration = Duration::from_secs(30 * 86_400);
 /// A job takes the place of one that was deleted within this time, and so by the same change.
 const REPLACES_WITHIN: Duration = Duration::from_secs(5);
 
+/// Commands that only surround the work of a line.
+const AUXILIARY: [&str; 6] = ["cd", "test", "[", "sleep", ".", "true"];
+
 /// A job of a file that does not exist yet.
-#[derive(Clone, Copy, Debug)]
-pub struct NewFileJob<'a> {
-    /// Its name.
-    pub name: &'a str,
-    /// Its schedule.
-    pub schedule: &'a str,
-    /// Its definition in the canonical form.
-    pub spec: &'a [u8],
+struct NewJob<'a> {
+    name: &'a str,
+    schedule: &'a str,
+    source: Source,
+    command: String,
+    user: String,
 }
 
-impl NewFileJob<'_> {
-    /// Whether it is `former` again. A line of a crontab gets another name when a line with the
-    /// same command is added or removed.
-    pub fn continues(&self, former: &Job) -> bool {
+impl NewJob<'_> {
+    /// Whether it is `former` again. A line of a crontab gets another name when it moves to another
+    /// file, or when a line with the same command is added or removed.
+    fn repeats(&self, former: &Job) -> bool {
         if *former.name == *self.name {
-            let sources = Source::of(self.spec).zip(former.source());
-            return sources.is_some_and(|(own, other)| own.node == other.node);
+            return former.source().is_some_and(|other| other.node == self.source.node);
         }
-        self.commands(former).is_some_and(|(own, other)| own == other)
+        self.command_of(former).is_some_and(|other| other == self.command)
+            && self.file_of(former).is_some()
     }
 
-    /// Whether it is the line of `former` with other arguments, if it takes the place of that one.
-    pub fn edits(&self, former: &Job) -> bool {
-        let Some((own, other)) = self.commands(former) else { return false };
-        programs(&own).zip(programs(&other)).all(|(own, other)| own == other)
-    }
-
-    /// The commands of both, if they are lines of one crontab with the same schedule and user.
-    fn commands(&self, former: &Job) -> Option<(String, String)> {
-        if former.timing.schedule != self.schedule
-            || file_and_node(&former.name) != file_and_node(self.name)
+    /// The percentage of words that it shares with `former`, if it may be an edit of that line.
+    fn likeness(&self, former: &Job) -> Option<usize> {
+        let command = self.command_of(former)?;
+        if subjects(&self.command).is_disjoint(&subjects(&command))
+            || self.file_of(former)? != self.source
         {
             return None;
         }
-        let source = Source::of(self.spec).filter(Source::is_crontab)?;
-        let mut own = SpecReader::new(self.spec);
-        let mut other = SpecReader::new(&former.spec);
-        let commands = (own.command().get(), other.command().get());
-        let is_alike =
-            former.source() == Some(source) && own.run_as_user().get() == other.run_as_user().get();
-        is_alike.then_some(commands)
+        let own = BTreeSet::from_iter(words(&self.command));
+        let other = BTreeSet::from_iter(words(&command));
+        Some(100 * own.intersection(&other).count() / own.union(&other).count())
+    }
+
+    /// The command of `former`, if that may be a line with the same schedule and user on this node.
+    fn command_of(&self, former: &Job) -> Option<String> {
+        if former.timing.schedule != self.schedule
+            || !former.name.ends_with(&self.source.node)
+            || !self.source.is_crontab()
+        {
+            return None;
+        }
+        let mut spec = SpecReader::new(&former.spec);
+        let command = spec.command().get();
+        if spec.run_as_user().get() == self.user { Some(command) } else { None }
+    }
+
+    /// The crontab of `former`, if it has one on this node.
+    fn file_of(&self, former: &Job) -> Option<Source> {
+        former.source().filter(|other| other.is_crontab() && other.node == self.source.node)
+    }
+
+    fn most_alike<'j>(&self, jobs: impl Iterator<Item = &'j Job>) -> Option<&'j Job> {
+        let rated = jobs.filter_map(|job| Some((self.likeness(job)?, job)));
+        rated.max_by_key(|(likeness, job)| (*likeness, job.id)).map(|(_, job)| job)
     }
 }
 
-/// The first word of each command in a line for the shell.
-fn programs(line: &str) -> impl Iterator<Item = &str> {
-    let commands = line.split([';', '|']).flat_map(|part| part.split("&&"));
-    commands.filter_map(|command| command.split_whitespace().next())
+fn words(line: &str) -> impl Iterator<Item = &str> {
+    let parts = line.split(|it: char| it.is_whitespace() || ";|&()'\"".contains(it));
+    parts.filter(|word| !word.is_empty())
 }
 
-/// The end of the name of a job from a crontab, which is cheaper to compare than its source.
-fn file_and_node(name: &str) -> Option<&str> {
-    name.split_once('.').map(|(_, rest)| rest)
+/// The words that say what a line for the shell works on: no options, no directories, and nothing
+/// about where its output goes.
+fn subjects(line: &str) -> BTreeSet<&str> {
+    let mut found = BTreeSet::new();
+    let commands = line.split(';').flat_map(|it| it.split("&&")).flat_map(|it| it.split("||"));
+    for command in commands.filter_map(|it| it.split(['|', '>']).next()) {
+        if words(command).next().is_some_and(|program| AUXILIARY.contains(&program)) {
+            continue;
+        }
+        let names = words(command).filter_map(|word| word.rsplit('/').next());
+        found.extend(names.filter(|it| !it.starts_with('-') && it.contains(char::is_alphabetic)));
+    }
+    if found.is_empty() { words(line).collect() } else { found }
+}
+
+/// Whether `job` was created by the change that has deleted `former`.
+fn has_replaced(job: &Job, former: &Job) -> bool {
+    former
+        .deletion()
+        .is_some_and(|it| it.index.0 < job.id.0 && job.created <= it.until + REPLACES_WITHIN)
 }
 
 impl State {
-    /// The deleted job that `new` continues if it is created at `wall`.
-    pub fn former_file_job(&self, new: NewFileJob<'_>, wall: Wall) -> Option<&Job> {
-        if !self.supports(Feature::OwedWork) {
-            return None;
-        }
-        let deleted_within = |span: Duration| {
+    /// The job that a job with this `name`, `schedule` and canonical `spec` continues if it is
+    /// created at `wall`. That one is deleted, or among those that the same change has `removed`.
+    pub fn former_file_job<'a>(
+        &'a self,
+        (name, schedule, spec): (&str, &str, &[u8]),
+        removed: &[&'a Job],
+        wall: Wall,
+    ) -> Option<&'a Job> {
+        let source = Source::of(spec)?;
+        let mut reader = SpecReader::new(spec);
+        let command = reader.command().get();
+        let new = NewJob { name, schedule, source, command, user: reader.run_as_user().get() };
+        let remembers = self.supports(Feature::OwedWork);
+        let gone_within = |span: Duration| {
             let newest_first =
                 self.deletions.iter().rev().filter_map(|(_, id)| self.deleted.get(id));
-            let is_recent =
-                move |job: &&Job| job.deletion().is_some_and(|it| wall <= it.until + span);
-            newest_first.map(|job| &**job).filter(is_recent)
+            let is_recent = move |job: &&Job| {
+                remembers && job.deletion().is_some_and(|it| wall <= it.until + span)
+            };
+            removed.iter().copied().chain(newest_first.map(|job| &**job).filter(is_recent))
         };
-        let continued = deleted_within(RETURNS_WITHIN).find(|job| new.continues(job));
-        continued.or_else(|| deleted_within(REPLACES_WITHIN).find(|job| new.edits(job)))
+        let Some(mut former) = gone_within(RETURNS_WITHIN).find(|job| new.repeats(job)) else {
+            return new.most_alike(gone_within(REPLACES_WITHIN));
+        };
+        // If this takes back an edit, the edited line has done the work meanwhile.
+        while let Some(edited) =
+            new.most_alike(gone_within(RETURNS_WITHIN).filter(|job| has_replaced(job, former)))
+        {
+            former = edited;
+        }
+        Some(former)
     }
 
     /// Gives the job `id`, which has just been created, the silences of the one that it continues.
     pub(super) fn continue_silences(&mut self, id: JobId, wall: Wall) {
-        let Some(job) = self.job(id).filter(|job| job.source().is_some()) else { return };
-        let new = NewFileJob { name: &job.name, schedule: &job.timing.schedule, spec: &job.spec };
-        let former = self.former_file_job(new, wall).filter(|it| it.has_user_of(&job.spec));
+        let Some(job) = self.job(id) else { return };
+        let former = self.former_file_job((&job.name, &job.timing.schedule, &job.spec), &[], wall);
+        let former = former.filter(|it| it.has_user_of(&job.spec));
         let silences = former.map(Job::silences);
         if let Some(silences) = silences.filter(|it| it.unended(wall).next().is_some()) {
             self.set_silences(id, silences.clone());

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use bellwether_base::rng::Rng;
 use bellwether_core::job::Spec;
@@ -171,6 +171,78 @@ fn clients_can_suspend_the_job_of_a_file_and_nothing_else() {
     assert_eq!(request(&mut world, Method::Post, "/v1/jobs/a.n4/enable", ""), 200);
     assert_eq!(jobs(&world), "a@f b@f c@f");
     assert_eq!(request(&mut world, Method::Post, "/v1/jobs/a.n4/rollback", ""), 409);
+}
+
+type Lines = [&'static str];
+
+/// Each step has the lines of the crontab `f`, or after `g:` of another one. The first line of the
+/// step `suspends` is disabled and silenced. Returns the commands that are so at the end.
+fn suspended_after(steps: &[&Lines], suspends: usize) -> Vec<String> {
+    let mut world = calm(1, 1);
+    for (step, lines) in steps.iter().enumerate() {
+        let mut files = BTreeMap::<&str, Vec<Vec<u8>>>::new();
+        for (at, line) in lines.iter().enumerate() {
+            let (file, command) = line.split_once(':').unwrap_or(("f", line));
+            let name = format!("l{step}-{at}.{file}");
+            let keys =
+                json!({ "name": name, "schedule": "@yearly", "shell": true, "command": command });
+            files.entry(file).or_default().push(serde_json::to_vec(&keys).unwrap());
+        }
+        let files = files.into_iter().map(|(it, jobs)| NodeFile { path: format!("/d/{it}"), jobs });
+        let number = step as u64 + 1;
+        let new = NodeFiles { number, files: files.collect(), ..NodeFiles::default() };
+        world.input(0, Input::Files(Box::new(new)));
+        world.pass(10 * SECOND);
+        assert_eq!(state(&world).jobs().len(), lines.len(), "{lines:?}");
+        if step == suspends {
+            for action in ["disable", "silence"] {
+                let path = format!("/v1/jobs/l{step}-0.f.n1/{action}");
+                assert_eq!(request(&mut world, Method::Post, &path, r#"{"for":"1h"}"#), 200);
+            }
+        }
+    }
+    let mut commands = Vec::new();
+    for job in state(&world).jobs_by_name() {
+        assert_eq!(job.facts.disabled, job.silences().end().is_some(), "{steps:?}");
+        if job.facts.disabled {
+            commands.push(spec(job).command);
+        }
+    }
+    commands
+}
+
+#[test]
+fn a_line_that_is_edited_or_moved_stays_suspended_and_another_one_does_not_become_so() {
+    for (before, after, is_kept) in [
+        ("dump a", "nice dump a", true),
+        ("dump a", "flock -n /x dump a", true),
+        ("/opt/dump", "timeout 1h dump", true),
+        ("chronic dump", "sh -c 'dump'", true),
+        ("dump", "cd /x && dump", true),
+        ("dump", "dump 2>&1 | logger", true),
+        ("dump a", "dump b", true),
+        ("sleep 5", "nice sleep 5", true),
+        ("dump", "g:dump", true),
+        ("dump", "g:nice dump", false),
+        ("dump", "purge", false),
+        ("cd /x && dump -q >/dev/null || true", "cd /x && purge -q >/dev/null || true", false),
+        ("dump 2>&1 | logger", "purge 2>&1 | logger", false),
+    ] {
+        assert_eq!(
+            suspended_after(&[&[before], &[after]], 0).len(),
+            usize::from(is_kept),
+            "{after}"
+        );
+    }
+    let rows: [(&[&Lines], usize, &Lines); 4] = [
+        (&[&["dump a", "dump b"], &["nice dump b", "nice dump a"]], 0, &["nice dump a"]),
+        (&[&["dump a", "dump b"], &[], &["dump b", "dump a"]], 0, &["dump a"]),
+        (&[&["dump"], &["nice dump"], &["dump"]], 1, &["dump"]),
+        (&[&["dump a"], &[], &["dump b"]], 0, &[]),
+    ];
+    for (steps, suspends, wanted) in rows {
+        assert_eq!(suspended_after(steps, suspends), wanted, "{steps:?}");
+    }
 }
 
 /// What a worker that lies may try, each with a word of the refusal.
