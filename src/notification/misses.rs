@@ -11,8 +11,8 @@ use bellwether_base::time::Wall;
 use bellwether_core::job::fields::recipient::recipients;
 use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::store::{
-    Ending, Execution, FinalState, FireTrigger, Job, Notification, Reason, Role, Skip, SkipReason,
-    State,
+    Ending, Execution, FinalState, FireTrigger, Job, Notification, Reason, RecordedSkip, Role,
+    Skip, SkipReason, State,
 };
 
 /// Most due times of one job that are searched for its last success on all nodes.
@@ -342,7 +342,11 @@ fn notifications_of(
 
 /// What the history of `job` says about missed due times and lost runs after `since`.
 pub(super) fn missed_since(state: &State, job: &Job, since: Wall) -> Vec<MissEvent> {
-    let skips = job.skips().rev().take_while(|entry| entry.wall > since);
+    // `since` may be the creation of the job, which has recorded what it missed while absent.
+    let is_new = |entry: &&RecordedSkip| {
+        entry.wall > since || (entry.wall == since && entry.index.0 == job.id.0)
+    };
+    let skips = job.skips().rev().take_while(is_new);
     let mut events = Vec::new();
     for entry in skips.filter(|entry| is_notified(state, &entry.skip)) {
         let skip = &entry.skip;

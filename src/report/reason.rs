@@ -276,6 +276,7 @@ fn of_hindrance(cause: Hindrance) -> &'static str {
         Hindrance::Limit => "too many runs of the job were waiting for their turn",
         Hindrance::PartialParent => "its parent_job has not succeeded on all its nodes",
         Hindrance::Pause => "its parent_job succeeded while the cluster was paused",
+        Hindrance::AbsentFile => "the job was absent from the files of its node",
     }
 }
 

@@ -343,7 +343,10 @@ fn definitions(
                 name: put.name.clone(),
                 stored: old.map(|old| old.job.id),
                 author: Actor::job_file(node, &job.spec().source_file).to_string(),
-                record: Record::JobPut(put),
+                record: match former {
+                    Some(former) => view.past().continuation(former, put, view.now.wall.second()),
+                    None => Record::JobPut(put),
+                },
             });
         }
     }

@@ -8,7 +8,7 @@ use super::rules::CatchupLimits;
 use super::targets::{first_nodes, is_node_of, without_node_since};
 use super::{Decision, Scheduler, Timeline, owed, rules, whole_seconds};
 use crate::job::{Feature, Spec, Spread};
-use crate::store::{Job, Record, Skip, SkipReason, State};
+use crate::store::{DueRange, Job, Record, Skip, SkipReason, State};
 
 impl Scheduler {
     /// Decides the due times of `job` up to now, except those that may wait for nodes.
@@ -107,7 +107,7 @@ impl Scheduler {
 pub(super) fn skip_of(
     state: &State,
     job: &Job,
-    range: owed::Range,
+    range: DueRange,
     reason: SkipReason,
     node: Option<NodeId>,
 ) -> Record {

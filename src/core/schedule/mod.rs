@@ -5,6 +5,7 @@
 //! these records are applied, so each due time is decided exactly once and in order. The node
 //! passes in the state, the time, the time zones, and which nodes are reachable.
 
+mod absence;
 mod backlog;
 mod budget;
 mod catchup;
@@ -33,7 +34,7 @@ use bellwether_base::timer::TimerQueue;
 
 use crate::cron::{self, JobTraits, Schedule, Zone, Zones};
 use crate::job::{Catchup, Spec};
-use crate::store::{Job, JobCursor, JobTiming, Record, SkipReason, State, Unapplied};
+use crate::store::{DueRange, Job, JobCursor, JobTiming, Record, SkipReason, State, Unapplied};
 
 use backlog::{Backlog, runs_in};
 pub use budget::Budget;
@@ -362,7 +363,7 @@ impl Scheduler {
                     owed::owed(&timeline, job, now).before(None, &timeline)
                 }
                 None if job.decided_until >= now || !job.timing.parent.is_empty() => None,
-                None => Some(owed::Range { first: now, last: now, count: 0, more: true }),
+                None => Some(DueRange { first: now, last: now, count: 0, more: true }),
             };
             records.extend(range.map(|range| decide::skip_of(state, job, range, reason, None)));
         }

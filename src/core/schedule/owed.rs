@@ -5,7 +5,7 @@ use bellwether_base::time::Second;
 
 use super::Timeline;
 use super::rules::CatchupLimits;
-use crate::store::Job;
+use crate::store::{DueRange, Job};
 
 /// Most due times that are counted for one skip. If there are more, `more` is set in the skip.
 pub(super) const COUNT_MAX: u32 = 10_000;
@@ -18,20 +18,16 @@ pub(super) struct Owed {
     newest: Option<Second>,
 }
 
-/// A range of due times that are skipped.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Range {
-    pub(super) first: Second,
-    pub(super) last: Second,
-    pub(super) count: u32,
-    pub(super) more: bool,
-}
-
 /// The undecided due times of `job` at `now`.
 pub(super) fn owed(timeline: &Timeline<'_>, job: &Job, now: Second) -> Owed {
     let mark = job.decided_until;
+    between(timeline, mark, if job.facts.disabled { mark } else { now })
+}
+
+/// The due times after `mark`, up to `now`.
+pub(super) fn between(timeline: &Timeline<'_>, mark: Second, now: Second) -> Owed {
     let nothing = Owed { mark, first: None, newest: None };
-    if job.facts.disabled || mark >= now {
+    if mark >= now {
         return nothing;
     }
     match timeline.next_after(mark).filter(|&first| first <= now) {
@@ -87,7 +83,11 @@ impl Owed {
     }
 
     /// The due times before `claimed`; all of them if nothing is claimed.
-    pub(super) fn before(&self, claimed: Option<Second>, timeline: &Timeline<'_>) -> Option<Range> {
+    pub(super) fn before(
+        &self,
+        claimed: Option<Second>,
+        timeline: &Timeline<'_>,
+    ) -> Option<DueRange> {
         let first = self.first?;
         let newest = self.newest?;
         let last = match claimed {
@@ -104,7 +104,7 @@ impl Owed {
             }
             count += 1;
         }
-        Some(Range { first, last, count, more: at < last })
+        Some(DueRange { first, last, count, more: at < last })
     }
 }
 

@@ -19,10 +19,10 @@ use crate::store::{ClockReturn, Job, RELEASE, Record, State};
 const AHEAD_MAX: i64 = 10;
 /// If the clock reaches the last decided due time again within this many seconds, and there is no
 /// other before it, that one is not repeated.
-const SAME_WITHIN: i64 = 60;
+pub(super) const SAME_WITHIN: i64 = 60;
 /// No job waits longer than this, in seconds. A job may be decided further ahead if it was restored
 /// from the backup of a machine with a wrong clock.
-const WAIT_MAX: i64 = 3 * 3_600;
+pub(super) const WAIT_MAX: i64 = 3 * 3_600;
 
 /// The jobs that would have to wait because the clock was set back.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -63,9 +63,10 @@ pub use record::inputs::{Inputs, Original, Repeat};
 pub use record::problem::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem};
 pub use record::report::RunReport;
 pub use record::{
-    Claim, ClockReturn, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord,
-    LockMiss, Member, MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry,
-    Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
+    Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, JobPut,
+    JobReturn, KeyedRecord, LockMiss, Member, MemberState, Operation, Reason, Record,
+    RestoreCommit, RestorePart, Retry, Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason,
+    TARGETS_MAX,
 };
 pub use replay::Replay;
 pub use runs::admission::{OWED_WAITING_MAX, ReplacedRuns};
@@ -247,6 +248,7 @@ impl State {
             Record::Node(member) => self.put_member(member, index, wall),
             Record::JobPut(put) => self.put_job(put, index, wall),
             Record::Rollback(rollback) => self.put_job(rollback.put, index, wall),
+            Record::JobReturn(returned) => self.return_job(*returned, index, wall),
             Record::JobDelete { job, kill } => self.delete_job(job, kill, wall),
             Record::Claim(claim) => self.claim(claim, index, wall),
             Record::Finished(finished) if !self.end_applies(&finished) => StateChange::Void(None),

@@ -39,6 +39,7 @@ impl Record {
             Self::ClockReturned(returned) => Affected::DueTimes(returned.job),
             Self::JobPut(put) => Affected::JobNamed(&put.name),
             Self::Rollback(rollback) => Affected::JobNamed(&rollback.put.name),
+            Self::JobReturn(returned) => Affected::JobNamed(&returned.put.name),
             Self::JobDelete { job, .. } => Affected::Job(*job),
             Self::ClockCorrected { .. }
             | Self::ClockSetBack(_)

@@ -413,6 +413,7 @@ fn hindrance_slug(cause: Hindrance) -> &'static str {
     match cause {
         Hindrance::PartialParent => PARENT,
         Hindrance::Pause => "paused",
+        Hindrance::AbsentFile => "deleted",
         Hindrance::Rerun
         | Hindrance::CaughtUp
         | Hindrance::StuckRun

@@ -212,7 +212,9 @@ impl WhyQuestion<'_> {
     /// The job did not exist yet, or no longer.
     fn not_there(&self) -> Option<Event> {
         let created = self.job.created.second();
-        if self.until <= created || self.due().is_some_and(|due| due <= created) {
+        let due = self.due();
+        let is_earlier = self.until <= created || due.is_some_and(|due| due <= created);
+        if is_earlier && !due.is_some_and(|due| moment::has_skip(self.job, due, due)) {
             return Some(Event::CreatedLater(created));
         }
         let deletion = self.deletion()?;

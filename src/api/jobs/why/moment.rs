@@ -66,6 +66,11 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
     Ok((former.unwrap_or(newest), subject))
 }
 
+/// Whether a range of due times without a run meets the seconds from `first` to `last`.
+pub(super) fn has_skip(job: &Job, first: Second, last: Second) -> bool {
+    job.skips().any(|entry| entry.skip.first <= last && first <= entry.skip.until)
+}
+
 /// The zone in which the times of a job are shown.
 pub(super) fn zone_of(view: &ApiView<'_>, timing: &JobTiming) -> Zone {
     let own = view.past().schedule(timing).map(|(_, zone)| zone);

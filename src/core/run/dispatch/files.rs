@@ -111,7 +111,9 @@ impl Dispatch {
                 removed.push((job, source, self.done_until(job)));
             }
         }
-        for put in changes.iter_mut().filter_map(|change| change.job_put_mut()) {
+        for change in changes {
+            // A job that returns with misses has decided these due times.
+            let Record::JobPut(put) = &mut **change else { continue };
             if removed.is_empty() || state.job_named(&put.name).is_some() {
                 continue;
             }

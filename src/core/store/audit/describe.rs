@@ -105,7 +105,8 @@ impl State {
     /// The main entry for `record`, without details. `None` if the record gets none.
     fn describe(&self, record: &Record) -> Option<Audited> {
         match record {
-            Record::JobPut(put) => {
+            Record::JobPut(_) | Record::JobReturn(_) => {
+                let put = record.job_put()?;
                 let action = self.put_action(&put.name, put.facts.disabled);
                 Some(self.about_to(action, put.name.clone()))
             }

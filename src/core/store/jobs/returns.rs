@@ -1,18 +1,20 @@
 //! A job of a file that returns continues the one that was deleted while the file was absent.
 //!
-//! It gets the suspension and the silences of that one, but neither its history nor the due times
-//! in between.
+//! It gets the suspension and the silences of that one, but not its history. The due times in
+//! between are missed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_base::ident::JobId;
+use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
 
 use super::Job;
 use crate::job::node_files::Source;
 use crate::job::{Feature, SpecReader};
-use crate::store::State;
+use crate::store::record::hindrance::Hindrance;
+use crate::store::record::{DueRange, JobReturn, Member, MemberState, Skip, SkipReason};
+use crate::store::{State, StateChange};
 
 /// How long after its deletion a job may be continued.
 const RETURNS_WITHIN: Duration = Duration::from_secs(30 * 86_400);
@@ -139,6 +141,35 @@ impl State {
             former = edited;
         }
         Some(former)
+    }
+
+    pub(in crate::store) fn return_job(
+        &mut self,
+        JobReturn { missed, put }: JobReturn,
+        index: Index,
+        wall: Wall,
+    ) -> StateChange {
+        let change = self.put_job(put, index, wall);
+        let Some(job) = self.job(JobId(index.0)) else { return change };
+        let name = job.source().map(|source| source.node);
+        let is_its_node =
+            |it: &&Member| it.state == MemberState::Registered && Some(&it.name) == name.as_ref();
+        let node = self.members().find(is_its_node).map(|it| it.id);
+        let DueRange { first, last, count, more } = missed;
+        let skip = Skip {
+            job: job.id,
+            clock_era: self.clock_era,
+            after: first.plus(-1),
+            until: last,
+            first,
+            count,
+            more,
+            reason: SkipReason::Hindered(Hindrance::AbsentFile),
+            parent: None,
+            node,
+        };
+        self.add_skip(skip, count.into(), false, index, wall);
+        change
     }
 
     /// Gives the job `id`, which has just been created, the silences of the one that it continues.

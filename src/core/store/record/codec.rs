@@ -21,9 +21,10 @@ use bellwether_base::time::Wall;
 use super::added::Added;
 use super::inputs::IfAny;
 use super::{
-    Claim, ClockReturn, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord,
-    LockMiss, Member, MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry,
-    Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
+    Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, JobPut,
+    JobReturn, KeyedRecord, LockMiss, Member, MemberState, Operation, Reason, Record,
+    RestoreCommit, RestorePart, Retry, Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason,
+    TARGETS_MAX,
 };
 use crate::job::format::canonical;
 use crate::job::{Counts, Feature, Status};
@@ -79,6 +80,7 @@ variants!(Record "kind" {
     ClockReturned = 24 "clock_returned" (returned as ..),
     Problem = 25 "problem" (problem as ..),
     ProblemForgotten = 26 "problem_forgotten" (finding as ..),
+    JobReturn = 27 "job_return" (returned as ..),
 });
 
 impl State {
@@ -116,6 +118,7 @@ impl Record {
             Self::Claim(claim) if claim.inputs.repeats().is_some() => Feature::OwedWork.schema(),
             Self::Problem(_) | Self::ProblemForgotten(_) => Feature::Problems.schema(),
             Self::ClockReturned(_)
+            | Self::JobReturn(_)
             | Self::Skip(Skip { node: Some(_), .. } | Skip { reason: SkipReason::Drained, .. }) => {
                 Feature::OwedWork.schema()
             }
@@ -285,6 +288,8 @@ variants!(MemberState "member state" { Registered = 0 "registered", Left = 1 "le
 
 fields!(JobPut { name, spec as "job", timing as _, facts as _, mark, anchor });
 fields!(Rollback { to, put as .. });
+fields!(JobReturn { missed, put as .. });
+fields!(DueRange { first, last, count, more });
 fields!(JobTiming { schedule, timezone, starts, expires, parent });
 fields!(SetBack { to, jobs as ((jobs.len() as u64).show()) } check SetBack::check);
 fields!(ClockReturn { job as "job_id", clock_era, until });

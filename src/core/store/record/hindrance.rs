@@ -23,6 +23,8 @@ pub enum Hindrance {
     PartialParent,
     /// The parent job has succeeded during a pause.
     Pause,
+    /// No file of its node defined the job.
+    AbsentFile,
 }
 
 variants!(Hindrance "hindrance" {
@@ -35,4 +37,5 @@ variants!(Hindrance "hindrance" {
     Limit = 6 "limit",
     PartialParent = 7 "partial_parent",
     Pause = 8 "pause",
+    AbsentFile = 9 "absent_file",
 });

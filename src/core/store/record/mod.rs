@@ -135,6 +135,8 @@ pub enum Record {
     },
     /// The clock has returned to a time that it had left by a step back.
     ClockReturned(ClockReturn),
+    /// The job of a file was created again, and has missed due times while it was absent.
+    JobReturn(Box<JobReturn>),
 }
 
 impl Record {
@@ -143,6 +145,7 @@ impl Record {
         match self {
             Self::JobPut(put) => Some(put),
             Self::Rollback(rollback) => Some(&rollback.put),
+            Self::JobReturn(returned) => Some(&returned.put),
             _ => None,
         }
     }
@@ -152,6 +155,7 @@ impl Record {
         match self {
             Self::JobPut(put) => Some(put),
             Self::Rollback(rollback) => Some(&mut rollback.put),
+            Self::JobReturn(returned) => Some(&mut returned.put),
             _ => None,
         }
     }
@@ -302,6 +306,28 @@ pub struct Rollback {
     pub to: u64,
     /// The new one.
     pub put: JobPut,
+}
+
+/// A job and what it has missed, in one record, so that no failover separates them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct JobReturn {
+    /// The due times since the job was deleted.
+    pub missed: DueRange,
+    /// The new job.
+    pub put: JobPut,
+}
+
+/// Due times in a row.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DueRange {
+    /// The first one.
+    pub first: Second,
+    /// The last one.
+    pub last: Second,
+    /// Their number.
+    pub count: u32,
+    /// Whether there are more than were counted.
+    pub more: bool,
 }
 
 /// One job of a restore. Its counts and times are used only if the job does not exist yet.

@@ -38,6 +38,7 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
                     Record::RestorePart(Box::new(part_of(rng, restore, put)))
                 }
                 1 => Record::Rollback(Box::new(Rollback { to: rng.below(9), put })),
+                2 => any_return(rng, put),
                 _ => Record::JobPut(put),
             }
         }

@@ -102,7 +102,7 @@ fn newest_run(world: &World, name: &str) -> RunId {
     job.newest_executions().next().expect("it has a run").id()
 }
 
-fn read(world: &mut World, at: usize, path: &str) -> (u16, Value) {
+pub(super) fn read(world: &mut World, at: usize, path: &str) -> (u16, Value) {
     world.input(at, Input::Tick);
     let (status, body) = get(world.machines[at].node.as_mut().expect("it runs"), path);
     (status, serde_json::from_str(&body).expect(&body))

@@ -105,6 +105,7 @@ impl World {
             | Record::Config(_)
             | Record::JobPut(_)
             | Record::Rollback(_)
+            | Record::JobReturn(_)
             | Record::JobDelete { .. }
             | Record::Keyed(_)
             | Record::Checkpoint { .. }

@@ -169,7 +169,11 @@ impl Oracle {
         let start = spec.starts_at.map_or(now, |at| at.second().plus(-1));
         let expected = now.max(start);
         let Some(job) = stored else {
-            if !self.replaces_line(put, expected) {
+            // The clock of a former leader may have been ahead.
+            let was_decided = |former: &Job| {
+                Some(former.decided_until) == put.mark && former.decided_until > expected
+            };
+            if !self.replaces_line(put, expected) && !self.state.deleted_jobs().any(was_decided) {
                 assert_eq!(put.mark, Some(expected), "{}: earlier due times don't count", put.name);
             }
             return;

@@ -118,6 +118,7 @@ impl Oracle {
         };
         let record = match record {
             Record::Rollback(rollback) => Record::JobPut(rollback.put),
+            Record::JobReturn(returned) => Record::JobPut(returned.put),
             record => record,
         };
         // A pause that ends by itself leaves the due times from its end on to be decided.

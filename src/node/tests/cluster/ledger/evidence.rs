@@ -125,15 +125,29 @@ impl Trial {
         let mut created = moment(FOREVER);
         let mut is_recreated = false;
         let mut last = None;
+        // The records that have stored the file's former jobs, and their last schedule.
+        let mut former = BTreeSet::new();
+        let mut schedule = Schedule::Never;
+        let mut absent = None;
         for (entry, when) in &journal.entries {
+            if let Record::JobDelete { job, .. } = entry.record
+                && former.contains(&job.0)
+                && id != u64::MAX
+            {
+                absent = Some((*when, schedule));
+            }
             let put = entry.record.job_put().filter(|put| is_named(&put.name, &name));
             let Some(put) = put else { continue };
-            if entry.index.0 < id {
-                is_recreated = true;
-                continue;
-            }
             let spec: Value = serde_json::from_slice(&put.spec).expect("JSON");
             let edition: usize = spec["env"][EDITION].as_str().unwrap().parse().unwrap();
+            if entry.index.0 < id {
+                is_recreated = true;
+                if draft.keys.is_from_file && put.name == name {
+                    former.insert(entry.index.0);
+                    schedule = self.editions[edition].schedule;
+                }
+                continue;
+            }
             if last.replace(edition) != Some(edition) {
                 versions.set(*when, self.editions[edition]);
             }
@@ -153,6 +167,7 @@ impl Trial {
             parent: draft.parent,
             created,
             is_recreated,
+            absent,
             versions,
             disabled: Track::new(false),
             silenced: Track::new(false),
@@ -181,7 +196,14 @@ impl Trial {
                 let trigger = if scope == Scope::All { Trigger::Backfill } else { Trigger::Rerun };
                 by_users.insert(index, trigger);
             }
-            if wish.job().is_some_and(|job| index < ids[job]) {
+            // The job of a file keeps its suspensions, unless its node has got another name.
+            let is_kept = |job: usize| {
+                let own = &story.jobs[job];
+                matches!(wish, Wish::Disable(..) | Wish::Enable(_) | Wish::Silence(..))
+                    && own.absent.is_some()
+                    && journal.has_stored(&own.name, index)
+            };
+            if wish.job().is_some_and(|job| index < ids[job] && !is_kept(job)) {
                 continue;
             }
             let request = |job, due| Request { job, due, group: index, at, scope: Scope::Lacking };
@@ -301,6 +323,12 @@ impl Trial {
 }
 
 impl Journal {
+    /// Whether a record up to `index` has stored a job with this name.
+    fn has_stored(&self, name: &str, index: u64) -> bool {
+        let earlier = self.entries[..index as usize].iter();
+        earlier.filter_map(|(entry, _)| entry.record.job_put()).any(|put| put.name == name)
+    }
+
     fn time_of(&self, index: u64) -> Span {
         self.entries[index as usize - 1].1
     }

@@ -41,7 +41,7 @@ use work::Work;
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 80;
 /// The least that these must have exercised: about a third of what they do.
-const MINIMUMS: [(&str, u64); 17] = [
+const MINIMUMS: [(&str, u64); 18] = [
     ("due times", 1_000),
     ("Waived(Overlap)", 8),
     ("Waived(Suspension)", 60),
@@ -50,6 +50,7 @@ const MINIMUMS: [(&str, u64); 17] = [
     ("Missed(Outage)", 3),
     ("Missed(Drained)", 4),
     ("Missed(BehindOwedWork)", 3),
+    ("Missed(AbsentFile)", 1),
     ("Missed(Lock)", 5),
     ("Missed(Suspension)", 4),
     ("misses that must be caught up", 2),

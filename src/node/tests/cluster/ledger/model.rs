@@ -44,7 +44,9 @@ pub(super) fn judge(story: &Story) -> Vec<Work> {
 
 fn decide(story: &Story, of_job: &[Work], work: &mut Work) {
     if !work.may_start {
-        work.endings = [Ending::Waived(Waiver::Suspension)].into();
+        if !work.endings.contains(&Ending::Missed(Cause::AbsentFile)) {
+            work.endings = [Ending::Waived(Waiver::Suspension)].into();
+        }
     } else if work.is_left_out {
         work.may_start = false;
     } else {

@@ -35,13 +35,21 @@ pub(super) fn scheduled(story: &Story, job: usize) -> Vec<Work> {
     for due in (0..story.stopped + GRID_MS).step_by(GRID_MS as usize) {
         let when = moment(due).widened(SLACK_MS);
         let is_valid = own.keys.valid.is_none_or(|valid| valid.covers(moment(due)));
-        if !is_valid || !own.versions.may(when, |version| version.schedule.has(due)) {
+        if !is_valid {
+            continue;
+        }
+        let absent = while_absent(story, job, due);
+        if !own.versions.may(when, |version| version.schedule.has(due)) {
+            works.extend(absent);
             continue;
         }
         let decided = span(due, story.known_by(&[], due));
         let mut common = Work::new(job, due, decided);
         if !own.versions.always(when, |version| version.schedule.has(due)) {
             common.endings.insert(Ending::Waived(Waiver::NotDue));
+        }
+        if absent.is_some() {
+            common.endings.insert(Ending::Missed(Cause::AbsentFile));
         }
         if story.may_be_suspended(job, when) {
             common.endings.insert(Ending::Waived(Waiver::Suspension));
@@ -64,6 +72,32 @@ pub(super) fn scheduled(story: &Story, job: usize) -> Vec<Work> {
         works.extend(at_each_place(story, &common, &[]));
     }
     works
+}
+
+/// A job that returns with the same schedule has missed what it would have owed meanwhile.
+fn while_absent(story: &Story, job: usize, due: i64) -> Option<Work> {
+    let own = &story.jobs[job];
+    let (gone, schedule) = own.absent?;
+    let when = moment(due).widened(SLACK_MS);
+    let was_decided = story.known_by(&[], when.until) < gone.from
+        || story.runs.iter().any(|run| run.job == job && run.due == due && run.is_former);
+    let is_suspended = story.paused.is_on(when) || own.disabled.is_on(when);
+    let is_same = own.versions.may(own.created, |version| version.schedule == schedule);
+    if !schedule.has(due)
+        || !is_same
+        || was_decided
+        || is_suspended
+        || when.from > own.created.until
+    {
+        return None;
+    }
+    let turn = span(own.created.from, story.known_by(&[], own.created.until));
+    let mut work = Work { place: own.keys.pinned, may_start: false, ..Work::new(job, due, turn) };
+    work.endings.insert(Ending::Missed(Cause::AbsentFile));
+    if !span(gone.until, own.created.from).covers(when) || story.may_be_suspended(job, when) {
+        work.endings.insert(Ending::Waived(Waiver::NotDue));
+    }
+    Some(work)
 }
 
 /// Whether there was certainly no leader until it was too late for `due`.

@@ -62,6 +62,8 @@ pub(super) struct Job {
     pub(super) created: Span,
     /// Whether a job of its name was deleted before.
     pub(super) is_recreated: bool,
+    /// When its file has gone before it was created, and the schedule that it had then.
+    pub(super) absent: Option<(Span, Schedule)>,
     pub(super) versions: Track<Version>,
     pub(super) disabled: Track<bool>,
     pub(super) silenced: Track<bool>,

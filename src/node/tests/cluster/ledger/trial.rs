@@ -35,6 +35,8 @@ pub(super) struct Trial {
     pub(super) wishes: Vec<(String, Wish)>,
     /// What users will try from some time on, until it works.
     pub(super) agenda: Vec<(i64, Wish)>,
+    /// When the file is put back, while it is absent.
+    pub(super) absent_until: Option<i64>,
     pub(super) happenings: Vec<Happening>,
     pub(super) nodes: Vec<Node>,
     /// Until when each agent has a fault that a look at its machine does not show.
@@ -125,6 +127,7 @@ impl Trial {
             editions: Vec::new(),
             wishes: Vec::new(),
             agenda: Vec::new(),
+            absent_until: None,
             happenings: Vec::new(),
             nodes: (0..swarm.nodes).map(node).collect(),
             sick_until: vec![0; swarm.nodes],

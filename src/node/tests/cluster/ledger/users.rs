@@ -64,6 +64,9 @@ impl Trial {
         for until in &mut self.sick_until {
             *until = now.min(*until);
         }
+        if self.absent_until.take().is_some() {
+            self.reload();
+        }
         self.pass(4_000);
         // A request without a response may have taken effect after the one that was to undo it.
         for (_, wish) in &self.wishes {
@@ -137,6 +140,9 @@ impl Trial {
             }
             Event::Kill => self.kill(),
             Event::Edit => self.edit(job),
+            Event::Recreation if !is_repeated && self.jobs[job].keys.is_from_file => {
+                self.remove_file(end + 5_000);
+            }
             Event::Recreation if !is_repeated => self.recreate(job),
             Event::Removal if self.rng.chance(1, 2) => self.retire_node(),
             Event::Rename => self.rename_node(),
@@ -171,6 +177,10 @@ impl Trial {
     }
 
     fn follow_agenda(&mut self) {
+        if self.absent_until.is_some_and(|until| until <= self.now()) {
+            self.absent_until = None;
+            self.reload();
+        }
         for (at, wish) in std::mem::take(&mut self.agenda) {
             if at > self.now() || !self.wish(wish.clone()) {
                 self.agenda.push((at, wish));
@@ -262,7 +272,7 @@ impl Trial {
 
     fn recreate(&mut self, job: usize) {
         let is_parent = self.jobs.iter().any(|other| other.parent == Some(job));
-        if is_parent || self.jobs[job].keys.is_from_file || !self.wish(Wish::Delete(job)) {
+        if is_parent || !self.wish(Wish::Delete(job)) {
             return;
         }
         let when = span(self.now(), self.now() + 5_000);
@@ -270,6 +280,18 @@ impl Trial {
         self.happenings.push(Happening { event, when, job: Some(job), node: None });
         self.agenda.push((0, Wish::Create(job)));
         self.follow_agenda();
+    }
+
+    /// The model does not know what a wrong clock makes of the time in between.
+    fn remove_file(&mut self, until: i64) {
+        if self.swarm.events.iter().any(|event| event.sets_clock()) {
+            return;
+        }
+        let when = span(self.now(), until);
+        let node = Some(self.swarm.home);
+        self.happenings.push(Happening { event: Event::Recreation, when, job: None, node });
+        self.absent_until = Some(until);
+        self.reload();
     }
 
     /// Gives the node with the files their present content.
@@ -286,7 +308,10 @@ impl Trial {
         let at = self.swarm.home;
         let machine = &mut self.world.machines[at];
         let number = machine.files.as_ref().map_or(1, |old| old.number + 1);
-        let files = vec![NodeFile { path: "/d/jobs.conf".into(), jobs }];
+        let mut files = Vec::new();
+        if self.absent_until.is_none() {
+            files.push(NodeFile { path: "/d/jobs.conf".into(), jobs });
+        }
         let files = Box::new(NodeFiles { number, files, ..NodeFiles::default() });
         machine.files = Some(files.clone());
         if machine.paused_until <= self.world.t {

@@ -53,6 +53,7 @@ pub(super) enum Cause {
     BehindNode,
     BehindOwedWork,
     BehindDeletedJob,
+    AbsentFile,
     Lock,
     ChangeToForbid,
     Suspension,

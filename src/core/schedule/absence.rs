@@ -1,0 +1,70 @@
+//! Continues the schedule of a job whose file was absent.
+//!
+//! The due times in between are missed, and never caught up: the work may have been done elsewhere.
+
+use bellwether_base::time::Second;
+
+use super::set_back::{SAME_WITHIN, WAIT_MAX};
+use super::{PastTimes, Timeline, earliest, owed};
+use crate::cron::JobTraits;
+use crate::store::{DueRange, InterruptionCause, Job, JobPut, JobReturn, Record};
+
+impl PastTimes<'_> {
+    /// The record that creates the job of `put` at `now`, in place of `former`.
+    pub fn continuation(self, former: &Job, mut put: JobPut, now: Second) -> Record {
+        let (Some((schedule, zone)), Some((former_schedule, former_zone))) =
+            (self.schedule(&put.timing), self.schedule(&former.timing))
+        else {
+            return Record::JobPut(put);
+        };
+        if schedule != former_schedule || zone.name() != former_zone.name() {
+            return Record::JobPut(put);
+        }
+        let anchor = former.anchor.min(now);
+        put.anchor = Some(anchor);
+        // After a step back of the clock, it waits no longer than `former` would have.
+        let wait_max = if schedule.follows_elapsed_time() { SAME_WITHIN } else { WAIT_MAX };
+        if !former.waits_for_start() && former.decided_until - now <= wait_max {
+            put.mark = put.mark.max(Some(former.decided_until));
+        }
+        let timeline = Timeline {
+            schedule: &schedule,
+            traits: JobTraits { zone: &zone, name: &put.name, anchor },
+            starts: put.timing.starts.max(former.timing.starts),
+            expires: earliest(put.timing.expires, former.timing.expires),
+            gap: None,
+        };
+        match self.missed_since(former, &timeline, now) {
+            Some(missed) if !put.facts.disabled => {
+                Record::JobReturn(Box::new(JobReturn { missed, put }))
+            }
+            Some(_) | None => Record::JobPut(put),
+        }
+    }
+
+    /// The due times that `former` would have owed since its deletion. One that is not deleted yet
+    /// decides its own.
+    fn missed_since(self, former: &Job, timeline: &Timeline<'_>, now: Second) -> Option<DueRange> {
+        former.deletion()?;
+        let mut after = former.decided_before_step(now).unwrap_or(former.decided_until);
+        if former.facts.disabled {
+            after = after.max(former.mark_after_disabling(former.disabled_until()?));
+        }
+        let last = self.state.owed_until(now);
+        let range = |after, last| owed::between(timeline, after, last).before(None, timeline);
+        let mut ranges = Vec::new();
+        for pause in self.state.interruptions() {
+            if matches!(pause.cause, InterruptionCause::Pause(_)) && pause.from.second() < last {
+                ranges.extend(range(after, pause.from.second()));
+                after = after.max(pause.until.second());
+            }
+        }
+        ranges.extend(range(after, last));
+        ranges.into_iter().reduce(|all, next| DueRange {
+            first: all.first,
+            last: next.last,
+            count: all.count + next.count,
+            more: all.more || next.more,
+        })
+    }
+}
