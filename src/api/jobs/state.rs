@@ -204,7 +204,8 @@ fn failing(view: &ApiView<'_>, job: &Job, recent: &RecentRuns, since: Wall) -> J
     state.since = Some(since);
     state.count = recent.exact_failures().map(u64::from);
     if let Some(last) = job.last_result() {
-        let newest = job.ended_due_times().find(|due| due.verdict().is_some());
+        let mut results = job.ended_due_times().filter(|due| due.verdict().is_some());
+        let newest = results.find(|due| *due == last || !job.is_other_work(due));
         state.overtaken = newest.is_some_and(|newest| newest != last);
         state.nodes = last.results().count();
         state.failed_nodes = last.results().filter(|(_, ending)| ending.is_error()).count();
@@ -278,7 +279,7 @@ fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -
 /// The worst of the `others` that has a cause is why the job is late.
 fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> JobState {
     let name = JobStateName::Late;
-    let newest = job.due_times().find(|due| !due.is_open());
+    let newest = job.due_times().find(|due| !due.is_open() && !job.is_other_work(due));
     let unsuccessful = newest.filter(|due| !due.is_done());
     let mut state = JobState { state: name.into(), ..JobState::default() };
     if let Some(giver) = deadline_source(view.state, job) {

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::text::quoted;
+use bellwether_core::cron;
 use bellwether_core::job::fields::params::read_values;
 use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::{Feature, RunOn, Spec, SpecReader};
@@ -117,11 +118,16 @@ pub(crate) fn claim_manually(
     given: Texts,
 ) -> Result<Claim, ApiError> {
     let claimed = || {
-        let params = stored_spec(job)?.params.values(given)?;
+        let spec = stored_spec(job)?;
+        let params = spec.params.values(given)?;
         check_not_paused(view, force)?;
         check_alone(view, job)?;
         let parent_due = view.state.last_origin(job, None).map(|origin| origin.due);
-        claim(view, job, None, Inputs::new(params, parent_due))
+        let mut inputs = Inputs::new(params, parent_due);
+        inputs.is_other_work = *inputs.params() != spec.params.defaults()
+            && !cron::parse(&job.timing.schedule).is_ok_and(|it| it.schedule.is_manual())
+            && view.state.supports(Feature::OwedWork);
+        claim(view, job, None, inputs)
     };
     claimed().map_err(|error: ApiError| error.of_job(&*job.name))
 }

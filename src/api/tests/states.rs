@@ -82,6 +82,51 @@ fn a_failure_after_the_success_of_a_newer_due_time_names_its_own() {
     world.talk(&[("GET /v1/jobs/a?fields=states", r#"200 | ! overtaken | ~ "count":2"#)]);
 }
 
+/// Each step is an hour later: a due time, or a manual run with this value. `!` makes it fail.
+#[test]
+fn a_manual_run_with_other_values_says_nothing_about_the_scheduled_work() {
+    for (keys, steps, wanted) in [
+        ("", "due! other", "failing late"),
+        ("", "due! today", ""),
+        ("", "due! other! other", "failing late"),
+        ("", "due other!", "failing"),
+        ("", "due other! other", ""),
+        ("", "other! other", ""),
+        ("", "other! due", ""),
+        (r#","keep":0"#, "due! other", "failing"),
+        (r#","keep":0"#, "other!", "failing"),
+        (r#","expect":"90m""#, "due other other", "late"),
+        (r#","expect":"90m","keep":1"#, "due other other", "late"),
+        ("@manually", "today! other", ""),
+    ] {
+        println!("{keys}: {steps}");
+        let mut world = world();
+        let params = r#""params":{"DAY":{"default":"today"}}"#;
+        let job = if keys == "@manually" {
+            put("a", params)
+        } else {
+            hourly(&format!(",{params}{keys}"))
+        };
+        world.talk(&[(&job, "201")]);
+        for (hour, step) in (1..).zip(steps.split(' ')) {
+            let day = step.trim_end_matches('!');
+            if day == "due" {
+                claim(&mut world, hour);
+            } else {
+                pass(&mut world, 60 * hour);
+                let body = format!(r#"{{"params":{{"DAY":"{day}"}}}}"#);
+                world.talk(&[(&format!("POST /v1/jobs/a/run\n\n{body}"), "200")]);
+            }
+            let (run, _) = world.state.open_runs().next().unwrap();
+            finish(&mut world, run, if step.ends_with('!') { Failed } else { Succeeded }, None);
+        }
+        check(&mut world, wanted);
+        let is_failed = world.body("GET /v1/jobs/a", 200)["status"] == "failed";
+        assert_eq!(is_failed, wanted.contains("failing"));
+        world.talk(&[("GET /v1/jobs/a?fields=states", "200 | ! overtaken")]);
+    }
+}
+
 #[test]
 fn a_backfill_makes_no_job_late() {
     let mut world = world();

@@ -98,6 +98,7 @@ impl RecentRuns {
                     continue;
                 }
                 Some(_) => recent.add_failure(&due),
+                None if job.is_other_work(&due) => {}
                 None => recent.was_idle |= !due.is_open() && due.is_done(),
             }
             if recent.last_success.is_none() && !recent.was_idle && is_expected_in_time(&due) {

@@ -177,9 +177,10 @@ pub fn rerun_inputs(
     if parent_due.is_none() && due.skip.is_some() {
         parent_due = state.last_origin(job, due.skip).map(|origin| origin.due);
     }
-    let inputs = Inputs::new(values, parent_due);
+    let mut inputs = Inputs::new(values, parent_due);
     if !state.supports(Feature::OwedWork) {
         return Ok(inputs);
     }
+    inputs.is_other_work = former.is_other_work;
     Ok(inputs.repeating(Repeat { original: job.original_of(due), is_node_catchup }))
 }

@@ -169,6 +169,7 @@ fn newest_first<'a>(
     }
     // A later one was decided by a wrong clock.
     all.retain(|due| due.at <= now);
+    all.retain(|due| !job.is_other_work(due));
     all.sort_by_key(|due| Reverse((due.at, job.parent_due_of(due), job.original_of(due))));
     all
 }

@@ -278,9 +278,10 @@ impl Job {
 }
 
 impl JobPast {
-    /// Counts the outcome of a target. A last end that is later than `now` has come from a wrong
-    /// clock, and is replaced.
-    pub(super) fn count(&mut self, ending: &Ending, now: Option<Wall>) {
+    /// Counts the outcome of a target of the fire `group`. A last end that is later than `now` has
+    /// come from a wrong clock, and is replaced.
+    pub(super) fn count(&mut self, group: Index, ending: &Ending, now: Option<Wall>) {
+        let is_other_work = self.is_other_work(group);
         let counts = &mut self.counts;
         let latest = |last: Option<Wall>| {
             let is_wrong = now.is_some() && last > now;
@@ -290,7 +291,9 @@ impl JobPast {
             FinalState::Killed if ending.is_replaced() => {}
             FinalState::Succeeded => {
                 counts.success_count = counts.success_count.saturating_add(1);
-                counts.last_success = latest(counts.last_success);
+                if !is_other_work {
+                    counts.last_success = latest(counts.last_success);
+                }
             }
             FinalState::Failed | FinalState::Killed | FinalState::TimedOut | FinalState::Lost => {
                 counts.error_count = counts.error_count.saturating_add(1);
@@ -298,6 +301,10 @@ impl JobPast {
             }
             FinalState::Skipped | FinalState::Missed => self.count_missed(1),
         }
+    }
+
+    pub(super) fn is_other_work(&self, group: Index) -> bool {
+        self.history.inputs(group).is_some_and(|inputs| inputs.is_other_work)
     }
 
     /// Adds a skip and drops the oldest beyond [`SKIPS_MAX`].

@@ -115,7 +115,11 @@ impl Record {
             Self::JobPut(put) => put.schema(),
             Self::RestorePart(part) => part.put.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
-            Self::Claim(claim) if claim.inputs.repeats().is_some() => Feature::OwedWork.schema(),
+            Self::Claim(claim)
+                if claim.inputs.repeats().is_some() || claim.inputs.is_other_work =>
+            {
+                Feature::OwedWork.schema()
+            }
             Self::Problem(_) | Self::ProblemForgotten(_) => Feature::Problems.schema(),
             Self::ClockReturned(_)
             | Self::JobReturn(_)

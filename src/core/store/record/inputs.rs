@@ -21,6 +21,9 @@ pub struct Inputs {
     pub parent_due: Option<Wall>,
     /// What the fire repeats. The reruns of schemas before 10 do not say.
     repeats: Option<Box<Repeat>>,
+    /// Whether a user has given the parameters other values than the due times of the job get. The
+    /// fire then does other work. Schemas before 10 do not say.
+    pub is_other_work: bool,
 }
 
 /// What a rerun repeats, and why.
@@ -53,7 +56,8 @@ variants!(Original "original of a rerun" {
 impl Inputs {
     /// The inputs with these values of parameters, which the job has checked.
     pub fn new(params: Texts, parent_due: Option<Wall>) -> Self {
-        Self { params: (!params.is_empty()).then(|| params.into()), parent_due, repeats: None }
+        let params = (!params.is_empty()).then(|| params.into());
+        Self { params, parent_due, ..Self::default() }
     }
 
     /// These inputs for a rerun.
@@ -87,6 +91,8 @@ impl Inputs {
 
 impl Codec for Inputs {
     fn encode(&self, out: &mut Encoder) {
+        // The length of the list is small, so its first byte is no marker.
+        Added::encode(&self.is_other_work, out);
         out.list(self.params().iter(), |out, (name, value)| {
             out.put(name).put(value);
         });
@@ -95,6 +101,7 @@ impl Codec for Inputs {
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let is_other_work = Added::decode(input)?;
         let params: Vec<(String, String)> = input.get()?;
         let repeats = Added::decode(input)?;
         let parent_due = input.get()?;
@@ -103,7 +110,8 @@ impl Codec for Inputs {
             && bytes <= VALUES_MAX_BYTES
             && params.iter().all(|(name, _)| name.len() <= NAME_MAX_BYTES)
             && params.is_sorted_by(|one, next| one.0 < next.0);
-        let inputs = Self { repeats, ..Self::new(params.into_iter().collect(), parent_due) };
+        let plain = Self::new(params.into_iter().collect(), parent_due);
+        let inputs = Self { repeats, is_other_work, ..plain };
         if is_valid && !inputs.is_empty() {
             Ok(inputs)
         } else {
@@ -118,6 +126,9 @@ impl Codec for Inputs {
         }
         fields.extend(self.parent_due.map(|due| ("parent_due".to_owned(), due.show())));
         fields.extend(self.repeats().map(|repeat| ("repeats".to_owned(), repeat.show())));
+        if self.is_other_work {
+            fields.push(("other_work".to_owned(), true.show()));
+        }
         Printed::Fields(fields)
     }
 }

@@ -32,7 +32,7 @@ use super::record::hindrance::Hindrance;
 use super::record::inputs::Original;
 use super::record::{Claim, Ending, FinalState, Finished, FireTrigger, Reason, Retry};
 use super::{State, StateChange, rules};
-use crate::job::{Feature, Lock};
+use crate::job::{Feature, Lock, Status};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use fires::{Fire, FireKind, Run, RunState};
@@ -215,7 +215,7 @@ impl State {
         let past = job.past_mut();
         if let Some(outcome) = outcome {
             let now = if has_outcomes { Some(wall) } else { None };
-            past.count(&outcome, now);
+            past.count(run.group, &outcome, now);
         }
         let follow_up = match past.history.close(run.group) {
             Some(closed) => self.keep_closed(id, &closed, index, wall),
@@ -256,7 +256,12 @@ impl State {
         let mut follow_up =
             if joins_earlier_runs { None } else { self.follow_up_of_fire(job, fire) };
         let past = self.job_mut(id)?.past_mut();
-        past.judge(fire, has_outcomes);
+        // The history tells whether other work has failed, unless the job keeps none.
+        if !past.is_other_work(fire.group)
+            || (keep == 0 && fire.verdict().is_some_and(Status::is_failure))
+        {
+            past.judge(fire, has_outcomes);
+        }
         past.keep(fire, index, wall, skip, has_outcomes);
         if joins_earlier_runs {
             follow_up = self.follow_up_of_rerun(self.job_or_deleted(id)?, fire);

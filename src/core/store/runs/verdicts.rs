@@ -2,7 +2,8 @@
 //!
 //! A failure stands until a newer due time succeeds. That success must end after the failure, and
 //! must not have left out a node on which the job fails. A success that ends before the failure of
-//! an older due time has *overtaken* it.
+//! an older due time has *overtaken* it. The success of a manual run with other values of the
+//! parameters ends only the failures of such runs.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,8 @@ const SEARCHED_MAX: usize = 100;
 pub struct JudgedDueTime<'a> {
     /// The due time.
     pub due: DueTime<'a>,
-    /// `None` if no process can have started, or if a success has left out a failing node.
+    /// `None` if no process can have started, if a success has left out a failing node, or if other
+    /// work has succeeded.
     pub verdict: Option<Status>,
 }
 
@@ -61,6 +63,11 @@ impl Job {
         !self.facts.disabled && self.status().is_failure()
     }
 
+    /// Whether `due` is a manual run that says nothing about the work of the schedule.
+    pub fn is_other_work(&self, due: &DueTime<'_>) -> bool {
+        self.inputs_of(due).is_some_and(|inputs| inputs.is_other_work)
+    }
+
     /// Whether `due` has only reruns, and a later due time has had a result.
     fn is_outdated_rerun(&self, due: &DueTime<'_>) -> bool {
         let has_original_fire = due.skip.is_none() && due.trigger() != FireTrigger::Rerun;
@@ -72,7 +79,8 @@ impl Job {
     fn failing_nodes(&self) -> BTreeSet<NodeId> {
         // The nodes that all newer results have left out. `None` stands for all nodes.
         let mut left_out: Option<BTreeSet<NodeId>> = None;
-        let results = self.ended_due_times().filter(|due| due.verdict().is_some());
+        let is_result = |due: &DueTime<'_>| due.verdict().is_some() && !self.is_other_work(due);
+        let results = self.ended_due_times().filter(is_result);
         for due in results.take(SEARCHED_MAX) {
             let is_left_out =
                 |node: &NodeId| left_out.as_ref().is_none_or(|all| all.contains(node));
@@ -111,6 +119,8 @@ struct Verdicts<'a, D> {
     due_times: D,
     /// Whether a due time with a verdict has been read.
     has_result: bool,
+    /// Whether a success of other work has been read.
+    has_other_success: bool,
     /// [`Job::failing_nodes`], which only a success on some of the nodes needs.
     failing_nodes: Option<BTreeSet<NodeId>>,
     /// The last record that has ended a success, once one counts.
@@ -127,7 +137,7 @@ impl<'a, D: Iterator<Item = DueTime<'a>>> Iterator for Verdicts<'a, D> {
             return self.next_overtaken();
         }
         let due = self.due_times.next()?;
-        let Some(verdict) = due.verdict() else {
+        let Some(verdict) = self.verdict_of(&due) else {
             return Some(JudgedDueTime { due, verdict: None });
         };
         if !self.has_result && self.job.is_outdated_rerun(&due) {
@@ -153,10 +163,20 @@ impl<'a, D: Iterator<Item = DueTime<'a>>> Verdicts<'a, D> {
             job,
             due_times,
             has_result: false,
+            has_other_success: false,
             failing_nodes: None,
             success_record: None,
             searches_left: 0,
         }
+    }
+
+    fn verdict_of(&mut self, due: &DueTime<'_>) -> Option<Status> {
+        let verdict = due.verdict()?;
+        if !self.job.is_other_work(due) {
+            return Some(verdict);
+        }
+        self.has_other_success |= verdict == Status::Success;
+        if self.has_other_success { None } else { Some(verdict) }
     }
 
     /// The next failure that has ended after all newer successes.
@@ -164,11 +184,11 @@ impl<'a, D: Iterator<Item = DueTime<'a>>> Verdicts<'a, D> {
         while self.searches_left > 0 {
             self.searches_left -= 1;
             let due = self.due_times.next()?;
-            let verdict = due.verdict();
-            if verdict == Some(Status::Success) {
+            let Some(verdict) = self.verdict_of(&due) else { continue };
+            if verdict == Status::Success {
                 self.success_record = self.success_record.max(Some(due.last_record()));
             } else if self.success_record.is_some_and(|record| due.has_failed_after(record)) {
-                return Some(JudgedDueTime { due, verdict });
+                return Some(JudgedDueTime { due, verdict: Some(verdict) });
             }
         }
         None

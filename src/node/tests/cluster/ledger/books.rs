@@ -305,7 +305,9 @@ impl<'a> Books<'a> {
         let mut cleared = i64::MIN;
         for other in self.works.iter().filter(|other| other.turn.until < due_at) {
             let has_succeeded = |it: &Work| {
-                self.runs_for(it).first().is_some_and(|run| !run.is_rerun() && run.has_succeeded())
+                self.runs_for(it).first().is_some_and(|run| {
+                    !run.is_rerun() && run.has_succeeded() && !self.story.is_other_work(run)
+                })
             };
             let mut all = self.works.iter().filter(|it| it.due == other.due);
             let end = self.end_of_due_time(other.due);
@@ -423,7 +425,10 @@ impl<'a> Books<'a> {
         known = story.known_by(&story.nodes_of(self.job, None), known);
         let by = story.known_by(&[], job.silenced.off_from(known + NOTIFY_MS)) + NOTIFY_MS;
         let when = span(ended - SLACK_MS, by);
-        let is_ended = |it: &Run| story.is_done(it) && story.may_be_open(it).meets(when);
+        let is_ended = |it: &Run| {
+            let counts = story.is_other_work(run) || !story.is_other_work(it);
+            counts && story.is_done(it) && story.may_be_open(it).meets(when)
+        };
         let is_excused = job.disabled.may_be_on(when)
             || story.kills.iter().any(|kill| kill.job == self.job && kill.due == run.due)
             || run.last().attempt <= job.keys.retries && self.may_replace(when)

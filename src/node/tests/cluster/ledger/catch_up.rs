@@ -74,6 +74,7 @@ fn bar(story: &Story, of_job: &[Work], work: &Work) -> Option<&'static str> {
 pub(super) fn is_overtaken(story: &Story, work: &Work, rerun: &Run) -> bool {
     let job = &story.jobs[work.job];
     let is_newer = |run: &&Run| match run.trigger {
+        _ if story.is_other_work(run) => false,
         Trigger::Parent => run.claimed.from > work.turn.until,
         _ => job.parent.is_none() && run.due > work.due && run.due < story.made_up,
     };

@@ -242,6 +242,14 @@ impl Story {
         last.is_none_or(|last| last.has_succeeded())
     }
 
+    /// Whether `run` has other values of the parameters than the schedule gives.
+    pub(super) fn is_other_work(&self, run: &Run) -> bool {
+        let mut requests = self.manual_runs.iter();
+        self.jobs[run.job].keys.has_params
+            && (run.trigger == Trigger::Manual
+                || requests.any(|it| it.job == run.job && it.due == run.due))
+    }
+
     /// Whether a user has asked that a job before `job` in its chain does the work of `due` again.
     pub(super) fn may_follow_twice(&self, job: usize, due: i64) -> bool {
         let Some(parent) = self.jobs[job].parent else { return false };
