@@ -57,6 +57,7 @@ impl Intervention {
     fn of(state: &State, execution: &Execution, ending: &Ending) -> Option<Self> {
         let record = execution.run.record;
         match ending.reason? {
+            _ if ending.is_late_success() => None,
             Reason::Forgotten => {
                 let actor = state.given_up_by(record)?.to_owned();
                 Some(Self::GivenUp { actor, node: node_name(state, execution.id()).into_owned() })
@@ -133,8 +134,8 @@ impl Cause {
     }
 
     /// Why the run did not succeed, as a clause that is never empty. If it succeeded, the clause is
-    /// empty or says why there is no output. `output` is the end of the output: `None` if that was
-    /// dropped, and empty if it was not read.
+    /// empty, or says that it had been given up or why there is no output. `output` is the end of
+    /// the output: `None` if that was dropped, and empty if it was not read.
     pub fn describe(&self, output: Option<&[u8]>) -> String {
         let ending = &self.ending;
         if let Some(before) = &self.before {
@@ -283,6 +284,9 @@ fn of_hindrance(cause: Hindrance) -> &'static str {
 fn clause(ending: &Ending) -> Cow<'static, str> {
     match ending.reason {
         None => outcome(ending),
+        Some(_) if ending.is_late_success() => {
+            "it had been given up as lost before its node reported the success".into()
+        }
         Some(Reason::DeadlinePassed) => of_end(AbnormalEnd::DeadlinePassed),
         Some(Reason::Overlap) => "another run of the job was open".into(),
         Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)),

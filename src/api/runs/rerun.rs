@@ -435,7 +435,7 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
         }
     }
     for ending in job.executions().filter(|it| !it.run.retried).filter_map(|it| it.run.outcome()) {
-        errors += u64::from(ending.is_error());
+        errors += u64::from(ending.is_error() || ending.is_late_success());
         misses += u64::from(!ending.end.may_have_started());
     }
     let lacks_misses = job.counts().missed_count > misses && job.has_full_history();

@@ -217,6 +217,16 @@ fn a_lost_run_is_not_planned_once_its_node_has_reported_a_success() {
         let ending = Ending { reason: None, exit_code: Some(code), ..ending };
         world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
         assert_eq!(planned(&mut world, ""), hours);
+        if code == 0 {
+            check(&mut world, "");
+            world.talk(&[
+                ("GET /v1/jobs/a/outcomes", r#"200 | ~ "outcome":"succeeded" | ~ given up"#),
+                ("GET /v1/jobs/a/why", "200 | ~ and succeeded after | ~ given up"),
+                ("GET /v1/jobs/a/rerun", r#"200 | ~ "lost":0 | ~ "complete_since":null"#),
+                ("POST /v1/jobs/a/rerun?at=13:00", "409 | ~ has succeeded"),
+            ]);
+            continue;
+        }
         let wanted = format!("200 | ~ has later reported that it exited with status {code}");
         world.talk(&[
             ("GET /v1/jobs/a/outcomes", &wanted),

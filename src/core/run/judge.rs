@@ -3,9 +3,11 @@
 //! Only the definition of the job says which exit code, or which response to an HTTP request, is a
 //! success. Whoever records or logs the end of a run uses these rules.
 
-use bellwether_base::exec::order::AbnormalEnd;
+use std::rc::Rc;
 
-use super::launch::claimed_spec;
+use bellwether_base::exec::order::AbnormalEnd;
+use bellwether_base::ident::RunId;
+
 use crate::job::fields::exit_codes::ExitMeanings;
 use crate::job::fields::http;
 use crate::job::{Executor, Spec, SpecReader};
@@ -19,16 +21,19 @@ pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Optio
 
     // With another reason, there is no output of a process.
     let has_run = ending.reason.is_none_or(Reason::explains_status);
-    let fire = fire?;
     // A shutdown is no request to kill the run, but it may have left the work half done.
-    let may_repeat = fire.idempotent && run.attempt <= u32::from(fire.retries);
+    let may_repeat = fire.is_some_and(|it| it.idempotent && run.attempt <= u32::from(it.retries));
     if ending.end == FinalState::Killed && ending.is_interrupted() && may_repeat {
         ending.end = FinalState::Failed;
     }
-    if !has_run || !has_keys_about_result(fire) {
+    let definition = match fire {
+        Some(fire) => Rc::clone(&fire.spec),
+        None => definition_of_lost(state, *run)?,
+    };
+    if !has_run || !has_keys_about_result(&definition) {
         return None;
     }
-    let spec = claimed_spec(fire)?;
+    let spec = Spec::from_bytes(&definition).ok()?;
     match spec.executor {
         Executor::Shell => *ending = judge_exit(spec.exit_meanings(), *ending),
         Executor::Http => judge_response(&spec, ending, tail),
@@ -36,9 +41,16 @@ pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Optio
     Some(spec)
 }
 
+/// The definition with which a lost run was claimed, or else the current one.
+fn definition_of_lost(state: &State, run: RunId) -> Option<Rc<[u8]>> {
+    let job = state.job_or_deleted(state.lost_run(run)?)?;
+    let claimed = state.versions(job).into_iter().rfind(|version| version.number <= run.group.0);
+    Some(claimed.map_or(Rc::clone(&job.spec), |version| version.spec))
+}
+
 /// Few jobs have such keys, and parsing a whole definition takes longer than all else here.
-fn has_keys_about_result(fire: &Fire) -> bool {
-    let mut spec = SpecReader::new(&fire.spec);
+fn has_keys_about_result(definition: &[u8]) -> bool {
+    let mut spec = SpecReader::new(definition);
     !spec.processors().is_default()
         || !spec.executor().is_default()
         || !spec.success_codes().is_default()

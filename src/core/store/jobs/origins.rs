@@ -63,6 +63,8 @@ pub(in crate::store) struct FollowUp {
     /// Its first claim, if a rerun has given a node its first success. The children may have
     /// followed since then, while that node was removed.
     completed_since: Option<Index>,
+    /// Whether a late report has completed it. Nobody has then asked to repeat a child that failed.
+    is_late: bool,
 }
 
 impl FollowUp {
@@ -94,7 +96,7 @@ impl FollowUp {
         child.due_times().find(|due| {
             due.first_execution().is_some_and(|first| first.group > since)
                 && child.parent_due_of(due) == Some(self.origin.due)
-                && due.is_open_or_done()
+                && (self.is_late || due.is_open_or_done())
         })
     }
 
@@ -224,6 +226,18 @@ impl State {
         Some(follow_up)
     }
 
+    /// What follows `due` after the late report of a success in its fire `group`.
+    pub(in crate::store) fn follow_up_of_late_success(
+        &self,
+        job: &Job,
+        due: &DueTime<'_>,
+        group: Index,
+    ) -> Option<FollowUp> {
+        let mut follow_up = self.follow_up_of(job, due)?;
+        follow_up.origin.kind = FireKind::Rerun;
+        Some(FollowUp { completed_since: Some(group), is_late: true, ..follow_up })
+    }
+
     /// The due times of `parent` that wait only for `node`, newest first, whether or not its
     /// removal is applied.
     pub fn settled_by_removal(&self, parent: &Job, node: NodeId) -> Vec<SettledDueTime> {
@@ -294,6 +308,7 @@ impl State {
             is_addition: false,
             missed_on: Vec::new(),
             completed_since: None,
+            is_late: false,
         })
     }
 

@@ -86,6 +86,17 @@ impl<'a> DueTime<'a> {
         self.runs.iter().filter(|run| run.role == Role::Result).filter_map(DueRun::with_outcome)
     }
 
+    /// Whether no retry and no rerun has taken the place of `run`, and none is open.
+    pub(super) fn rests_on(&self, run: RunId) -> bool {
+        let Some(own) = self.runs.iter().find(|it| it.execution.id() == run) else { return false };
+        // That a retry has followed on another node is known only from the end of this run.
+        let retry = RunId { attempt: run.attempt + 1, ..run };
+        let has_moved = own.execution.run.retried && self.executions().all(|it| it.id() != retry);
+        let has_open_rerun =
+            self.runs.iter().any(|it| it.role == Role::Pending && it.execution.group != run.group);
+        own.role != Role::Superseded && !has_moved && !has_open_rerun
+    }
+
     /// Whether one of its results is an error.
     pub(super) fn has_error(&self) -> bool {
         self.results().any(|(_, ending)| ending.is_error())
@@ -404,7 +415,7 @@ impl Job {
         match ending.end {
             FinalState::Succeeded | FinalState::Skipped => false,
             FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
-            // A run stays lost when its node reports the end later, but gets the exit code.
+            // A run that stays lost when its node reports the end later gets the exit code.
             FinalState::Lost => self.facts.ends.is_idempotent() && ending.exit_code != Some(0),
             FinalState::Killed => ending.is_interrupted(),
         }

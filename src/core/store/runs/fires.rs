@@ -122,7 +122,7 @@ pub enum RunState {
     Open,
     /// The run waits for other runs, or for its offset. No node knows of it yet.
     Queued(Queue),
-    /// The run has ended. Its final state never changes again.
+    /// The run has ended. Only one that was given up may get another final state.
     Ended(Ending),
 }
 
@@ -182,11 +182,10 @@ impl Run {
         self.is_retry() && !ending.was_tried()
     }
 
-    /// Adds the late `report` of a node to a run that was given up. The final state and the
-    /// reason stay those of a lost run.
+    /// Adds the late `report` of a node to a run that was given up. The reason for that stays.
     pub(super) fn reported_late(self, report: Ending, record: Index) -> Self {
-        let RunState::Ended(Ending { end, reason, .. }) = self.state else { return self };
-        Self { state: RunState::Ended(Ending { end, reason, ..report }), record, ..self }
+        let RunState::Ended(Ending { reason, .. }) = self.state else { return self };
+        Self { state: RunState::Ended(Ending { reason, ..report }), record, ..self }
     }
 
     /// The run after it has ended, as the record at `record` says.

@@ -1,14 +1,16 @@
 //! Runs that were given up because their node could not be reached.
 //!
-//! Such a run is marked as lost for good, and nothing waits for it any more. Its process may still
-//! be alive, though, so the run is remembered until its node reports how it ended. The leader asks
-//! for this report, and an operator can still have the process killed. The late report is added to
-//! the run, but changes neither its outcome nor the job's counts.
+//! Such a run is marked as lost, and nothing waits for it any more. Its process may still be alive,
+//! though, so the run is remembered until its node reports how it ended. The leader asks for this
+//! report, and an operator can still have the process killed. The late report is added to the run.
+//! Only a success changes its outcome, and only if no other run has taken its place.
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::Wall;
 
 use super::fires::{Execution, Killed, Run, RunState};
 use super::summary::Summary;
+use crate::job::Feature;
 use crate::store::record::{Ending, FinalState, Finished, Reason};
 use crate::store::{State, StateChange};
 
@@ -36,11 +38,17 @@ impl Lost {
 impl Ending {
     /// Whether the run was given up without a report from its node, which may still have one.
     pub(super) fn is_given_up(&self) -> bool {
-        self.end == FinalState::Lost
-            && matches!(
-                self.reason,
-                Some(Reason::Unreachable | Reason::Forgotten | Reason::NodeRemoved)
-            )
+        self.end == FinalState::Lost && self.has_reason_to_give_up()
+    }
+
+    /// Whether the run was given up before its node has reported a success. It is then among both
+    /// the errors and the successes of its job, because these counts never decrease.
+    pub fn is_late_success(&self) -> bool {
+        self.end == FinalState::Succeeded && self.has_reason_to_give_up()
+    }
+
+    fn has_reason_to_give_up(&self) -> bool {
+        matches!(self.reason, Some(Reason::Unreachable | Reason::Forgotten | Reason::NodeRemoved))
     }
 }
 
@@ -73,20 +81,68 @@ impl State {
     }
 
     /// Applies the late report of a node about a run that was given up.
-    pub(super) fn finish_lost(&mut self, finished: &Finished, index: Index) -> StateChange {
+    pub(super) fn finish_lost(
+        &mut self,
+        finished: &Finished,
+        index: Index,
+        wall: Wall,
+    ) -> StateChange {
         let Finished { run, ending: report, .. } = *finished;
         if report.is_given_up() {
             return StateChange::Void(None);
         }
         let Some(id) = self.lost_run(run) else { return StateChange::Void(None) };
         self.save_before(id);
-        if report.end.may_have_started()
+        // The records that a recovery has lost may have started the children.
+        let succeeds = report.end == FinalState::Succeeded
+            && self.may_catch_up(run.group)
+            && self.still_decides(id, run);
+        let is_idle = report.is_idle() && self.supports(Feature::OwedWork);
+        if (report.end.may_have_started() || is_idle)
             && let Some(job) = self.job_mut(id)
         {
-            job.past_mut().history.report_late(run, report, index);
+            let end = if succeeds { FinalState::Succeeded } else { FinalState::Lost };
+            job.past_mut().history.report_late(run, Ending { end, ..report }, index);
+        }
+        if succeeds {
+            self.count_late_success(id, run, &report, index, wall);
         }
         self.forget_lost(run);
         StateChange::Ended(id, run)
+    }
+
+    /// Whether no retry and no rerun has taken the place of the lost `run`, or may yet do so.
+    fn still_decides(&self, id: JobId, run: RunId) -> bool {
+        let due = self.job(id).and_then(|job| job.due_time_of(run));
+        due.is_some_and(|due| due.rests_on(run)) && self.owed_retry(run).is_none()
+    }
+
+    /// If the fire of `run` is still open, its end sets the status and starts the children.
+    fn count_late_success(
+        &mut self,
+        id: JobId,
+        run: RunId,
+        report: &Ending,
+        index: Index,
+        wall: Wall,
+    ) {
+        let Some(job) = self.job(id) else { return };
+        let name = job.name.clone();
+        let mut status = job.counts().status;
+        let mut follow_up = None;
+        if let Some(due) = job.due_time_of(run).filter(|due| !due.is_open()) {
+            follow_up = self.follow_up_of_late_success(job, &due, run.group);
+            if job.last_judged_due() == Some(due.at) {
+                status = due.verdict().unwrap_or(status);
+            }
+        }
+        let Some(job) = self.job_mut(id) else { return };
+        let past = job.past_mut();
+        past.count(run.group, report, Some(wall));
+        past.counts.status = status;
+        if let Some(follow_up) = follow_up {
+            self.follow(&name, &follow_up, index, index, wall);
+        }
     }
 
     /// Marks a run that was given up to be ended. Returns its job; `None` if the run is not

@@ -166,7 +166,7 @@ impl State {
     /// Applies the end of a run, which the record at `index` reports or causes.
     pub(super) fn finish(&mut self, finished: Finished, index: Index, wall: Wall) -> StateChange {
         let Some(&id) = self.open.get(&finished.run) else {
-            return self.finish_lost(&finished, index);
+            return self.finish_lost(&finished, index, wall);
         };
         let Finished { run, mut ending, tail } = finished;
         self.save_before(id);

@@ -21,7 +21,7 @@ fn ending_of(world: &World, run: &str) -> Ending {
 }
 
 #[test]
-fn a_late_report_is_added_to_a_run_that_stays_lost() {
+fn a_late_report_is_added_to_a_run_that_stays_lost_by_the_former_rules() {
     // The late report arrives while the fire is open, ended, or no longer in the history.
     for (put, other_ends) in [("put a", false), ("put a", true), ("put a keep=0", true)] {
         let mut world = world(put);

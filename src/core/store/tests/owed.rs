@@ -84,6 +84,37 @@ fn caught_up_due_times_wait_in_order() {
     }
 }
 
+/// The fire 6 of the job 4 is given up on node 2, which later reports a success.
+#[test]
+fn a_late_success_counts_unless_another_run_has_taken_its_place() {
+    let lost = "claim 4 due=500 on=2; end 6.2 lost why=away";
+    let on_both = "claim 4 due=500 on=1,2; end 6.2 lost why=away";
+    let retries = "idempotent retries=1";
+    let rerun = "claim 4 due=500 rerun of=6";
+    for (keys, before, wanted, is_followed) in [
+        ("", lost.to_owned(), "succeeded", true),
+        ("each", "claim 4 due=500 on=2; remove 2; node 2 n2".to_owned(), "succeeded", true),
+        ("each", format!("{on_both}; end 6.1 succeeded"), "succeeded", true),
+        ("each", format!("{on_both}; end 6.1 failed"), "failed", false),
+        ("each", on_both.to_owned(), "open", false),
+        ("", format!("{lost}; {rerun}"), "open", false),
+        ("", format!("{lost}; {rerun}; end 8.1 failed"), "failed", false),
+        (retries, lost.to_owned(), "open", false),
+        (retries, format!("{lost}; retry 6.2 on=2; end 6.2.2 missed"), "succeeded", true),
+        (retries, format!("{lost}; retry 6.2 on=1; end 6.1.2 missed"), "lost", false),
+    ] {
+        let lines = format!("put a {keys}; put b after=a; {before}; end 6.2 succeeded");
+        let formerly = if wanted == "succeeded" { "lost" } else { wanted };
+        check_rows(&[
+            (&format!("{lines}; outcomes 4"), wanted, formerly),
+            (&format!("{lines}; origins"), if is_followed { "5: 500 on []" } else { "" }, ""),
+        ]);
+    }
+    let last =
+        format!("put a each; put b after=a; {on_both}; end 6.2 succeeded; end 6.1 succeeded");
+    check_rows(&[(&format!("{last}; origins"), "5: 500 on []", "")]);
+}
+
 #[test]
 fn owed_work_beyond_the_limit_is_missed() {
     let mut lines = "put a forbid".to_owned();

@@ -98,6 +98,48 @@ fn a_job_that_is_suspended_when_its_worker_returns_catches_nothing_up() {
     }
 }
 
+/// A run is given up while its worker is cut off. Its child fails, so nothing hides a second start.
+#[test]
+fn a_lost_run_that_has_succeeded_is_followed_once() {
+    for (keys, is_removed, wanted) in [
+        (json!({ "tags": { "node": "n4" } }), false, FinalState::Succeeded),
+        (json!({ "tags": { "node": "n4" } }), true, FinalState::Succeeded),
+        (json!({ "run_on": "all" }), false, FinalState::Succeeded),
+        (json!({ "run_on": "all" }), true, FinalState::Succeeded),
+        (json!({ "tags": { "node": "n4" }, "success_codes": [3] }), false, FinalState::Lost),
+    ] {
+        let mut world = with_two_workers(1);
+        for machine in &mut world.machines {
+            machine.launcher.lasts = Some(std::time::Duration::from_secs(10));
+            machine.launcher.fails = Some(false);
+        }
+        add(&mut world, "a", keys.clone());
+        add(&mut world, "b", json!({ "parent_job": "a", "tags": { "node": "n1" } }));
+        assert_eq!(request(&mut world, Method::Post, "/v1/jobs/a/run", &Value::Null), 200);
+        let worker = world.machines[WORKER].id;
+        let open = world.watch.oracle.state.open_runs().find(|(run, _)| run.node == worker);
+        let (run, job) = open.expect("the worker has a run");
+        world.fault(Fault::Part([WORKER].into(), 70 * SECOND));
+        world.pass(40 * SECOND);
+        world.machines[0].launcher.fails = Some(true);
+        let forget = format!("/v1/jobs/a/executions/{}-n4-1/forget", run.group);
+        let (method, path) =
+            if is_removed { (Method::Delete, "/v1/members/n4") } else { (Method::Post, &*forget) };
+        assert_eq!(request(&mut world, method, path, &Value::Null), 200);
+        assert_eq!(world.watch.oracle.ending(run).map(|it| it.end), Some(FinalState::Lost));
+        world.pass(70 * SECOND);
+        let state = &world.watch.oracle.state;
+        let case = format!("{keys}, removed: {is_removed}");
+        let parent = state.job(job).expect("it exists");
+        let has_succeeded = wanted == FinalState::Succeeded;
+        assert_eq!(parent.due_time_of(run).and_then(|due| due.outcome()), Some(wanted), "{case}");
+        assert_eq!(parent.is_failing(), !has_succeeded, "{case}");
+        let child_runs = state.job_named("b").expect("it exists").executions().count();
+        assert_eq!(child_runs, usize::from(has_succeeded), "{case}");
+        assert_eq!(world.machines[WORKER].runs_held(), 0, "{case}");
+    }
+}
+
 #[test]
 fn a_worker_that_leaves_the_cluster_is_not_reported_as_lost() {
     let mut world = before_outage(&json!({ "spread": "19s", "start_deadline": "100s" }));

@@ -202,8 +202,7 @@ fn cut_off_for(span: u64) -> Transcript {
 }
 
 /// Two workers with a run each become unreachable, one for seven hours and one forever. After six
-/// hours, the runs are given up as lost. The first worker comes back with its run, which succeeds
-/// but stays lost.
+/// hours, the runs are given up as lost. The first worker comes back with its run, which succeeds.
 fn cut_off_for_hours(transcript: Transcript) -> Transcript {
     // A single voter sends no heartbeats to other voters, so hours are simulated quickly.
     let mut world = calm_with(Crew { voters: 1, spares: 0, workers: 2 }, 3);
@@ -404,26 +403,6 @@ fn a_leaving_node_leads_again_if_no_other_can() {
     let member = world.watch.oracle.state.member(world.machines[leader].id);
     let has_left = member.is_some_and(|member| member.state == MemberState::Left);
     assert!(has_left && world.watch.oracle.state.job_named("a").is_some());
-    world.heal();
-}
-
-/// A user forgets a run while its node is unreachable, and the run succeeds. It gets no second
-/// result, and the node is informed that the run is settled.
-#[test]
-fn a_forgotten_run_stays_lost_whatever_its_result() {
-    let (mut world, run) = with_worker(80);
-    let leader = world.leader().unwrap();
-    let forget = of_run(run, "forget");
-    assert_eq!(ask(&mut world, leader, (Method::Post, &forget), ""), 409, "it can be asked");
-    world.fault(Fault::Part(BTreeSet::from([WORKER]), 60 * SECOND));
-    world.pass(40 * SECOND);
-    assert_eq!(ask(&mut world, leader, (Method::Post, &forget), ""), 200);
-    let ending = *world.watch.oracle.ending(run).expect("it has ended");
-    assert_eq!((ending.end, ending.reason), (FinalState::Lost, Some(Reason::Forgotten)));
-    world.pass(60 * SECOND);
-    assert!(world.machines[WORKER].launcher.ends.contains_key(&run), "its process has ended");
-    assert_eq!(world.watch.oracle.ending(run), Some(&ending));
-    assert_eq!(world.machines[WORKER].runs_held(), 0, "it is settled");
     world.heal();
 }
 

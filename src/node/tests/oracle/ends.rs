@@ -19,7 +19,7 @@ impl Oracle {
         self.ended.get(&run)
     }
 
-    /// Checks a late report about a run that was given up: it must be correct, and changes nothing.
+    /// Checks a late report about a run that was given up: it must be correct.
     pub(super) fn told_late(&mut self, finished: &Finished, launchers: &dyn Launchers) {
         let counts = self.counts;
         let before = self.ended.remove(&finished.run).expect("it was given up");
@@ -97,7 +97,11 @@ impl Oracle {
                     let end = match (exit.cause, exit.status) {
                         (EndCause::TimedOut, _) => FinalState::TimedOut,
                         (EndCause::Killed, _) => FinalState::Killed,
-                        (EndCause::Own, ExitStatus::Code(0)) => FinalState::Succeeded,
+                        (EndCause::Own, ExitStatus::Code(code))
+                            if self.claimed[&run.group].exit_meanings().success.contains(code) =>
+                        {
+                            FinalState::Succeeded
+                        }
                         (EndCause::Own, ExitStatus::Code(_) | ExitStatus::Signal(_)) => {
                             FinalState::Failed
                         }

@@ -217,6 +217,24 @@ impl Oracle {
         }
     }
 
+    /// Takes from the state whether the late report about `run` counts, and what follows it.
+    pub(super) fn accept_late_success(
+        &mut self,
+        job: JobId,
+        run: RunId,
+        (index, wall): (Index, Wall),
+    ) {
+        let ending = self.state.job(job).and_then(|job| job.execution(run)?.run.outcome());
+        let Some(ending) = ending.filter(|it| it.end == FinalState::Succeeded) else { return };
+        self.ended.insert(run, ending);
+        for (id, end) in self.state.chained().filter(|(_, end)| *end == index) {
+            if self.state.origin(id, end).is_some_and(|origin| !origin.is_missed) {
+                self.chained.insert((id, end), wall);
+                self.pending_turns.insert((id, end), Some(Turn::Rerun));
+            }
+        }
+    }
+
     /// Checks that a failed attempt is retried only once, at the right time, and on a permitted
     /// node.
     pub(super) fn retry(&mut self, retry: Retry, wall: Wall) {

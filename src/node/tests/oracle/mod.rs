@@ -224,6 +224,7 @@ impl Oracle {
                 };
                 if self.ended.get(&run).is_some_and(is_given_up) {
                     self.told_late(finished, launchers);
+                    self.accept_late_success(job, run, (index, wall));
                 } else {
                     self.finished(finished, launchers);
                     self.owe((job, run), finished.ending.end, wall);

@@ -68,7 +68,8 @@ impl Trial {
         match new.event {
             "failure" => {
                 let mut parts = case.ended_fires().flat_map(|fire| fire.parts.values());
-                let is_true = parts.any(|part| part.has_failed() && new.is_about(part));
+                let is_true =
+                    parts.any(|it| (it.has_failed() || it.run.was_lost) && new.is_about(it));
                 let known = case.alert().filter(|alert| alert.event == "failure");
                 let is_news = known.is_none_or(|known| self.was_suspended_since(case, known));
                 vec![(FAILURE_IS_TRUE, is_true), (ONE_FAILURE, is_news)]
@@ -101,8 +102,7 @@ impl Trial {
     fn may_resolve(&self, case: &Case<'_>) -> bool {
         let Some(alert) = case.alert() else { return false };
         let run = case.history.runs.iter().find(|run| Some(&run.id) == alert.run.as_ref());
-        let is_over =
-            run.is_some_and(|run| run.finished <= case.new.at + SKEW_MS || run.state == "lost");
+        let is_over = run.is_some_and(|run| run.finished <= case.new.at + SKEW_MS || run.was_lost);
         self.was_suspended_since(case, alert)
             || alert.event == "long" && is_over
             || alert.event == "late"
@@ -121,7 +121,7 @@ impl Trial {
         };
         let has_worked = |run: &Run| {
             let is_there = match case.new.node() {
-                Some(node) => run.node == node && run.state != "lost",
+                Some(node) => run.node == node && !run.was_lost,
                 None => run.state == "succeeded",
             };
             let is_between = self.known_by.get(&run.id).is_none_or(|at| *at + SKEW_MS >= last.at)
@@ -162,7 +162,8 @@ impl Case<'_> {
 
     /// The fires whose processes had ended.
     fn ended_fires(&self) -> impl Iterator<Item = &Fire> {
-        let has_ended = |part: &Part| part.run.finished <= self.new.at + SKEW_MS || part.is("lost");
+        let has_ended =
+            |part: &Part| part.run.finished <= self.new.at + SKEW_MS || part.run.was_lost;
         self.history.fires.iter().filter(move |fire| fire.parts.values().all(has_ended))
     }
 
@@ -182,7 +183,7 @@ impl Case<'_> {
         let by = self.new.at + SKEW_MS;
         let mut runs = self.history.runs.iter();
         let mut ranges = self.history.ranges.iter();
-        runs.any(|run| run.state == "lost" || run.state == "missed" && run.finished <= by)
+        runs.any(|run| run.was_lost || run.state == "missed" && run.finished <= by)
             || ranges.any(|range| range.state == "missed" && range.first * 1_000 <= by)
     }
 }
@@ -190,7 +191,7 @@ impl Case<'_> {
 impl Notification {
     /// Whether it is about missed due times, and not about a lost run.
     fn is_of_miss(&self, history: &History) -> bool {
-        let mut lost = history.runs.iter().filter(|run| run.state == "lost");
+        let mut lost = history.runs.iter().filter(|run| run.was_lost);
         self.event == "missed" && lost.all(|run| Some(&run.id) != self.run.as_ref())
     }
 

@@ -151,7 +151,7 @@ impl Trial {
         self.check(FAILING_IS_TRUE, object["failures_in_a_row"] == failures, case);
         let parts = || history.fires.iter().flat_map(|fire| fire.parts.values());
         let successes = parts().filter(|part| part.is("succeeded")).count();
-        let errors = parts().filter(|part| part.has_failed()).count();
+        let errors = parts().filter(|part| part.has_failed() || part.run.was_lost).count();
         let holds = object["success_count"] == successes && object["error_count"] == errors;
         self.check(COUNTS_ARE_TRUE, holds, || format!("{object}: {successes} and {errors}"));
         self.check(FAILING_IS_TRUE, states.contains(&"failing") == (failures > 0), case);
@@ -313,8 +313,7 @@ impl Trial {
     /// Checks all plans of the simulation against the processes that had ended before.
     pub(super) fn check_plans(&mut self, histories: &[History]) {
         let runs = histories.iter().flat_map(|history| &history.runs);
-        let lost: BTreeSet<&str> =
-            runs.filter(|run| run.state == "lost").map(|run| &*run.id).collect();
+        let lost: BTreeSet<&str> = runs.filter(|run| run.was_lost).map(|run| &*run.id).collect();
         for (name, due, asked) in std::mem::take(&mut self.offered) {
             let same = || {
                 let own = self.witnesses().filter(|it| it.job == name);

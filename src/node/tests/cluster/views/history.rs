@@ -26,6 +26,8 @@ pub(super) struct Run {
     pub(super) node: String,
     pub(super) attempt: u64,
     pub(super) state: String,
+    /// Whether it is lost, or was until its node has reported a success.
+    pub(super) was_lost: bool,
     pub(super) finished: i64,
     /// The place of its end in the journal. The clocks of the nodes differ.
     ended: u64,
@@ -140,6 +142,10 @@ impl Trial {
 /// Whether an item of the history stands for due times without runs.
 pub(super) fn is_range(item: &Value) -> bool {
     text(item, "id").ends_with("-skip")
+}
+
+pub(super) fn is_late_success(run: &Value) -> bool {
+    run["state"] == "succeeded" && run["reason"].as_str().is_some_and(|it| it.contains("given up"))
 }
 
 pub(super) fn id_of(run: RunId) -> String {
@@ -271,6 +277,7 @@ impl Run {
             node: text(shown, "node_name").to_owned(),
             attempt: number(shown, "attempt"),
             state: text(shown, "state").to_owned(),
+            was_lost: shown["state"] == "lost" || is_late_success(shown),
             finished: ms_of(text(shown, "finished_at")),
             ended: 0,
             exit_code: shown["exit_code"].as_i64(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::history::is_range;
+use super::history::{is_late_success, is_range};
 use super::jobs::{JOBS, WARN_AFTER_MS};
 use super::trial::{SERVERS, SKEW_MS, Trial, items, states_of, text};
 
@@ -108,7 +108,11 @@ impl Trial {
         let is_ended = |run: &&Value| !text(run, "finished_at").starts_with("0001");
         for run in runs.iter().filter(is_ended).filter(|run| !is_range(run)) {
             let mut shown = run.clone();
-            if run["state"] == "lost" {
+            if is_late_success(run) {
+                shown["state"] = "lost".into();
+                shown["success"] = false.into();
+            }
+            if shown["state"] == "lost" {
                 for key in REPORTED_LATE {
                     shown[key] = Value::Null;
                 }
