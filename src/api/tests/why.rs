@@ -363,7 +363,27 @@ fn a_deleted_job_is_still_explained() {
     world.talk(&[(&hourly(""), "201"), ("GET /v1/jobs/b/why", "404")]);
     check(&mut world, "13:00", "ran", &["it exited with status 7"]);
     check(&mut world, "5-n1-1", "ran", &[deleted, "it exited with status 7"]);
-    check(&mut world, "14:05", "created_later", &["exists since 2026-06-01 14:10"]);
+    check(&mut world, "14:05", "deleted", &[deleted]);
+    check(&mut world, "11:00", "created_later", &[]);
+}
+
+#[test]
+fn a_restored_job_did_not_exist_since_its_deletion() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    run(&mut world, 60, Some(ending(60, FinalState::Failed, 7)));
+    let backup = body_text(&world.ask("GET /v1/backup"));
+    for (deletion, restore) in [(70, 130), (190, 250)] {
+        pass(&mut world, deletion);
+        world.talk(&[("DELETE /v1/jobs/a", "200")]);
+        pass(&mut world, restore);
+        world.talk(&[(&format!("POST /v1/restore\n\n{backup}"), "200")]);
+    }
+    run(&mut world, 300, Some(ending(300, FinalState::Succeeded, 0)));
+    check(&mut world, "13:00", "ran", &["it exited with status 7"]);
+    check(&mut world, "14:00", "deleted", &["deleted at 2026-06-01 13:10 by"]);
+    check(&mut world, "16:00", "deleted", &["deleted at 2026-06-01 15:10 by"]);
+    check(&mut world, "17:00", "ran", &["succeeded"]);
 }
 
 #[test]

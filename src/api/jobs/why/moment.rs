@@ -26,7 +26,7 @@ pub(super) enum Subject<'a> {
 }
 
 /// The subject of a request, and its job. That is a deleted job if no job of the name exists, or if
-/// the subject is from the time of the deleted one.
+/// the subject is from before the present one.
 ///
 /// # Errors
 /// 404 for an unknown job or execution, 400 if `at` is neither a time nor an id.
@@ -56,13 +56,13 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
         Form::Month { .. } => return Err(AT.invalid("must be a day or a time, not a month")),
         Form::Exact | Form::TimeOfDay => (Subject::Time(at), at),
     };
-    let existed = |job: &&Job| {
-        let until = job.deletion().map_or(at, |deletion| deletion.until.second());
-        job.created.second() <= last && at <= until
-    };
-    let was_rerun = || newest.due_times().any(|due| (at..=last).contains(&due.at));
-    let is_earlier = last < newest.created.second() && !was_rerun();
-    let former = if is_earlier { deleted().find(existed) } else { None };
+    let since = |job: &Job| view.state.stored_since(job).second();
+    let began = || deleted().filter(move |job| since(job) <= last);
+    let existed = |job: &&Job| job.deletion().is_none_or(|it| at <= it.until.second());
+    let is_earlier = last <= since(newest)
+        && !has_skip(newest, at, last)
+        && !newest.due_times().any(|due| (at..=last).contains(&due.at));
+    let former = if is_earlier { began().find(existed).or_else(|| began().last()) } else { None };
     Ok((former.unwrap_or(newest), subject))
 }
 

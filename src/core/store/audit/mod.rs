@@ -11,6 +11,7 @@ pub(super) mod entry;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use super::jobs::Job;
 use super::{State, StateChange};
 use crate::job::{Feature, MaskRules};
 use bellwether_base::codec::fields;
@@ -99,6 +100,15 @@ impl State {
     /// The numbers of the newest entries.
     pub fn audit_counts(&self) -> AuditCounts {
         self.audit.counts
+    }
+
+    /// Since when this cluster has had `job`. A restored job keeps the time of its creation, so
+    /// only the audit trail has that of the restore.
+    pub fn stored_since(&self, job: &Job) -> Wall {
+        let changes = &self.audit.changes;
+        let earlier = changes.partition_point(|entry| entry.index.0 < job.id.0);
+        let first = changes.get(earlier).filter(|_| earlier > 0);
+        first.map_or(job.created, |entry| entry.wall)
     }
 
     /// Lets the numbers continue after `counts`. Only for the first state of a recovered cluster,
