@@ -3,18 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{Job, JobStateName, NotifyResult, PauseState};
+use bellwether_api::types::{Job, JobStateName, JobVersion, NotifyResult, PauseState};
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
+use bellwether_core::cron::civil;
+use bellwether_core::job::Feature;
 use bellwether_core::job::format::file;
+use bellwether_sys::clock;
 
 use super::edit::as_file;
 use super::lists::{STATE_FIELDS, job_row, last_outcome};
 use super::selection::{self, JobsOfUser, Selected};
-use super::silence::{Ending, change_job, period, planned, until};
+use super::silence::{Ending, change, change_job, period, planned, until};
 use super::states::{Detail, clause};
 use crate::client::failure::Failure;
 use crate::client::http::REFUSED;
@@ -204,19 +207,52 @@ pub(crate) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 pub(crate) fn enable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let mut names = Vec::new();
-    for Selected { name, .. } in selection::to_change(cx)? {
-        if let Some(reason) = cx.line.option("if-reason")
-            && let job = cx.client.job_with_definition(&name)?.1
-            && job["disabled"] == true
-            && job["disabled_reason"].as_str().unwrap_or_default() != reason
-        {
-            cx.report(&format!("{name} stays disabled"), &format!("not change {name}"))?;
-        } else {
-            names.push(name);
+    let mut names = selection::names(&selection::to_change(cx)?);
+    if let Some(reason) = cx.line.option("if-reason") {
+        for name in std::mem::take(&mut names) {
+            let job = cx.client.job_with_definition(&name)?.1;
+            if job["disabled"] != true {
+                names.push(name);
+            } else if !is_disabled_for(&job, reason) {
+                cx.report(&format!("{name} stays disabled"), &format!("not change {name}"))?;
+            } else if let Some(earlier) = earlier_suspension(cx, &name, reason)? {
+                let request = Request::post(&format!("{}/disable", job_path(&name))).json(&earlier);
+                let (job, _) = change::<Job>(cx, request).map_err(|it| it.about(&name))?;
+                let rest = format!("{}, as before", until(cx, job.disabled_until));
+                cx.report(&format!("{name} is disabled{rest}"), &format!("disable {name}{rest}"))?;
+            } else {
+                names.push(name);
+            }
         }
     }
     switch(cx, &names, ("enable", "note"), false)
+}
+
+fn is_disabled_for(job: &Value, reason: &str) -> bool {
+    job["disabled"] == true && job["disabled_reason"].as_str().unwrap_or_default() == reason
+}
+
+/// The end and the reason of the suspension that the one with `reason` has taken over, unless that
+/// end has passed.
+fn earlier_suspension(
+    cx: &Context<'_>,
+    name: &str,
+    reason: &str,
+) -> Result<Option<Value>, Failure> {
+    if !cx.client.has_feature(Feature::Controls)? {
+        return Ok(None);
+    }
+    let versions: Vec<JobVersion> = cx.client.get(&format!("{}/versions", job_path(name)))?;
+    let mut newest_first = versions.iter().map(|version| &version.definition);
+    let Some(earlier) = newest_first.find(|job| !is_disabled_for(job, reason)) else {
+        return Ok(None);
+    };
+    let end = earlier["disabled_until"].as_str().and_then(civil::parse_rfc3339);
+    if end.is_none_or(|end| end.second() <= clock::now().wall.second().plus(1)) {
+        return Ok(None);
+    }
+    let reason = earlier["disabled_reason"].as_str().unwrap_or_default();
+    Ok(Some(json!({ "until": earlier["disabled_until"], "reason": reason })))
 }
 
 pub(crate) fn disable(cx: &Context<'_>) -> Result<ExitCode, Failure> {

@@ -222,6 +222,12 @@ fn a_deployment_leaves_other_suspensions_alone() {
     run(apply, &["2 replaced"], &stays);
     run("job enable --set shop --if-reason deploy", &["a is enabled", "b stays disabled"], &[]);
     assert_eq!((terms("a"), terms("b")), ([json!(false), json!(""), Value::Null], before));
+    run("job disable a --for 30m --reason repair", &[], &[]);
+    let shorter = terms("a");
+    run("job disable --set shop --for 1h --reason deploy", &[], &["a: this extends"]);
+    run("job enable --set shop --if-reason deploy", &["a is disabled until", "as before"], &[]);
+    assert_eq!(terms("a"), shorter);
+    run("job enable a", &[], &[]);
     run("job disable b --for 1h", &[], &["b: this shortens the earlier suspension"]);
     write("disabled = false");
     run(apply, &["- disabled_until = 20"], &["b was disabled, and is now enabled"]);
