@@ -143,6 +143,14 @@ impl State {
         Some(former)
     }
 
+    /// Whether a file defines the deleted job `id` again, so that its open runs have children.
+    pub(in crate::store) fn has_returned(&self, id: JobId) -> bool {
+        let Some(former) = self.deleted.get(&id) else { return false };
+        self.supports(Feature::OwedWork)
+            && former.source().is_some()
+            && self.job_named(&former.name).is_some_and(|job| job.source().is_some())
+    }
+
     pub(in crate::store) fn return_job(
         &mut self,
         JobReturn { missed, put }: JobReturn,

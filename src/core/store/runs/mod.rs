@@ -222,15 +222,18 @@ impl State {
             None => None,
         };
         if is_deleted {
+            let has_returned = self.has_returned(id);
             self.drop_if_over(id);
-            return;
-        }
-        if is_ephemeral && follow_up.as_ref().is_some_and(|follow_up| follow_up.is_success) {
+            if !has_returned {
+                return;
+            }
+        } else if is_ephemeral && follow_up.as_ref().is_some_and(|it| it.is_success) {
             self.audit_completion(&name);
             self.remove_job(id, wall);
             return;
+        } else {
+            self.start_queued(id, kind, run.node, wall);
         }
-        self.start_queued(id, kind, run.node, wall);
         if let Some(follow_up) = follow_up {
             // One record may end several fires without a success.
             let end = if follow_up.origin.is_missed { run.group } else { index };

@@ -114,3 +114,20 @@ fn a_failover_while_the_job_returns_neither_hides_its_misses_nor_runs_them() {
         assert_eq!(missed_notifications(&world), 1, "{delay} ns");
     }
 }
+
+#[test]
+fn a_child_follows_a_run_that_has_outlasted_the_absence_of_its_file() {
+    let mut world = with_two_workers(1);
+    world.machines[WORKER].launcher.fails = Some(false);
+    world.machines[WORKER].launcher.lasts = Some(std::time::Duration::from_secs(10));
+    let files = [("f.conf", "[parent]|[a]|parent_job = parent")];
+    reload(&mut world, WORKER, &files);
+    world.pass(SECOND);
+    assert_eq!(request(&mut world, Method::Post, "/v1/jobs/parent.n4/run", &Value::Null), 200);
+    reload(&mut world, WORKER, &[]);
+    world.pass(2 * SECOND);
+    assert_eq!(world.watch.oracle.state.jobs().len(), 0);
+    reload(&mut world, WORKER, &files);
+    world.pass(30 * SECOND);
+    assert_eq!(job(&world).counts().success_count, 1);
+}

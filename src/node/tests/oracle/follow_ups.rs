@@ -159,7 +159,11 @@ impl Oracle {
     /// Handles the success of the fire `group` of `job`. Each job that runs after it must get a
     /// fire, if it may run.
     pub(super) fn succeeded(&mut self, job: JobId, group: Index, (index, wall): (Index, Wall)) {
-        let Some(parent) = self.state.job(job) else { return };
+        let spec = &self.claimed[&group];
+        let is_of_file = !spec.source_file.is_empty() && self.state.supports(Feature::OwedWork);
+        let returned = self.state.job_named(&spec.name).filter(|it| it.source().is_some());
+        let parent = if is_of_file { returned } else { self.state.job(job) };
+        let Some(parent) = parent else { return };
         let now = wall.second();
         // With many jobs, it would take long to read each definition for each success.
         let follows = |child: &&Job| !child.timing.parent.is_empty();

@@ -116,8 +116,19 @@ pub(super) fn following(story: &Story, job: usize, earlier: &[Work]) -> Vec<Work
     for work in earlier.iter().filter(|work| Some(work.job) == own.parent) {
         of_parent.entry(work.due).or_default().push(work);
     }
-    let successes: Vec<Success> =
+    let mut successes: Vec<Success> =
         of_parent.values().filter_map(|works| success(story, works)).collect();
+    // A run of the parent may have outlasted the absence of its file.
+    for run in story.runs.iter().filter(|run| Some(run.job) == own.parent && run.is_former) {
+        if story.jobs[run.job].absent.is_some() && run.has_succeeded() {
+            let mut success = Success::new(run.due);
+            success.add(story, run);
+            success.at.from -= SLACK_MS;
+            // It may be from before its node got another name.
+            success.is_certain = !own.name.contains(".m");
+            successes.push(success);
+        }
+    }
     let mut works = Vec::new();
     for success in successes.iter().filter(|success| success.at.until >= own.created.from) {
         let mut common = Work { rank: success.rank, ..Work::new(job, success.due, success.at) };
@@ -176,15 +187,7 @@ fn at_each_place(story: &Story, common: &Work, of_parent: &[usize]) -> Vec<Work>
 
 /// The first time at which the due time of `works` lacks a success on none of its nodes.
 fn success(story: &Story, works: &[&Work]) -> Option<Success> {
-    let mut success = Success {
-        due: works[0].due,
-        at: moment(0),
-        nodes: Vec::new(),
-        rank: Rank::Ordinary,
-        is_settled: false,
-        is_partly_waived: false,
-        is_certain: true,
-    };
+    let mut success = Success::new(works[0].due);
     let mut removal = None;
     let mut has_rerun = false;
     for work in works {
@@ -227,6 +230,18 @@ fn success(story: &Story, works: &[&Work]) -> Option<Success> {
 }
 
 impl Success {
+    fn new(due: i64) -> Self {
+        Self {
+            due,
+            at: moment(0),
+            nodes: Vec::new(),
+            rank: Rank::Ordinary,
+            is_settled: false,
+            is_partly_waived: false,
+            is_certain: true,
+        }
+    }
+
     fn add(&mut self, story: &Story, run: &Run) {
         let process = run.last();
         if run.has_succeeded() {
