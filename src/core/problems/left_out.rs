@@ -106,7 +106,7 @@ impl LeftOut {
 }
 
 /// A run that follows its parent to a drained node is missed, and so is that of a file.
-pub(super) fn is_for_all_nodes(spec: &Spec) -> bool {
+fn is_for_all_nodes(spec: &Spec) -> bool {
     spec.runs_on_each() && spec.run_on != RunOn::Parent && spec.source_file.is_empty()
 }
 

@@ -186,8 +186,8 @@ fn check_lock(state: &State, member: &Member, name: &str) -> Option<Finding> {
     let of_node: Rc<str> = format!("{name}.{}", member.name).into();
     state.jobs_with_lock(&of_node).find(|job| !job.facts.disabled && job.source().is_some())?;
     let message = format!(
-        "in a job file, the lock {} is one of its node, {}; use that name outside of files, or \
-         rename one of the two",
+        "in a job file, the lock {} is one of its node, {}; define both jobs in files of that \
+         node, or rename one of the locks",
         quoted(name),
         quoted(&format!("{name}.NODE"))
     );

@@ -3,7 +3,6 @@
 use bellwether_base::text::abridged;
 
 use super::host::{missing_shell, subjects_of};
-use super::left_out::is_for_all_nodes;
 use super::needs::{check_count, node_count};
 use crate::cron;
 use crate::job::Spec;
@@ -46,7 +45,8 @@ pub(super) fn is_about(finding: &Finding, spec: &Spec, subjects: &[ProblemSubjec
         }
         _ if spec.disabled => false,
         ProblemSubject::User(user) => *user == spec.run_as_user && spec.unit.is_empty(),
-        ProblemSubject::AllNodes => is_for_all_nodes(spec),
+        // Only the leader knows the other jobs that have left out the node.
+        ProblemSubject::AllNodes => finding.job == spec.name,
         ProblemSubject::NodeCount(count) => node_count(spec) == Some(*count),
         ProblemSubject::Lock(name) => *name == spec.lock && spec.source_file.is_empty(),
         ProblemSubject::Zone(zone) => {

@@ -148,10 +148,14 @@ fn a_job_that_leaves_out_a_drained_node_is_a_problem_until_it_has_run_there() {
     let wanted = "all did not run on n4: jobs for all nodes leave out a drained one, and do not \
                   catch up; their next run after \"bellwether node undrain n4\" includes it";
     assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted]);
-    assert_eq!(listed(&mut world, "/v1/jobs/all/why", "message"), [wanted]);
-    assert_eq!(listed(&mut world, "/v1/jobs/one/why", "message"), [""; 0]);
+    add(&mut world, "fresh", json!({ "run_on": "all" }));
+    // About a time without a run, the response waits for no output.
+    for (job, wanted) in [("all", &[wanted][..]), ("one", &[]), ("fresh", &[])] {
+        let path = format!("/v1/jobs/{job}/why?at=2001-01-01T00:00:00Z");
+        assert_eq!(listed(&mut world, &path, "message"), wanted, "{job}");
+    }
     assert_eq!(told(&world), [[Failure]]);
-    world.pass(170 * SECOND);
+    world.pass(165 * SECOND);
     assert_eq!(listed(&mut world, "/v1/summary", "kind"), [""; 0]);
     assert_eq!(told(&world), [[Failure, Recovery]]);
 }
@@ -163,9 +167,9 @@ fn a_job_that_asks_for_more_nodes_than_it_can_get_has_a_problem() {
     add(&mut world, "five", json!({ "run_on": 5 }));
     add(&mut world, "servers", json!({ "tags": { "server": "true:3" } }));
     add(&mut world, "nowhere", json!({ "run_on": 2, "tags": { "node": "none" } }));
+    assert_eq!(listed(&mut world, "/v1/summary", "job_name"), [""; 0]);
     for (at, is_drained, wanted) in [
-        (WORKER, false, &[][..]),
-        (WORKER, true, &["five"]),
+        (WORKER, true, &["five"][..]),
         (0, true, &["servers", "four", "five"]),
         (WORKER, false, &["servers", "five"]),
         (0, false, &[]),
