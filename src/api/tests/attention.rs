@@ -262,8 +262,8 @@ fn the_summary_names_the_jobs_with_a_problem_that_nobody_is_notified_of() {
         ("a", FinalState::Failed, "a"),
         ("b", FinalState::Failed, "b and other jobs"),
     ] {
-        wait(&mut world, 1);
         run(&mut world, job, end);
+        wait(&mut world, 1);
         assert_eq!(warned(&mut world), wanted, "{job}");
     }
     world.notification_rules = vec![NotificationRule { command: "x".into(), ..Default::default() }];

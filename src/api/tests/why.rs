@@ -322,7 +322,7 @@ fn jobs_without_due_times_of_their_own_say_when_they_run() {
         (&define("p", r#""schedule":"0 * * * *""#), "201"),
         (&define("a", r#""parent_job":"p""#), "201"),
     ]);
-    check(&mut world, "", "parent", &["after each success of p, which has no run"]);
+    check(&mut world, "", "parent", &["of p, which had not run; see: bellwether why p"]);
     world.talk(&[(&define("a", r#""schedule":"@manually""#), "201")]);
     check(&mut world, "", "not_due", &["it has only manual runs"]);
     world.talk(&[(&hourly(r#","expires_at":"2026-06-01T12:30:00Z""#), "201")]);

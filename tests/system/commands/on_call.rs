@@ -192,9 +192,10 @@ fn a_miss_is_repeated_only_by_its_time_once_a_manual_run_has_succeeded() {
     succeed(&agent, "run a -f", &[], &[]);
     let refusal = ["a manual run has succeeded since", "rerun a --since"];
     check_command(&mut line(&agent, "rerun a"), 1, &[], &refusal);
-    assert!(!piped(&agent, "runs a").contains("rerun"));
+    let has_rerun = || agent.get("/v1/jobs/a/executions").text().contains(r#""trigger":"rerun""#);
+    assert!(!has_rerun());
     succeed(&agent, "rerun a --since 1h -f", &[], &[]);
-    assert!(piped(&agent, "runs a").contains("rerun"));
+    assert!(has_rerun());
 }
 
 #[test]
