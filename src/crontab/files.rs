@@ -8,19 +8,16 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+pub use bellwether_base::exec::crontab::ignored_name;
 use bellwether_base::text::quoted;
 use bellwether_sys::user::{self, User};
 
 use super::read::{FILE_MAX_BYTES, users};
 use super::types::{CrontabKind, Dialect, ImportRules};
 
-impl Dialect {
-    /// The cron of the system below `root`; without one, that of its distribution.
-    pub fn installed(root: &Path) -> Self {
-        let has = |path: &str| root.join(path).exists();
-        let is_cronie = has("usr/sbin/crond") || has("usr/bin/crond") || !has("etc/debian_version");
-        if is_cronie { Self::Cronie } else { Self::Debian }
-    }
+/// The cron of the system below `root`.
+pub fn installed_dialect(root: &Path) -> Dialect {
+    Dialect::of_system(|path| root.join(path).exists())
 }
 
 /// The directory with the crontabs of users below `root`.
@@ -76,22 +73,6 @@ pub(super) fn is_read_by_cron(path: &Path, dialect: Dialect) -> bool {
     let kind = CrontabKind::System;
     ignored_name(&name, kind, dialect).is_none()
         && FileStatus::of(path).is_ok_and(|status| status.fault(kind, dialect, 0).is_none())
-}
-
-/// Why cron skips a file with this name in a directory.
-pub fn ignored_name(name: &str, kind: CrontabKind, dialect: Dialect) -> Option<&'static str> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
-    let is_backup = ["~", ".rpmsave", ".rpmorig", ".rpmnew"].iter().any(|end| name.ends_with(end));
-    match (dialect, kind) {
-        _ if name.starts_with('.') => Some("its name begins with a dot"),
-        (Dialect::Debian, CrontabKind::System) if !name.chars().all(is_plain) => {
-            Some("its name has a dot, or another character than letters, digits, _ and -")
-        }
-        (Dialect::Cronie, _) if is_backup || name.starts_with('#') => {
-            Some("its name is that of a backup")
-        }
-        (Dialect::Debian | Dialect::Cronie, _) => None,
-    }
 }
 
 /// What cron checks before it reads a file.

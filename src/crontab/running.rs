@@ -7,10 +7,10 @@ use bellwether_base::text::escape_control;
 use bellwether_core::problems::{CRON_LINES_MAX, cron_line};
 use bellwether_sys::file::read_limited;
 
-use super::files::is_read_by_cron;
+use super::files::{installed_dialect, is_read_by_cron};
 use super::read::{FILE_MAX_BYTES, read_crontab};
 use super::session::session_env;
-use super::types::{Dialect, ImportRules};
+use super::types::ImportRules;
 
 /// Where Debian's cron and cronie write their process id, and where SUSE's does.
 const PID_FILES: [&str; 2] = ["run/crond.pid", "run/cron.pid"];
@@ -27,7 +27,7 @@ pub fn running_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, String)> {
     if !is_running(root) {
         return lines;
     }
-    let dialect = Dialect::installed(root);
+    let dialect = installed_dialect(root);
     let session_env = session_env(root, dialect);
     let rules =
         ImportRules { is_system: true, takes_all: true, session_env, ..ImportRules::new(dialect) };

@@ -1,27 +1,10 @@
 //! How a crontab is read, and what is found in it.
 
+pub use bellwether_base::exec::crontab::{CrontabKind, Dialect};
 use bellwether_base::text::escape_control;
 use bellwether_core::job::format::file::entry;
 
 use super::random::RandomTimes;
-
-/// An implementation of cron.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Dialect {
-    /// cron 3.0pl1 of Debian and Ubuntu.
-    Debian,
-    /// cronie, as in Fedora, RHEL, SUSE and Arch.
-    Cronie,
-}
-
-/// Where cron has a crontab.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum CrontabKind {
-    /// `/etc/crontab` or a file in `/etc/cron.d`. Each line names its user.
-    System,
-    /// A file below `/var/spool/cron`, which has the name of its user.
-    Spool,
-}
 
 /// How a crontab is read.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -8,6 +8,7 @@ use serde_json::Map;
 use bellwether_core::job::format::file::{FileJob, add};
 
 use super::CheckedFile;
+use bellwether_crontab::files::installed_dialect;
 use bellwether_crontab::names::{JobNames, short_hash};
 use bellwether_crontab::session::session_env;
 use bellwether_crontab::{Dialect, ImportRules, ImportedJob, Remark, read_crontab};
@@ -15,7 +16,7 @@ use bellwether_crontab::{Dialect, ImportRules, ImportedJob, Remark, read_crontab
 /// How the cron of this host would read such a file.
 pub fn rules_of_host() -> ImportRules {
     let root = Path::new("/");
-    let dialect = Dialect::installed(root);
+    let dialect = installed_dialect(root);
     ImportRules { session_env: session_env(root, dialect), ..rules_of(dialect) }
 }
 

@@ -4,6 +4,7 @@
 //! The launcher may run as root and imports this module, so keep it small and free of jobs,
 //! schedules and JSON.
 
+pub mod crontab;
 pub mod leftover;
 pub mod order;
 pub mod output;

@@ -8,12 +8,9 @@ use std::io;
 
 use super::unit::is_listed;
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
-use crate::rng::stable_hash;
 
 /// How the name of a group begins in a list of users.
 pub const GROUP_PREFIX: &str = "group:";
-/// How the comment begins that has replaced a moved line of a crontab. The name of its job follows.
-pub const MOVED_LINE_PREFIX: &str = "#bellwether ";
 const NO_POLICY: &str = "the launcher of this node has no policy file; start it as root with \
                          --policy, see bellwether(8)";
 
@@ -35,7 +32,7 @@ pub struct PolicyStatus {
     pub secrets: Option<GrantedSecrets>,
     /// Empty before version 6 of the protocol.
     pub units: UnitGrants,
-    /// The [`moved_line`] of each such comment in the crontabs of the host, which only root can
+    /// The hash of the comment of each moved line in the crontabs of the host, which only root can
     /// read. `None` without a policy, before version 7, and if they are not known.
     pub moved_lines: Option<BTreeSet<u64>>,
 }
@@ -68,17 +65,6 @@ pub enum UserState {
     IsAgent,
     /// The user has the ID 0, but is not named `root`.
     IsRoot,
-}
-
-/// Identifies a line of a crontab when its number changes. Jobs store it, so it must never change.
-pub fn fingerprint(line: &[u8]) -> String {
-    format!("{:016x}", stable_hash(line.trim_ascii()))
-}
-
-/// A hash that is the same for the comment of a moved line, and for the job `name` that was made of
-/// the line with this [`fingerprint`].
-pub fn moved_line(name: &[u8], fingerprint: &str) -> u64 {
-    stable_hash(&[name, b" ", fingerprint.as_bytes()].concat())
 }
 
 /// Whether a group among `names` may stand for `user`. No group stands for root.

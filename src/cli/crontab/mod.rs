@@ -24,7 +24,7 @@ use bellwether_sys::user;
 use crate::command::CommandLine;
 use crate::commands::check_config::POLICY_FILE;
 use bellwether_config::World;
-use bellwether_crontab::files::spool_dir;
+use bellwether_crontab::files::{installed_dialect, spool_dir};
 use bellwether_crontab::names::JobNames;
 use bellwether_crontab::read::{FILE_MAX_BYTES, beyond_limits};
 use bellwether_crontab::session::session_env;
@@ -49,7 +49,7 @@ pub(crate) fn parse(line: &CommandLine) -> Result<ImportCommand, String> {
     let dialect = match line.option("dialect") {
         Some("cronie") => Dialect::Cronie,
         Some(_) => Dialect::Debian,
-        None => Dialect::installed(Path::new("/")),
+        None => installed_dialect(Path::new("/")),
     };
     let rules = ImportRules {
         is_system: line.has("system"),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use bellwether_base::exec::policy::moved_line;
+use bellwether_base::exec::crontab::moved_line;
 use bellwether_base::ident::JobId;
 use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;

@@ -7,16 +7,20 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bellwether_base::exec::policy::{MOVED_LINE_PREFIX, fingerprint, moved_line};
+use bellwether_base::exec::crontab::{
+    CrontabKind, Dialect, MovedLine, fingerprint, ignored_name, moved_line,
+};
 use bellwether_base::time::Mono;
 use bellwether_sys::file::read_limited;
 
 /// The directories in which the cron of Debian, of SUSE, or of others has crontabs.
-const DIRS: [&str; 4] =
-    ["etc/cron.d", "var/spool/cron/crontabs", "var/spool/cron/tabs", "var/spool/cron"];
+const DIRS: [(&str, CrontabKind); 4] = [
+    ("etc/cron.d", CrontabKind::System),
+    ("var/spool/cron/crontabs", CrontabKind::Spool),
+    ("var/spool/cron/tabs", CrontabKind::Spool),
+    ("var/spool/cron", CrontabKind::Spool),
+];
 const SYSTEM_FILE: &str = "etc/crontab";
-/// What the names of the copies have that a package manager keeps of a file that it replaces.
-const COPIES: [&str; 3] = [".dpkg-", ".rpmsave", ".rpmorig"];
 /// How often the crontabs are read while the launcher is awake.
 const INTERVAL: Duration = Duration::from_secs(30);
 /// Most files, bytes in all of them, and comments. Beyond these, nothing is reported.
@@ -58,12 +62,9 @@ fn comments(crontab: &[u8]) -> Vec<u64> {
     let lines = || crontab.split(|byte| *byte == b'\n');
     let all: BTreeSet<&[u8]> = lines().map(<[u8]>::trim_ascii).collect();
     let mut found = Vec::new();
-    for comment in lines().filter_map(|line| line.strip_prefix(MOVED_LINE_PREFIX.as_bytes())) {
-        let parts = Vec::from_iter(comment.splitn(3, |byte| *byte == b' '));
-        if let [name, _since, original] = parts[..]
-            && !all.contains(original.trim_ascii())
-        {
-            found.push(moved_line(name, &fingerprint(original)));
+    for MovedLine { job, original, .. } in lines().filter_map(MovedLine::split) {
+        if !all.contains(original.trim_ascii()) {
+            found.push(moved_line(job, &fingerprint(original)));
         }
     }
     found
@@ -71,7 +72,8 @@ fn comments(crontab: &[u8]) -> Vec<u64> {
 
 fn crontabs(root: &Path) -> Option<Vec<PathBuf>> {
     let mut paths = vec![root.join(SYSTEM_FILE)];
-    for dir in DIRS {
+    let dialect = Dialect::of_system(|path| root.join(path).exists());
+    for (dir, kind) in DIRS {
         let entries = match fs::read_dir(root.join(dir)) {
             Ok(entries) => entries,
             Err(error)
@@ -83,10 +85,7 @@ fn crontabs(root: &Path) -> Option<Vec<PathBuf>> {
         };
         for entry in entries.take(FILES_MAX) {
             let entry = entry.ok()?;
-            let name = entry.file_name();
-            let name = name.to_string_lossy();
-            let is_copy = name.ends_with('~') || COPIES.iter().any(|part| name.contains(part));
-            if !is_copy {
+            if ignored_name(&entry.file_name().to_string_lossy(), kind, dialect).is_none() {
                 paths.push(entry.path());
             }
         }
@@ -103,7 +102,7 @@ mod tests {
         let comment = |name: &str| format!("#bellwether {name} 2026-01-02T03:04:15Z @daily x\n");
         let many: String = (0..=LINES_MAX).map(|number| comment(&number.to_string())).collect();
         let long = " ".repeat(BYTES_MAX as usize);
-        let rows: [(&str, String, Option<&[&str]>); 11] = [
+        let rows: [(&str, String, Option<&[&str]>); 12] = [
             ("etc/cron.d/shop", comment("b") + &comment("c"), Some(&["a", "b", "c"])),
             ("var/spool/cron/crontabs/ann", comment("b"), Some(&["a", "b"])),
             ("var/spool/cron/tabs/ann", comment("b"), Some(&["a", "b"])),
@@ -112,13 +111,15 @@ mod tests {
             ("etc/cron.d/shop", comment("b") + " @daily x \n", Some(&["a"])),
             ("etc/cron.d/shop", comment("b") + "#@daily x\n@daily y\n", Some(&["a", "b"])),
             ("etc/cron.d/shop.dpkg-old", comment("b"), Some(&["a"])),
+            ("etc/cron.d/shop.disabled", comment("b"), Some(&["a"])),
             ("etc/cron.d/shop~", comment("b"), Some(&["a"])),
             ("etc/cron.d/shop", many, None),
             ("etc/cron.d/shop", long, None),
         ];
         for (name, text, wanted) in rows {
             let root = tempfile::tempdir().unwrap();
-            for (name, text) in [(SYSTEM_FILE, &comment("a")), (name, &text)] {
+            let debian = ("etc/debian_version", &String::new());
+            for (name, text) in [debian, (SYSTEM_FILE, &comment("a")), (name, &text)] {
                 let path = root.path().join(name);
                 fs::create_dir_all(path.parent().unwrap()).unwrap();
                 fs::write(path, text).unwrap();

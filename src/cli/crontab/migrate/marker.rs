@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_base::exec::policy::MOVED_LINE_PREFIX as PREFIX;
+use bellwether_base::exec::crontab::{MOVED_LINE_PREFIX as PREFIX, MovedLine};
 use bellwether_base::ident::check_job_name;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil;
@@ -31,10 +31,10 @@ pub(super) fn lines(crontab: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
 
 /// The marker that `line` is.
 pub(super) fn parse(line: &[u8]) -> Option<Marker<'_>> {
-    let mut parts = line.strip_prefix(PREFIX.as_bytes())?.splitn(3, |&byte| byte == b' ');
-    let job = str::from_utf8(parts.next()?).ok().filter(|job| check_job_name(job).is_ok())?;
-    let since = civil::parse_rfc3339(str::from_utf8(parts.next()?).ok()?)?;
-    Some(Marker { job, since, original: parts.next()? })
+    let MovedLine { job, since, original } = MovedLine::split(line)?;
+    let job = str::from_utf8(job).ok().filter(|job| check_job_name(job).is_ok())?;
+    let since = civil::parse_rfc3339(str::from_utf8(since).ok()?)?;
+    Some(Marker { job, since, original })
 }
 
 /// `crontab` with markers in place of the lines in `jobs`, which has names by line number.

@@ -32,6 +32,7 @@ use bellwether_base::text::escape_control;
 use bellwether_base::time::Second;
 use bellwether_core::cron::civil::format_in;
 use bellwether_core::cron::{Zone, Zones};
+use bellwether_crontab::files::installed_dialect;
 use bellwether_crontab::session::session_env;
 use bellwether_crontab::{Dialect, ImportRules, ImportedJob, read_crontab};
 use bellwether_sys::user::{self, User};
@@ -48,7 +49,7 @@ const STAYS: &str = "stays in the crontab: ";
 pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let caller = user::look_up(user::uid()).ok().flatten();
     let caller = caller.ok_or_else(|| Failure::refused("cannot look up the current user"))?;
-    let dialect = Dialect::installed(Path::new("/"));
+    let dialect = installed_dialect(Path::new("/"));
     let sources = select(cx, &caller, dialect)?;
     let advise = |mut failure: Failure| {
         if failure.is(ErrorCode::Forbidden) && caller.uid != 0 {

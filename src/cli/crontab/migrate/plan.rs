@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bellwether_base::exec::policy::fingerprint;
+use bellwether_base::exec::crontab::fingerprint;
 use bellwether_base::time::{Second, Wall};
 
 use super::marker;

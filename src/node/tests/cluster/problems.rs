@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use bellwether_base::exec::policy::{PolicyStatus, UserState, moved_line};
+use bellwether_base::exec::crontab::moved_line;
+use bellwether_base::exec::policy::{PolicyStatus, UserState};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::Rng;
 use bellwether_core::cron::Zone;
