@@ -59,6 +59,7 @@ mod tests {
             "sshpass -p «Hush» ssh -p 22 host",
             "curl -u«ann:a» -H 'X-API-Key:«b»' -H 'Authorization:Bearer «c»' h",
             "git pull https://«token»@h/r.git; git pull ssh://git@h/r.git",
+            "curl https://«a1»:@h/a; psql postgres://ann:@h/shop",
             "mongodump -u ann -p «a» && mongodump --password «b» --db shop",
             "DB_PASS=«a» BORG_PASSPHRASE='«b c»' sync --api-key «d» --bypass=1 --pass-through x",
             "redis-cli -a «a» bgsave; curl -su «ann:b» -d '{\"password\":\"«c»\"}' h",

@@ -4,6 +4,8 @@
 
 use std::ops::Range;
 
+use crate::job::fields::url::password_in;
+
 /// How the name of a credential ends, as in `PGPASSWORD`.
 const NAME_ENDS: [&str; 7] =
     ["password", "passwd", "passphrase", "secret", "token", "apikey", "sshpass"];
@@ -15,12 +17,10 @@ const SCHEMES: [&str; 5] = ["Bearer ", ": Basic ", ":Basic ", ": token ", ": Tok
 /// How a program gets its password.
 #[derive(Clone, Copy)]
 enum Syntax {
-    /// Right after this option, as in `-pPASSWORD`.
+    /// Right after this text, as in `-pPASSWORD`.
     Attached(&'static str),
     /// In the word after the option with this letter, which may end a group such as `-su`.
     Next(u8),
-    /// In the word after this long option.
-    Long(&'static str),
     /// After the user, as in `scott/tiger@orcl`.
     Account,
 }
@@ -32,7 +32,7 @@ const PROGRAMS: [(&str, Syntax); 17] = [
     ("7z", Syntax::Attached(" -p")),
     ("curl", Syntax::Attached(" -u")),
     ("curl", Syntax::Next(b'u')),
-    ("curl", Syntax::Long(" --user ")),
+    ("curl", Syntax::Attached(" --user ")),
     ("lftp", Syntax::Next(b'u')),
     ("sshpass", Syntax::Next(b'p')),
     ("mongo", Syntax::Next(b'p')),
@@ -106,7 +106,7 @@ impl Syntax {
     /// Whether the password follows `text`.
     fn ends(self, text: &[u8]) -> bool {
         match self {
-            Self::Attached(option) | Self::Long(option) => text.ends_with(option.as_bytes()),
+            Self::Attached(option) => text.ends_with(option.as_bytes()),
             Self::Next(letter) => {
                 let Some(text) = text.strip_suffix(&[letter, b' ']) else { return false };
                 split_name(text).1.strip_prefix(b"-").is_some_and(|flags| !flags.contains(&b'-'))
@@ -175,10 +175,10 @@ fn value(text: &[u8], quote: Option<u8>) -> Option<Range<usize>> {
 fn password_of_url(before: &[u8], text: &[u8]) -> Option<Range<usize>> {
     let authority = text.split(|byte| b"/ \t\n".contains(byte)).next()?;
     let end = authority.iter().rposition(|byte| *byte == b'@')?;
-    let start = match authority[..end].iter().position(|byte| *byte == b':') {
-        Some(colon) => colon + 1,
-        None if before.ends_with(b"http://") || before.ends_with(b"https://") => 0,
-        None => return None,
-    };
-    (start < end && authority[start] != b'$').then_some(start..end)
+    let credentials = str::from_utf8(&authority[..end]).ok()?;
+    let is_http = before.ends_with(b"http://") || before.ends_with(b"https://");
+    if !is_http && !credentials.trim_end_matches(':').contains(':') {
+        return None;
+    }
+    password_in(credentials).filter(|password| authority[password.start] != b'$')
 }
