@@ -7,7 +7,7 @@ use bellwether_api::host::{DEFINITION_UNREADABLE, NOT_REGISTERED, ProblemKind};
 use bellwether_base::english::all_of;
 use bellwether_base::exec::Tracking;
 use bellwether_base::ident::{Boot, Epoch, NodeId};
-use bellwether_base::time::Now;
+use bellwether_base::time::{Now, Second};
 use bellwether_core::run::tracking;
 use bellwether_core::schedule::Scheduler;
 use bellwether_core::store::{Impairment, Member, MemberState, State};
@@ -135,6 +135,16 @@ impl<'a> View<'a> {
 
     fn is_alive(&self, node: NodeId) -> bool {
         node == self.local.me() || self.peers.live().contains(&node)
+    }
+
+    /// When the pause of the cluster ends by itself, if it does.
+    pub(crate) fn pause_end(&self) -> Option<Second> {
+        self.state().paused()?.until
+    }
+
+    /// Whether that time has come, and no record has ended the pause yet.
+    pub(crate) fn has_pause_expired(&self) -> bool {
+        self.pause_end().is_some_and(|until| until <= self.now.wall.second())
     }
 
     /// Whether a leader may decide what is due.

@@ -108,6 +108,9 @@ impl Leader {
                 .reply_when_certain(client.id, response)
                 .confirm(cx.replica, cx.now);
         }
+        if self.end_replaced(cx, &change) {
+            return self.let_wait(cx, change.lock, client);
+        }
         let disables = change.record.job_put().is_some_and(|put| put.facts.disabled);
         if change.settle.is_some_and(|job| !self.decide_due_times(cx, job, disables)) {
             return self.let_wait(cx, change.lock, client);
@@ -162,7 +165,8 @@ impl Leader {
             let message = "another change of the voters is not committed yet; try again";
             return Some(api::unavailable(api::ErrorCode::Overloaded, message));
         }
-        let unpauses = matches!(record, Record::Operation(Operation::Unpause));
+        let unpauses = matches!(record, Record::Operation(Operation::Unpause))
+            || replaces_expired_pause(view, record);
         if unpauses && !may_unpause(view) {
             let message = "due times from before the pause are still being decided; try again";
             return Some(api::unavailable(api::ErrorCode::Overloaded, message));
@@ -361,6 +365,12 @@ impl Leader {
             cx.reply(waiting.request, no_leader(NO_LONGER_LEADS));
         }
     }
+}
+
+/// Whether `record` begins a pause although the end of the last one is still to be recorded.
+pub(super) fn replaces_expired_pause(view: View<'_>, record: &Record) -> bool {
+    matches!(record, Record::Operation(Operation::Pause(_) | Operation::PauseUntil(..)))
+        && view.has_pause_expired()
 }
 
 /// Whether all due times from before the pause are decided. Its end would skip the others.

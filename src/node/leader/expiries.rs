@@ -3,12 +3,13 @@
 //! These times are in the state, so a new leader finds them. The due times from then on are owed
 //! even if the record is late, and are caught up as after any outage.
 
+use bellwether_api::ChangeRequest;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 use bellwether_core::job::Spec;
 use bellwether_core::store::{Facts, Job, JobPut, Operation, Record};
 
-use super::changes::{keep_decided_due_times, may_unpause};
+use super::changes::{keep_decided_due_times, may_unpause, replaces_expired_pause};
 use super::{Context, Leader};
 use crate::BY_SCHEDULER;
 use crate::effect::Level;
@@ -28,10 +29,29 @@ impl Leader {
         for (until, id) in jobs.take(ENABLED_AT_ONCE).collect::<Vec<_>>() {
             self.enable(cx, id, until);
         }
-        if pause_end(cx.view()).is_some_and(|until| until <= now) && may_unpause(cx.view()) {
-            cx.append(Record::Operation(Operation::Unpause), BY_SCHEDULER);
-            cx.effects.log(Level::Info, "the pause has ended", Vec::new());
+        if cx.view().has_pause_expired() && may_unpause(cx.view()) {
+            end_pause(cx);
         }
+    }
+
+    /// Ends the expired pause or suspension that `change` would replace, and so extend over the due
+    /// times since its end. Returns whether the change must wait for that record.
+    pub(super) fn end_replaced(&mut self, cx: &mut Context<'_>, change: &ChangeRequest) -> bool {
+        if replaces_expired_pause(cx.view(), &change.record) {
+            end_pause(cx);
+            return true;
+        }
+        if change.record.job_put().is_some()
+            && let Some(job) = change.lock.job(cx.replica.state())
+            && let Some(until) = job.disabled_until()
+            && until <= cx.now.wall.second()
+            && cx.view().clock.is_trusted()
+        {
+            let id = job.id;
+            self.enable(cx, id, until);
+            return !cx.replica.unapplied().is_settled(id, cx.replica.state());
+        }
+        false
     }
 
     /// When [`Leader::end_expired`] must be called. What has expired already waits for records or
@@ -39,7 +59,7 @@ impl Leader {
     pub(super) fn expiry_alarm(&self, view: View<'_>) -> Option<Second> {
         let now = view.now.wall.second();
         let job = self.disabled_jobs(view).next().map(|(until, _)| until);
-        [job, pause_end(view)].into_iter().flatten().filter(|&until| until > now).min()
+        [job, view.pause_end()].into_iter().flatten().filter(|&until| until > now).min()
     }
 
     fn disabled_jobs<'a>(&'a self, view: View<'a>) -> impl Iterator<Item = (Second, JobId)> + 'a {
@@ -73,8 +93,9 @@ impl Leader {
     }
 }
 
-fn pause_end(view: View<'_>) -> Option<Second> {
-    view.state().paused()?.until
+fn end_pause(cx: &mut Context<'_>) {
+    cx.append(Record::Operation(Operation::Unpause), BY_SCHEDULER);
+    cx.effects.log(Level::Info, "the pause has ended", Vec::new());
 }
 
 /// The record that enables `job` from `until` on; `None` if its definition can't be read.
@@ -135,6 +156,31 @@ mod tests {
                 let by_itself = node.state().audit().filter(|entry| entry.actor == BY_SCHEDULER);
                 assert_eq!(by_itself.count(), 1, "{path} {ticks:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_second_suspension_does_not_cover_the_due_times_since_the_end_of_the_first() {
+        for (begin, end) in
+            [("/v1/jobs/a/disable", "/v1/jobs/a/enable"), ("/v1/pause", "/v1/unpause")]
+        {
+            let mut node =
+                node_after(records(&Spec { catchup: Catchup::All, ..every_second() }), 0);
+            sync(&mut node);
+            node.handle(Input::Tick, at(2));
+            sync(&mut node);
+            ask(&mut node, Method::Post, begin, r#"{"for":"4s"}"#);
+            sync(&mut node);
+            node.handle(Input::Tick, at(3));
+            // The leader has stalled, and the request is the first thing that it handles.
+            for (second, path) in [(8, begin), (10, end)] {
+                node.now = at(second);
+                ask(&mut node, Method::Post, path, "");
+                assert_eq!(sync(&mut node)[0].status, 200, "{path}");
+            }
+            node.handle(Input::Tick, at(11));
+            sync(&mut node);
+            assert_eq!(fired(&node), [1, 2, 6, 7, 8, 11], "{begin}");
         }
     }
 
