@@ -316,7 +316,9 @@ impl<'a> Books<'a> {
                 let has_run = self.runs_for(it).iter().any(|run| !run.is_rerun());
                 it.due > other.due && it.turn.until < end && it.may_be_missed() && !has_run
             };
-            if all.all(has_succeeded) && end < due_at && !self.works.iter().any(is_newer_miss) {
+            let has_newer_miss =
+                self.works.iter().any(is_newer_miss) || self.may_miss_future(other, end);
+            if all.all(has_succeeded) && end < due_at && !has_newer_miss {
                 cleared = cleared.max(other.turn.from);
             }
         }
@@ -346,6 +348,16 @@ impl<'a> Books<'a> {
             begins = i64::MIN + 1_000;
         }
         begins.max(cleared) - SLACK_MS
+    }
+
+    /// Whether a due time of a clock that was ahead may have been missed between the turn of `work`
+    /// and `end`. It waits for its node even when the clock is right again.
+    fn may_miss_future(&self, work: &Work, end: i64) -> bool {
+        let nodes = self.story.nodes_of(self.job, None);
+        self.story.wrong_clocks.iter().any(|&(when, error_ms)| {
+            let waits = span(when.from, self.story.known_by(&nodes, when.until));
+            error_ms > 0 && waits.meets(span(work.turn.from, end))
+        })
     }
 
     fn due_at(&self, work: &Work) -> i64 {

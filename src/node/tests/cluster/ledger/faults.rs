@@ -4,6 +4,7 @@ use super::super::machine::{MS, SECOND};
 use super::super::network::Weather;
 use super::super::plan::Fault;
 use super::generator::{Event, between, pick};
+use super::owed::GRID_MS;
 use super::time::span;
 use super::trial::{Happening, Trial, Wish};
 use crate::tests::world::BEGIN;
@@ -80,6 +81,18 @@ impl Trial {
         let node = if is_general || self.swarm.voters == 1 && at == 0 { None } else { Some(at) };
         self.happenings.push(Happening { event, when: span(now, now + ms), job: None, node });
         self.look();
+        if event == Event::Blackout {
+            self.await_belief(ms);
+        }
+    }
+
+    /// If no record has followed a clock that was ahead, the nodes boot in the past after `ms`.
+    fn await_belief(&mut self, ms: i64) {
+        let Some(&(when, error_ms)) = self.wrong_clocks.last() else { return };
+        if error_ms > 0 && self.now() < when.until + GRID_MS {
+            self.pass(ms + BELIEF_MS);
+            self.wrong_clocks.push((span(when.until, self.now()), error_ms));
+        }
     }
 
     /// Ends the faults that do not end by themselves.

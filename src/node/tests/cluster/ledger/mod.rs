@@ -74,13 +74,19 @@ struct Audit {
     balance: Balance,
 }
 
-/// The parent has two fires for one due time, and its child must follow each.
 #[test]
-fn a_child_follows_each_of_two_fires_for_one_due_time() {
-    const SEED: u64 = 1_792;
-    let audit = Audit::of(Trial::new(SEED));
-    audit.print_complaints(SEED);
-    assert!(audit.balance.complaints.is_empty());
+fn the_books_balance_in_rare_cases() {
+    for (seed, case) in [
+        (788, "a blackout follows a clock that was ahead"),
+        (1_260, "a pause begins on a full disk, after the last one has expired"),
+        (1_599, "a due time of a clock that was ahead is missed after a success"),
+        (1_739, "a rerun comes to a drained node after a removal has settled its due time"),
+        (1_792, "the parent has two fires for one due time"),
+    ] {
+        let audit = Audit::of(Trial::new(seed));
+        audit.print_complaints(seed);
+        assert!(audit.balance.complaints.is_empty(), "{case}");
+    }
 }
 
 #[test]

@@ -188,6 +188,21 @@ fn at_each_place(story: &Story, common: &Work, of_parent: &[usize]) -> Vec<Work>
 
 /// The first time at which the due time of `works` lacks a success on none of its nodes.
 fn success(story: &Story, works: &[&Work]) -> Option<Success> {
+    // A rerun may come to a node that was left out, when a removal has already settled the others.
+    let (left_out, owed): (Vec<&Work>, Vec<&Work>) = works.iter().partition(|it| it.is_left_out);
+    let reruns = left_out.iter().flat_map(|it| story.runs_for(it.job, it.due, it.place));
+    if let Some(rerun) = reruns.map(|run| run.claimed.from).min()
+        && !owed.is_empty()
+        && let Some(early) = success_of_all(story, &owed)
+        && early.is_settled
+        && early.at.until < rerun
+    {
+        return Some(early);
+    }
+    success_of_all(story, works)
+}
+
+fn success_of_all(story: &Story, works: &[&Work]) -> Option<Success> {
     let mut success = Success::new(works[0].due);
     let mut removal = None;
     let mut has_rerun = false;

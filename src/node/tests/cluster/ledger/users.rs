@@ -5,6 +5,7 @@ use bellwether_core::job::node_files::{NodeFile, NodeFiles};
 use bellwether_http::Method;
 use serde_json::{Value, json};
 
+use super::super::machine::Machine;
 use super::generator::{ACTIVE_MS, Draft, Event, between, pick, time_text};
 use super::owed::GRID_MS;
 use super::story::{Concurrency, Schedule, Scope, Version};
@@ -179,8 +180,11 @@ impl Trial {
         let now = self.now();
         // A child could not tell a manual run of its parent from another run in that second.
         let is_near = |it: &Happening| it.event == Event::ManualRun && it.when.from + 2_000 > now;
-        let is_apart =
-            (1_000..3_000).contains(&(now % GRID_MS)) && !self.happenings.iter().any(is_near);
+        let second_of = |it: &Machine| it.clock.read(self.world.t).wall.second().0;
+        let is_due = |it: &Machine| second_of(it) * 1_000 % GRID_MS == 0;
+        let is_apart = (1_000..3_000).contains(&(now % GRID_MS))
+            && !self.world.machines.iter().any(is_due)
+            && !self.happenings.iter().any(is_near);
         if self.jobs[job].parent.is_none() && is_apart {
             self.wish_for(Event::ManualRun, Wish::Run(job), now, None);
         }
