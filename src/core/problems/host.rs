@@ -167,6 +167,7 @@ impl HostFacts {
             | ProblemSubject::NodeCount(_)
             | ProblemSubject::Lock(_)
             | ProblemSubject::Crontab(_)
+            | ProblemSubject::Tags
             | ProblemSubject::Zone(_) => return None,
         };
         Some(Finding::new(cause, subject.clone(), &message))

@@ -23,13 +23,13 @@ pub(super) struct LeftOut(BTreeMap<NodeId, BTreeSet<JobId>>);
 impl LeftOut {
     /// For a new leader, which knows only the job that each recorded problem names.
     pub(super) fn new(state: &State) -> Self {
-        let mut jobs = BTreeMap::new();
+        let mut jobs = BTreeMap::<NodeId, BTreeSet<JobId>>::new();
         for (_, problem) in state.standing_problems() {
             if problem.finding.cause == ProblemCause::NodeLeftOut
                 && let Some(&node) = problem.nodes.first()
                 && let Some(job) = state.job_named(&problem.finding.job)
             {
-                jobs.insert(node, BTreeSet::from([job.id]));
+                jobs.entry(node).or_default().insert(job.id);
             }
         }
         Self(jobs)
@@ -89,7 +89,8 @@ impl LeftOut {
         self.0.retain(|_, jobs| !jobs.is_empty());
     }
 
-    /// The problem of each node.
+    /// The problems of each node. Its drain is one cause for all jobs that run on each node. Any
+    /// other job may have lacked it for a new reason, and so has a problem of its own.
     pub(super) fn findings(
         &self,
         state: &State,
@@ -102,9 +103,19 @@ impl LeftOut {
                 "it was drained or did not respond, and that run is not caught up; the next one \
                  includes it, if need be after \"bellwether node undrain {name}\""
             );
-            let finding =
-                Finding::new(ProblemCause::NodeLeftOut, ProblemSubject::SeveralNodes, &message);
-            if let Some(finding) = with_jobs(finding, jobs.iter().copied().filter_map(live_name)) {
+            let about = |subject| Finding::new(ProblemCause::NodeLeftOut, subject, &message);
+            let mut on_each_node = Vec::new();
+            for job in jobs.iter().filter_map(|id| state.job(*id)) {
+                let Some(name) = live_name(job.id) else { continue };
+                if job.facts.per_node {
+                    on_each_node.push(name);
+                } else {
+                    let finding = about(ProblemSubject::Job(name.to_owned()));
+                    findings.push((node, Finding { job: name.to_owned(), ..finding }));
+                }
+            }
+            let of_drain = about(ProblemSubject::SeveralNodes);
+            if let Some(finding) = with_jobs(of_drain, on_each_node.into_iter()) {
                 findings.push((node, finding));
             }
         }

@@ -8,6 +8,7 @@
 
 mod host;
 mod left_out;
+mod namesakes;
 mod needs;
 #[cfg(test)]
 mod tests;

@@ -16,7 +16,7 @@ use super::host::{HostFacts, missing_shell, subjects_of};
 use crate::job::fields::recipient::{CRONTAB_KEY, LINE_KEY};
 use crate::job::fields::value::Texts;
 use crate::job::{Spec, SpecReader};
-use crate::schedule::{fits, wanted_nodes};
+use crate::schedule::{fits, has_tags, wanted_nodes};
 use crate::store::{Finding, Job, Member, ProblemCause, ProblemSubject, State};
 
 /// How long a launcher may take to report the comment of a line that has just been moved.
@@ -26,6 +26,15 @@ const MOVE_SETTLES_IN: Duration = Duration::from_secs(120);
 struct Needs {
     tags: Texts,
     subjects: Vec<ProblemSubject>,
+}
+
+impl Needs {
+    fn node_count(&self) -> Option<u64> {
+        match self.subjects.last() {
+            Some(&ProblemSubject::NodeCount(count)) => Some(count),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -117,10 +126,7 @@ impl NeedIndex {
 
     /// The number of nodes that the job `id` asks for: see [`node_count`].
     pub(super) fn node_count(&self, id: JobId) -> Option<u64> {
-        match self.jobs.get(&id)?.needs.subjects.last() {
-            Some(&ProblemSubject::NodeCount(count)) => Some(count),
-            _ => None,
-        }
+        self.jobs.get(&id)?.needs.node_count()
     }
 
     /// The problems that jobs have on any node.
@@ -173,18 +179,34 @@ impl NeedIndex {
         findings
     }
 
-    /// The problems of the jobs that ask for a number of nodes.
+    /// The problems of the jobs that have no node, or fewer than they ask for.
     pub(super) fn check_counts(&self, state: &State, live_name: LiveName<'_>) -> Vec<Finding> {
         let mut findings = Vec::new();
+        // Groups with the same tags follow each other.
+        let mut checked_tags = None;
+        let mut without_node = None;
         for (needs, jobs) in &self.groups {
-            if let Some(&ProblemSubject::NodeCount(count)) = needs.subjects.last()
-                && let Some(finding) = check_count(state, &needs.tags, count)
-            {
+            if checked_tags != Some(&needs.tags) {
+                checked_tags = Some(&needs.tags);
+                without_node = check_tags(state, &needs.tags);
+            }
+            let too_few = needs.node_count().and_then(|it| check_count(state, &needs.tags, it));
+            if let Some(finding) = too_few.or(without_node.clone()) {
                 findings.extend(with_jobs(finding, jobs.iter().copied().filter_map(live_name)));
             }
         }
         findings
     }
+}
+
+/// The problem of the jobs with these `tags`, if no node has them. One that is drained or has left
+/// is expected back.
+pub(super) fn check_tags(state: &State, tags: &Texts) -> Option<Finding> {
+    if tags.is_empty() || state.members().any(|member| has_tags(state, member, tags)) {
+        return None;
+    }
+    let message = "no node that runs jobs has all the tags; add one, or change the tags";
+    Some(Finding::new(ProblemCause::TooFewNodes, ProblemSubject::Tags, message))
 }
 
 /// The number of nodes that the job `spec` asks for, if it can get some and yet too few.
@@ -193,8 +215,8 @@ pub(super) fn node_count(spec: &Spec) -> Option<u64> {
     if spec.runs_on_each() || count < 2 { None } else { Some(count) }
 }
 
-/// The problem of the jobs that ask for `count` nodes with these `tags`. Without any node they are
-/// missed, and a node that does not respond has an alert of its own.
+/// The problem of the jobs that ask for `count` nodes with these `tags`. If all are drained they
+/// are missed, and a node that does not respond has an alert of its own.
 pub(super) fn check_count(state: &State, tags: &Texts, count: u64) -> Option<Finding> {
     let mut found = 0;
     for member in state.members() {
@@ -265,10 +287,8 @@ fn may_have_problem(job: &Job) -> bool {
     let has_needs = !spec.run_as_user().is_default()
         || !spec.secrets().is_default()
         || !spec.unit().is_default()
-        || !spec.lock().is_default();
-    let is_count = |pair: &[u8]| pair[0] == b':' && pair[1].is_ascii_digit();
-    let may_have_count = !job.facts.per_node
-        && (spec.run_on().json().first().is_some_and(u8::is_ascii_digit)
-            || spec.tags().json().windows(2).any(is_count));
+        || !spec.lock().is_default()
+        || !spec.tags().is_default();
+    let may_have_count = spec.run_on().json().first().is_some_and(u8::is_ascii_digit);
     (may_need_shell || has_needs || may_have_count) && spec.source_file().is_default()
 }

@@ -12,6 +12,7 @@ use bellwether_base::time::{Mono, Now, Wall};
 
 use super::host::{HostFacts, HostReport, condense, subjects_of, too_many};
 use super::left_out::LeftOut;
+use super::namesakes::{check_namesake, shares_name};
 use super::needs::{LiveName, NeedIndex, with_jobs};
 use super::words::{is_about, zone_of};
 use crate::job::Spec;
@@ -112,6 +113,7 @@ impl ProblemTracker {
                 was_indexed
                     || is_indexed
                     || (is_of_file && self.index.groups() > 0)
+                    || state.job(*id).is_some_and(|job| shares_name(state, job))
                     || state.standing_problems().any(|(_, it)| is_about_job(&it.finding))
                     || self.reports.values().any(|it| it.findings.iter().any(is_about_job))
             }
@@ -202,6 +204,10 @@ impl ProblemTracker {
                 findings.extend(confirmed(state, member, finding, live_name));
             }
             findings.extend(self.index.check(state, member, &report.facts, live_name, now));
+            for job in state.jobs_of_files(&member.name) {
+                findings.extend(check_namesake(state, member, job, live_name));
+                work += 1;
+            }
             self.found.insert(node, condense(findings));
             work += 1 + self.index.groups() + report.facts.cron_lines.len();
         }

@@ -3,7 +3,7 @@
 use bellwether_base::text::abridged;
 
 use super::host::{missing_shell, subjects_of};
-use super::needs::{check_count, node_count};
+use super::needs::{check_count, check_tags, node_count};
 use crate::cron;
 use crate::job::Spec;
 use crate::schedule::is_node_of;
@@ -22,6 +22,7 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
             ProblemSubject::Job(name) => *name == spec.name,
             _ if !is_about(&problem.finding, spec, &subjects) => false,
             ProblemSubject::NodeCount(count) => check_count(state, &spec.tags, *count).is_some(),
+            ProblemSubject::Tags => check_tags(state, &spec.tags).is_some(),
             ProblemSubject::Zone(_) => true,
             _ => members.any(|member| is_node_of(state, member, spec)),
         };
@@ -48,6 +49,7 @@ pub(super) fn is_about(finding: &Finding, spec: &Spec, subjects: &[ProblemSubjec
         // Only the leader knows the other jobs that have left out the node, or lost their comment.
         ProblemSubject::SeveralNodes | ProblemSubject::Crontab(_) => finding.job == spec.name,
         ProblemSubject::NodeCount(count) => node_count(spec) == Some(*count),
+        ProblemSubject::Tags => spec.source_file.is_empty(),
         ProblemSubject::Lock(name) => *name == spec.lock && spec.source_file.is_empty(),
         ProblemSubject::Zone(zone) => {
             spec.parent_job.is_empty() && *zone == zone_of(&spec.schedule, &spec.timezone)
@@ -120,6 +122,7 @@ pub fn title(state: &State, problem: &StandingProblem) -> String {
         ProblemSubject::Crontab(_) => format!("crontab of {}", problem.finding.job),
         ProblemSubject::SeveralNodes => "jobs for several nodes".to_owned(),
         ProblemSubject::NodeCount(count) => format!("jobs for {count} nodes"),
+        ProblemSubject::Tags => "jobs without a node".to_owned(),
         ProblemSubject::Lock(name) => format!("lock {name}"),
         ProblemSubject::Zone(name) => format!("time zone {name}"),
         ProblemSubject::File(name) | ProblemSubject::Job(name) | ProblemSubject::Unit(name) => {

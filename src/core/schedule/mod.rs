@@ -51,7 +51,8 @@ pub use rerun::{RERUNS_MAX, Rerun, rerun_inputs};
 pub use set_back::{SetBackJobs, clock_behind};
 pub use targets::{
     NODE_TAG, NodeReach, TargetChoice, choose as choose_targets, choose_other, departed_nodes,
-    fits, is_common_tag, is_node_of, nodes_after_parent, tags_of, wanted_nodes, why_no_node,
+    fits, has_tags, is_common_tag, is_node_of, nodes_after_parent, tags_of, wanted_nodes,
+    why_no_node,
 };
 
 /// Most jobs that one call of [`Scheduler::poll`] checks. The next call checks the others, so that

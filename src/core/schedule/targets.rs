@@ -206,7 +206,7 @@ pub fn fits(state: &State, member: &Member, tags: &Texts) -> bool {
 }
 
 /// Whether `member` runs jobs and has all `tags` of a job.
-fn has_tags(state: &State, member: &Member, tags: &Texts) -> bool {
+pub fn has_tags(state: &State, member: &Member, tags: &Texts) -> bool {
     member.work
         && tags.iter().all(|(key, text)| {
             let (value, _count) = split_tag(text);

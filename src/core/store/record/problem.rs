@@ -52,7 +52,7 @@ pub enum ProblemCause {
     ProxyUserShared,
     /// Jobs for several nodes have run without one that they need, and not on it since.
     NodeLeftOut,
-    /// A job asks for more nodes than can run it.
+    /// A job asks for more nodes than can run it, or none has its tags.
     TooFewNodes,
     /// A job and the job of a file name the same lock, and so have two.
     LockNotShared,
@@ -93,6 +93,8 @@ pub enum ProblemSubject {
     Zone(String),
     /// The jobs that were moved from the crontab that this value of their `metadata` names.
     Crontab(String),
+    /// The jobs whose tags no node has.
+    Tags,
 }
 
 /// A problem as it is found on one node.
@@ -153,7 +155,8 @@ impl Finding {
             ProblemSubject::Settings
             | ProblemSubject::CronLine(_)
             | ProblemSubject::SeveralNodes
-            | ProblemSubject::NodeCount(_) => true,
+            | ProblemSubject::NodeCount(_)
+            | ProblemSubject::Tags => true,
             ProblemSubject::File(name)
             | ProblemSubject::Job(name)
             | ProblemSubject::User(name)
@@ -173,13 +176,17 @@ impl Finding {
 impl ProblemSubject {
     /// The file or directory at `path`, which may be longer than that of any job.
     pub fn file(path: &str) -> Self {
-        Self::File(shortened(&escape_control(path), NAME_MAX_BYTES).to_owned())
+        Self::File(valid_name(path))
     }
 
     /// The crontab `origin`, which any client may have written.
     pub fn crontab(origin: &str) -> Self {
-        Self::Crontab(shortened(&escape_control(origin), NAME_MAX_BYTES).to_owned())
+        Self::Crontab(valid_name(origin))
     }
+}
+
+fn valid_name(text: &str) -> String {
+    shortened(&escape_control(text), NAME_MAX_BYTES).to_owned()
 }
 
 impl std::fmt::Display for ProblemId {
@@ -251,6 +258,7 @@ variants!(ProblemSubject "subject of a problem" {
     Lock = 9 "lock" (name),
     Zone = 10 "zone" (name),
     Crontab = 11 "crontab" (origin),
+    Tags = 12 "tags",
 });
 
 fields!(Finding { cause, subject, message, job, has_other_jobs });

@@ -21,6 +21,7 @@ use bellwether_http::Method;
 
 use super::super::disk::decode;
 use super::conditions::{WORKER, add, request, set_drained, with_two_workers};
+use super::files::reload;
 use super::machine::{MS, SECOND};
 use super::plan::Fault;
 use super::world::World;
@@ -184,6 +185,25 @@ fn a_job_that_has_run_on_too_few_nodes_is_a_problem_until_it_has_had_enough() {
 }
 
 #[test]
+fn a_second_job_that_lacks_the_same_node_is_notified_too() {
+    let mut world = with_two_workers(7);
+    add(&mut world, "first", json!({ "schedule": "@every 400s", "run_on": 5 }));
+    world.pass(150 * SECOND);
+    add(&mut world, "second", json!({ "schedule": "@every 400s", "run_on": 5 }));
+    world.pass(240 * SECOND);
+    for count in [1, 2] {
+        world.fault(Fault::Agent(WORKER, 30 * SECOND));
+        world.pass(150 * SECOND);
+        assert_eq!(told(&world), vec![[Failure]; count]);
+    }
+    world.fault(Fault::Leader(Box::new(Fault::Agent(0, 5 * SECOND))));
+    world.pass(20 * SECOND);
+    let mut jobs = listed(&mut world, "/v1/summary", "job_name");
+    jobs.sort();
+    assert_eq!(jobs, ["first", "second"]);
+}
+
+#[test]
 fn a_moved_line_whose_comment_is_gone_is_a_problem_once_the_launcher_has_had_time() {
     let mut world = with_two_workers(8);
     let comments = |world: &mut World, names: Option<&[&str]>| {
@@ -228,7 +248,6 @@ fn a_job_that_asks_for_more_nodes_than_it_can_get_has_a_problem() {
     add(&mut world, "four", json!({ "run_on": 4 }));
     add(&mut world, "five", json!({ "run_on": 5 }));
     add(&mut world, "servers", json!({ "tags": { "server": "true:3" } }));
-    add(&mut world, "nowhere", json!({ "run_on": 2, "tags": { "node": "none" } }));
     assert_eq!(listed(&mut world, "/v1/summary", "job_name"), [""; 0]);
     for (at, is_drained, wanted) in [
         (WORKER, true, &["five"][..]),
@@ -239,9 +258,69 @@ fn a_job_that_asks_for_more_nodes_than_it_can_get_has_a_problem() {
         set_drained(&mut world, at, is_drained);
         world.pass(SECOND);
         assert_eq!(listed(&mut world, "/v1/summary", "job_name"), wanted);
-        for job in ["four", "five", "servers", "nowhere"] {
+        for job in ["four", "five", "servers"] {
             let kinds = listed(&mut world, &format!("/v1/jobs/{job}/why"), "kind");
             assert_eq!(kinds == ["too_few_nodes"], wanted.contains(&job), "{job}: {kinds:?}");
+        }
+    }
+}
+
+#[test]
+fn a_job_whose_last_node_is_removed_has_a_problem_until_it_has_another() {
+    let mut world = with_two_workers(9);
+    add(&mut world, "a", json!({ "schedule": "@yearly", "tags": { "node": "n4" } }));
+    add(&mut world, "b", json!({ "schedule": "@yearly", "tags": { "node": "n5" } }));
+    add(&mut world, "off", json!({ "disabled": true, "tags": { "node": "none" } }));
+    set_drained(&mut world, WORKER + 1, true);
+    world.fault(Fault::Agent(WORKER, 1_000 * SECOND));
+    world.pass(30 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "message"), [""; 0]);
+
+    assert_eq!(request(&mut world, Method::Delete, "/v1/members/n4", &Value::Null), 200);
+    world.pass(70 * SECOND);
+    let wanted = "a: no node that runs jobs has all the tags; add one, or change the tags";
+    assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted]);
+    assert_eq!(listed(&mut world, "/v1/jobs/a/why", "kind"), ["too_few_nodes"]);
+    assert_eq!(listed(&mut world, "/v1/jobs/b/why", "kind"), [""; 0]);
+    assert_eq!(told(&world), [[Failure]]);
+    let keys = json!({ "tags": { "node": "n1" } });
+    assert_eq!(request(&mut world, Method::Patch, "/v1/jobs/a", &keys), 201);
+    world.pass(70 * SECOND);
+    assert_eq!(told(&world), [[Failure, Recovery]]);
+}
+
+#[test]
+fn a_job_that_is_both_stored_and_in_a_job_file_has_a_problem() {
+    const FILE: &str = "[a]|schedule = @yearly";
+    let twice = "a would run twice on n4: /d/f.conf defines the same job; remove one of the two";
+    for (stored, file, wanted) in [
+        (json!({ "schedule": "@yearly" }), FILE, &[twice][..]),
+        (json!({ "schedule": "@yearly", "tags": { "node": "n4" } }), FILE, &[twice]),
+        (json!({ "schedule": "@yearly", "tags": { "node": "n5" } }), FILE, &[]),
+        (json!({ "schedule": "@yearly", "disabled": true }), FILE, &[]),
+        (json!({ "schedule": "@yearly" }), "[a]|schedule = @yearly|disabled = true", &[]),
+        (json!({ "schedule": "@yearly" }), "[a]|schedule = @yearly|command = other", &[]),
+        (json!({ "schedule": "@monthly" }), FILE, &[]),
+        (json!({ "schedule": "@manually" }), "[a]|schedule = @manually", &[]),
+    ] {
+        for is_file_first in [false, true] {
+            let mut world = with_two_workers(10);
+            report(&mut world, WORKER, HostReport::default());
+            for is_file in [is_file_first, !is_file_first] {
+                if is_file {
+                    reload(&mut world, WORKER, &[("f.conf", file)]);
+                } else {
+                    add(&mut world, "a", stored.clone());
+                }
+                world.pass(2 * SECOND);
+            }
+            assert_eq!(listed(&mut world, "/v1/summary", "message"), wanted, "{stored} {file}");
+            if !wanted.is_empty() {
+                world.pass(70 * SECOND);
+                assert_eq!(request(&mut world, Method::Delete, "/v1/jobs/a", &Value::Null), 200);
+                world.pass(70 * SECOND);
+                assert_eq!(told(&world), [[Failure, Recovery]]);
+            }
         }
     }
 }
