@@ -12,6 +12,7 @@ use bellwether_base::time::{Mono, Now, Second, Wall};
 use bellwether_core::cron::{self, Zone};
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::SpecReader;
+use bellwether_core::job::fields::params::ParamValues;
 use bellwether_core::run::blocked::{Blockage, advice};
 use bellwether_core::run::last_line::with_last_line;
 use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
@@ -230,7 +231,7 @@ impl<'a> NotificationFacts<'a> {
         let notification = self.notification;
         let ended = self.ending().map(|ending| ending.finished);
         let at = self.clock.show(ended.unwrap_or(notification.at));
-        let rerun = self.rerun();
+        let occasion = self.occasion();
         let rest =
             if self.has_misses { " The alert about its missed runs stays open." } else { "" };
         let on = if self.node.is_empty() { String::new() } else { format!(" on {}", self.node) };
@@ -239,7 +240,7 @@ impl<'a> NotificationFacts<'a> {
                 let since = self.clock.show(notification.since);
                 let cause = match self.alert {
                     NotificationKind::Failure | NotificationKind::Reminder => {
-                        let last = rerun.replacen(", ", ", last ", 1);
+                        let last = occasion.replacen(", ", ", last ", 1);
                         format!("{}{last}{}", self.times(), self.reason(with_output))
                     }
                     NotificationKind::Late => self.why_late().into(),
@@ -248,7 +249,7 @@ impl<'a> NotificationFacts<'a> {
                 format!("{name} is {} since {since}{cause}.", self.label())
             }
             NotificationKind::Output if self.has_succeeded() => {
-                format!("{name} succeeded{on} at {at}{rerun}{}, with output.", self.took())
+                format!("{name} succeeded{on} at {at}{occasion}{}, with output.", self.took())
             }
             NotificationKind::Resolved => {
                 format!("The alert about {name} has ended: {}.{rest}", self.resolution().clause())
@@ -266,22 +267,25 @@ impl<'a> NotificationFacts<'a> {
                 };
                 let took = self.took();
                 format!(
-                    "{name} failed{on} at {at}{rerun}{tries}{took}{}.",
+                    "{name} failed{on} at {at}{occasion}{tries}{took}{}.",
                     self.reason(with_output)
                 )
             }
             NotificationKind::Recovery => {
-                format!("{name} recovered at {at}{rerun}, {}.{rest}", self.ended_alert())
+                format!("{name} recovered at {at}{occasion}, {}.{rest}", self.ended_alert())
             }
             NotificationKind::Missed if self.is_lost() => {
-                format!("A run of {name}{on} was lost at {at}{rerun}{}.", self.reason(with_output))
+                format!(
+                    "A run of {name}{on} was lost at {at}{occasion}{}.",
+                    self.reason(with_output)
+                )
             }
             NotificationKind::Missed => self.missed_text(at, &on),
             NotificationKind::Late => format!("{name} is late: {}.", self.no_success()),
-            NotificationKind::Long => format!("{name} runs{on} for {}{rerun}.", self.runs_for()),
-            NotificationKind::Start => format!("{name} started{on} at {at}{rerun}."),
+            NotificationKind::Long => format!("{name} runs{on} for {}{occasion}.", self.runs_for()),
+            NotificationKind::Start => format!("{name} started{on} at {at}{occasion}."),
             NotificationKind::Success => {
-                format!("{name} succeeded{on} at {at}{rerun}{}.", self.took())
+                format!("{name} succeeded{on} at {at}{occasion}{}.", self.took())
             }
             NotificationKind::Unstable => format!(
                 "{name} has been flapping since {at}, so you are notified only once a day \
@@ -300,7 +304,12 @@ impl<'a> NotificationFacts<'a> {
         let count = self.notification.count;
         let at = self.missed_due().map_or(at, |due| self.clock.show(due.wall()));
         let on = if self.is_bound || count == 1 { on } else { "" };
-        format!("{} missed {} at {at}{on}{}{colon}{because}.", self.name, runs(count), self.rerun())
+        format!(
+            "{} missed {} at {at}{on}{}{colon}{because}.",
+            self.name,
+            runs(count),
+            self.occasion()
+        )
     }
 
     /// The id of the run for users.
@@ -398,14 +407,21 @@ impl<'a> NotificationFacts<'a> {
         }
     }
 
-    /// Which due time the run repeats, after a comma; empty if it is no rerun.
-    fn rerun(&self) -> String {
-        match self.execution.filter(|execution| execution.trigger == FireTrigger::Rerun) {
-            Some(run) => {
-                format!(", in a rerun for {}", self.clock.show(run.scheduled_for()))
-            }
-            None => String::new(),
+    /// Which due time the run repeats, and the values that a user has given it, each after a comma.
+    fn occasion(&self) -> String {
+        let Some(run) = self.execution else { return String::new() };
+        let mut text = String::new();
+        if run.trigger == FireTrigger::Rerun {
+            text += &format!(", in a rerun for {}", self.clock.show(run.scheduled_for()));
         }
+        if run.trigger.is_requested()
+            && let Some(inputs) = self.job.and_then(|job| job.inputs(run.group))
+            && !inputs.params().is_empty()
+        {
+            let values = ParamValues(inputs.params().clone()).to_string();
+            text += &format!(", with {}", shortened(&values, REASON_MAX_BYTES));
+        }
+        text
     }
 
     fn took(&self) -> String {
@@ -478,8 +494,17 @@ impl<'a> NotificationFacts<'a> {
             Some(job) if job.silence_at(at).is_some() => {
                 Resolution::Silenced { is_failing: job.is_failing() }
             }
+            Some(job) if self.has_repeated_values(job) => Resolution::Repeated,
             Some(_) => Resolution::Withdrawn,
         }
+    }
+
+    /// Whether a run with other parameters has failed in the alert, and the last one has succeeded.
+    fn has_repeated_values(&self, job: &Job) -> bool {
+        let mut other_work = job.ended_due_times().filter(|due| job.is_other_work(due));
+        let Some(last) = other_work.next() else { return false };
+        let since = Some(self.notification.since);
+        last.is_done() && !job.is_failing() && other_work.any(|due| due.first_failure() >= since)
     }
 
     /// What a summary says of all its jobs or nodes that are like this one.
@@ -524,12 +549,13 @@ impl<'a> NotificationFacts<'a> {
     }
 }
 
-/// Why an alert has ended without a success.
+/// Why an alert has ended without a success of the scheduled work.
 #[derive(Clone, Copy)]
 enum Resolution {
     Deleted,
     Disabled,
     Silenced { is_failing: bool },
+    Repeated,
     Withdrawn,
 }
 
@@ -540,6 +566,7 @@ impl Resolution {
             Self::Disabled => "the job was disabled",
             Self::Silenced { is_failing: true } => "the job was silenced, and is still failing",
             Self::Silenced { is_failing: false } => "the job was silenced",
+            Self::Repeated => "the parameters that had failed have succeeded",
             Self::Withdrawn => "it no longer applies, but the job has not succeeded since",
         }
     }
@@ -550,6 +577,7 @@ impl Resolution {
             Self::Disabled => "disabled",
             Self::Silenced { is_failing: true } => "silenced, still failing",
             Self::Silenced { is_failing: false } => "silenced",
+            Self::Repeated => "repeated with success",
             Self::Withdrawn => "no longer reported, without a success",
         }
     }

@@ -359,6 +359,49 @@ fn each_notification_about_a_rerun_names_its_due_time() {
 }
 
 #[test]
+fn a_notification_names_the_values_that_a_user_has_given() {
+    let mut world = World::new();
+    let job = world.job(named("a"));
+    let text_after = |world: &mut World, (trigger, day): (FireTrigger, &str), end, kind| {
+        let mut inputs = Inputs::new([("DAY".to_owned(), day.to_owned())].into(), None);
+        inputs.is_other_work = trigger == FireTrigger::Manual;
+        let due = (trigger == FireTrigger::Schedule).then(|| at("03:00").second());
+        let targets = vec![node()];
+        let clock_era = world.state.clock_era();
+        let claim =
+            Claim { job, version: job.0, due, clock_era, trigger, targets, parent: None, inputs };
+        let run = RunId { group: world.apply(NOW, Record::Claim(claim)), node: node(), attempt: 1 };
+        let ending = Ending { reason: None, ..Ending::decided(end, Reason::Killed, at(NOW)) };
+        world.apply(NOW, Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        let message = world.json(&[notification(job, kind, "03:00", Some(run))], 0);
+        message["text"].as_str().expect("a text").to_owned()
+    };
+    for (run, end, kind, wanted) in [
+        (
+            (FireTrigger::Schedule, "today"),
+            FinalState::Succeeded,
+            NotificationKind::Success,
+            "a succeeded on db1 at 12:00 (UTC), after",
+        ),
+        (
+            (FireTrigger::Manual, "03\n"),
+            FinalState::Failed,
+            NotificationKind::Failure,
+            "a failed on db1 at 12:00 (UTC), with DAY=\"03\\n\"",
+        ),
+        (
+            (FireTrigger::Manual, "03\n"),
+            FinalState::Succeeded,
+            NotificationKind::Resolved,
+            "The alert about a has ended: the parameters that had failed have succeeded.",
+        ),
+    ] {
+        let text = text_after(&mut world, run, end, kind);
+        assert!(text.starts_with(wanted), "{text}");
+    }
+}
+
+#[test]
 fn a_late_job_whose_runs_are_replaced_says_so() {
     let mut world = World::new();
     let job = world.job(Spec { concurrency: Concurrency::Replace, ..named("sync") });

@@ -501,7 +501,7 @@ fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     rows.finish()
 }
 
-/// What follows the state of a run in a clause: since when or how often, and the reason.
+/// What follows the state of a run: since when or how often, its values, and the reason.
 fn after_state(cx: &Context<'_>, run: &Execution<'_>) -> String {
     let mut result = run.unknown_since.map_or(String::new(), |at| format!(" {}", cx.since(at)));
     match &run.skipped_count {
@@ -511,6 +511,9 @@ fn after_state(cx: &Context<'_>, run: &Execution<'_>) -> String {
     }
     if run.attempt > 1 {
         result += &format!(" at attempt {}", run.attempt);
+    }
+    if !run.params.is_empty() && !matches!(run.trigger.raw(), "schedule" | "catchup" | "parent") {
+        result += &format!(" with {}", run.params);
     }
     if run.reason.is_empty() { result } else { format!("{result}: {}", reason_with_line(run)) }
 }

@@ -88,6 +88,7 @@ fn a_parameter_reaches_the_process_its_retries_and_reruns_and_nothing_else_start
     patch(&agent, json!({"params": {"DAY": {"default": "today"}}}));
     check(&agent, &["rerun", text(&first, "id"), "-f"], 3, &[twice], &[]);
     check(&agent, &["why", "report"], 0, &["DAY=\"2030-01-31\""], &[]);
+    check(&agent, &["runs", "report"], 0, &["failed with DAY=\"2030-01-31\""], &[]);
     check(&agent, &["run", "report", "-f"], 3, &["<today>\n"], &[]);
     wait_until(DEADLINE, "the audit log has the values", || {
         let log = String::from_utf8(run(&agent, &["audit"]).stdout).ok()?;
