@@ -2,7 +2,7 @@
 # Executes the commands of the chapter on clusters, on four machines of vm-machine.sh with the
 # package. The directory has clusters.md, new.deb, and released.deb with an earlier version. The
 # machine n1 runs the test, and reaches the others with ssh(1).
-# needs: RELEASED=035225a MACHINES=4
+# needs: RELEASED=343e8b73,035225a MACHINES=4
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh

@@ -12,7 +12,8 @@
 # A line `# needs: NAME=VALUE...` in a script sets variables of vm-machine.sh, and these:
 #
 # PACKAGE   deb or rpm; default: deb. The guest gets new.PACKAGE, and old.deb with a lower version.
-# RELEASED  a commit. Its package is built once, and the guest gets it as released.PACKAGE.
+# RELEASED  commits, with commas between them. Their packages are built once. The guest runs once
+#           for each, and gets it as released.PACKAGE.
 # MACHINES  the number of machines, which then have a network
 set -eu
 cd "$(dirname "$0")/.."
@@ -51,6 +52,7 @@ load_needs() {
     for need in $needs; do
         export "${need?}"
     done
+    releases=$(echo "$RELEASED" | tr , ' ')
 }
 
 # prepare GUEST: builds its packages.
@@ -60,9 +62,9 @@ prepare() (
     if [ "$PACKAGE" = deb ] && [ ! -e "$work/test/old.deb" ]; then
         build_old
     fi
-    if [ -n "$RELEASED" ] && [ ! -e "$cache/released-$RELEASED.$PACKAGE" ]; then
-        build_released "$RELEASED" "$PACKAGE"
-    fi
+    for release in $releases; do
+        [ -e "$cache/released-$release.$PACKAGE" ] || build_released "$release" "$PACKAGE"
+    done
 )
 
 # run_cluster SCRIPT COUNT: the machines talk by multicast, in a network namespace of their own. They
@@ -82,18 +84,28 @@ run_cluster() {
         MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$@"
 }
 
-# run GUEST SUITE
-run() (
-    load_needs "$1"
-    export MACHINE_SUITE="$2"
-    if [ -n "$RELEASED" ]; then
-        cp "$cache/released-$RELEASED.$PACKAGE" "$work/test/released.$PACKAGE" || exit
-    fi
+# run_guest GUEST
+run_guest() {
     if [ -n "$MACHINES" ]; then
         run_cluster "vm-$1.sh" "$MACHINES"
     else
         bash packaging/vm-machine.sh "$work/test" "vm-$1.sh"
     fi
+}
+
+# run GUEST SUITE
+run() (
+    load_needs "$1"
+    export MACHINE_SUITE="$2"
+    if [ -z "$releases" ]; then
+        run_guest "$1"
+        exit
+    fi
+    for release in $releases; do
+        echo "vm-test: with the package of $release"
+        cp "$cache/released-$release.$PACKAGE" "$work/test/released.$PACKAGE" || exit
+        run_guest "$1" || exit
+    done
 )
 
 all=$(grep -l '^# needs:' packaging/vm-*.sh | sed 's|^packaging/vm-||; s|\.sh$||')

@@ -1,7 +1,7 @@
 #!/bin/bash
-# An upgrade from the last release while jobs run, in the machine of vm-machine.sh. The directory has
+# An upgrade from an earlier version while jobs run, in the machine of vm-machine.sh. The directory has
 # released.deb and new.deb.
-# needs: RELEASED=24e6d28
+# needs: RELEASED=343e8b73,24e6d28
 set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh
@@ -28,7 +28,7 @@ start long
 start endless
 launcher=$(property bellwether-launcher MainPID)
 
-step "upgrade: the launcher becomes a program of its own, and keeps its jobs"
+step "upgrade: the launcher becomes the new program, and keeps its jobs"
 check "upgrade" dpkg -i --force-confold new.deb
 until_true 20 "the agent is ready" bellwether status --quiet
 until_true 10 "the new program" test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
