@@ -240,6 +240,8 @@ pub(super) const CONTROL: &[Row] = &[
   bellwether run migrate -f && deploy
   bellwether run report -p DAY=2030-01-31
 
+At a terminal, it asks for confirmation while a retry of the job waits.
+
 With -f, Ctrl-C ends only the command, not the run. The exit code is that of the job, or else:
   124       it timed out
   125       it was missed or skipped, or its outcome is unknown
@@ -280,7 +282,8 @@ missed due times:
   bellwether rerun 8123-db1-1 -f
   bellwether rerun invoices --since 3d --dry-run
 
-Several jobs can be selected as for the command silence.
+Several jobs can be selected as for the command silence. At a terminal, --since asks for
+confirmation if a manual run may have done the work.
 
 The reruns of a job run one at a time, in order, and at most 100 may be open. If --since finds
 more, it starts the oldest and exits with 1. See SELECTION OF RERUNS in bellwether(1).",
