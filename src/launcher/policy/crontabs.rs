@@ -1,7 +1,7 @@
 //! Finds the comments that `migrate cron` has left in crontabs, so that the agent can tell when one
 //! is gone or edited. Only their hashes leave the launcher.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -60,7 +60,7 @@ fn search(root: &Path) -> Option<BTreeSet<u64>> {
 /// The hashes of the comments in `crontab`, except those whose line is there again.
 fn comments(crontab: &[u8]) -> Vec<u64> {
     let lines = || crontab.split(|byte| *byte == b'\n');
-    let all: BTreeSet<&[u8]> = lines().map(<[u8]>::trim_ascii).collect();
+    let all: HashSet<&[u8]> = lines().map(<[u8]>::trim_ascii).collect();
     let mut found = Vec::new();
     for MovedLine { job, original, .. } in lines().filter_map(MovedLine::split) {
         if !all.contains(original.trim_ascii()) {

@@ -10,7 +10,7 @@
 //! └── run-17-1-1
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs::File;
 use std::io;
 use std::time::Duration;
@@ -186,7 +186,7 @@ impl Cgroups {
     /// Takes over the cgroups that belong to none of the `open` runs, and restores their limits.
     pub(crate) fn adopt_others(&mut self, open: &BTreeSet<RunId>, now: Mono) {
         let Ok(root) = &self.root else { return };
-        let open_names: BTreeSet<String> = open.iter().copied().map(name_of).collect();
+        let open_names: HashSet<String> = open.iter().copied().map(name_of).collect();
         for name in root.cgroup.children().unwrap_or_default() {
             if name.starts_with(RUN_PREFIX) && !open_names.contains(&name) {
                 self.unused.insert(name);
