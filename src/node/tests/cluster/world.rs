@@ -837,18 +837,34 @@ impl World {
     }
 
     /// Checks that somebody knows, or is about to be told, of each job that has failed.
-    fn check_notifications(&self) {
-        let state = &self.watch.oracle.state;
-        if self.notifications.rules.is_empty() || state.schema() < Feature::Notifications.schema() {
+    fn check_notifications(&mut self) {
+        let untold = self.untold_failures();
+        if untold.is_empty() {
             return;
+        }
+        // The very last record may have enabled a failing job, or ended its last run.
+        self.pass(200 * MS);
+        for job in self.untold_failures() {
+            assert!(!untold.contains(&job), "nobody hears that {job} fails");
+        }
+    }
+
+    /// The names of the jobs that have been failing for some time without an alert.
+    fn untold_failures(&self) -> Vec<String> {
+        let state = &self.watch.oracle.state;
+        let mut untold = Vec::new();
+        if self.notifications.rules.is_empty() || state.schema() < Feature::Notifications.schema() {
+            return untold;
         }
         let before = Wall(self.now(0).wall.0 - 5_000);
         for job in state.jobs().filter(|job| !job.facts.disabled) {
             let failing = RecentRuns::of(job).failing_since.filter(|since| *since < before);
             let failing = failing.filter(|_| job.silences().end().is_none_or(|end| end < before));
-            let is_told = state.notifications().notified(job.id).next().is_some();
-            assert!(failing.is_none() || is_told, "nobody hears that {} fails", job.name);
+            if failing.is_some() && state.notifications().notified(job.id).next().is_none() {
+                untold.push(job.name.to_string());
+            }
         }
+        untold
     }
 
     fn check_end(&mut self) {
