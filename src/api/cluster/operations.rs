@@ -14,8 +14,8 @@ use bellwether_core::run::ORDERS_END_AFTER;
 use bellwether_core::run::blocked::replace_command;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::store::{
-    Execution, Finished, Impairment, Job, Killed, Member, MemberState, Operation,
-    PAUSE_NOTE_MAX_BYTES, Queue, Reason, RunState,
+    Execution, Finished, Impairment, Job, Killed, MemberState, Operation, PAUSE_NOTE_MAX_BYTES,
+    Queue, Reason, RunState,
 };
 use bellwether_http::Response;
 
@@ -120,11 +120,8 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
             .unwrap_or_else(|| format!("bellwether voters remove {name}"));
         return Err(conflict(&format!("{name} votes; first: {command}")));
     }
-    // A node gets the store number of the one that takes over its name, after a longer silence.
-    let is_successor = |other: &Member| other.id != member.id && other.store == member.store;
-    let is_replaced = member.state == MemberState::Left
-        && members_named(call.view, &member.name).any(is_successor);
-    if !is_replaced {
+    // A name is taken over only after a longer silence.
+    if !call.view.state.is_replaced(member.id) {
         let open = call.view.state.open_runs().map(|(run, _)| run);
         let runs: Vec<RunId> = open.filter(|run| run.node == member.id).collect();
         check_gone(call.view, member.id, &member.name, &runs, "stop it first")?;

@@ -61,6 +61,15 @@ impl State {
         node
     }
 
+    /// Whether another node has taken over the name of `node`, which therefore will not return.
+    pub fn is_replaced(&self, node: NodeId) -> bool {
+        let Some(old) = self.member(node) else { return false };
+        // The old node gets the store number of the new one.
+        let is_new =
+            |new: &Member| new.id != node && new.store == old.store && new.name == old.name;
+        old.state == MemberState::Left && self.members().any(is_new)
+    }
+
     /// Registers a node or updates its registration. If the node has a new data directory, it has
     /// no records of its earlier runs, so those runs are marked as lost.
     pub(super) fn put_member(&mut self, member: Member, index: Index, wall: Wall) -> StateChange {

@@ -123,8 +123,11 @@ impl Tracked {
         }
     }
 
-    /// Until when the run waits for a session of its node, if it was never ordered.
-    fn waits_until(&self) -> Mono {
+    /// Until when the run waits for a session of its `node`, if it was never ordered.
+    fn waits_until(&self, state: &State, node: NodeId, now: Now) -> Mono {
+        if state.is_replaced(node) {
+            return now.mono;
+        }
         self.session_deadline.unwrap_or(self.deadline)
     }
 }
@@ -325,7 +328,9 @@ impl Dispatch {
                 continue;
             }
             let (end, at) = match tracked.contact {
-                RunContact::Unsent => (FinalState::Missed, tracked.waits_until()),
+                RunContact::Unsent => {
+                    (FinalState::Missed, tracked.waits_until(state, run.node, now))
+                }
                 RunContact::Running(_) if !rules::started_run_is_lost() => {
                     (FinalState::Missed, tracked.deadline)
                 }
@@ -338,7 +343,9 @@ impl Dispatch {
             if now.mono < at {
                 self.checks.arm(at, run);
             } else {
-                let ending = self.given_up(run, Reason::Unreachable, now.wall);
+                let is_replaced = state.is_replaced(run.node);
+                let why = if is_replaced { Reason::StoreReplaced } else { Reason::Unreachable };
+                let ending = self.given_up(run, why, now.wall);
                 self.finish(run, Ending { end, ..ending }, Vec::new());
             }
         }
@@ -468,6 +475,11 @@ impl Dispatch {
         self.moves.want_search();
         self.retries.forget_all_cancelled(state);
         self.retry_all(state, now);
+        for member in state.members().filter(|member| state.is_replaced(member.id)) {
+            for run in self.runs_of(member.id) {
+                self.checks.arm(now.mono, run);
+            }
+        }
     }
 
     /// Forgets the runs that are over.
@@ -550,7 +562,7 @@ impl Dispatch {
         if now.mono < tracked.not_before {
             self.checks.arm(tracked.not_before, run);
         } else if !self.sessions.contains(&run.node) {
-            self.checks.arm(tracked.waits_until(), run);
+            self.checks.arm(tracked.waits_until(state, run.node, now), run);
         } else if now.mono >= tracked.deadline {
             self.miss(state, run, Reason::Unreachable, now);
         } else {

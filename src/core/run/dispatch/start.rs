@@ -137,7 +137,7 @@ impl Dispatch {
                 tracked.deadline = now.mono + time_left.saturating_sub(unable_for);
                 tracked.session_deadline = Some(now.mono + time_left.saturating_sub(silent_for));
             }
-            let waits_until = tracked.waits_until();
+            let waits_until = tracked.waits_until(state, run.node, now);
             self.track(run, tracked);
             if self.try_move(state, job, run, now) {
                 // Its move may have been decided while it was queued.

@@ -113,6 +113,32 @@ fn a_server_says_that_it_waits_for_its_name_and_then_replaces_its_holder() {
     assert_eq!(ask(&mut world, 3, (Method::Get, "/ready"), ""), 200);
 }
 
+/// Such a run would keep its lock and its place for as long as its start deadline.
+#[test]
+fn the_runs_that_are_queued_on_a_replaced_node_do_not_wait_for_it() {
+    let mut world = calm(3, 5);
+    let old = follower(&world);
+    for machine in &mut world.machines {
+        machine.launcher.lasts = Some(Duration::from_secs(600));
+    }
+    let body = r#"{"name":"a","schedule":"@manually","command":"true","run_on":"all",
+        "concurrency":"queue","queue_max":5,"start_deadline":"1h"}"#;
+    assert_eq!(ask(&mut world, 0, (Method::Post, "/v1/jobs"), body), 201);
+    let mut runs = Vec::new();
+    for _ in 0..4 {
+        runs.push(run_manually(&mut world, old));
+    }
+    world.pass(SECOND);
+    world.fault(Fault::Replace(old));
+    world.pass(75 * SECOND);
+    // The second run leaves the queue before the record that loses all started runs of the node.
+    let wanted = [FinalState::Lost, FinalState::Lost, FinalState::Missed, FinalState::Missed];
+    for (run, end) in runs.into_iter().zip(wanted) {
+        let ending = world.watch.oracle.ending(run).map(|ending| (ending.end, ending.reason));
+        assert_eq!(ending, Some((end, Some(Reason::StoreReplaced))), "{run}");
+    }
+}
+
 /// Runs a job manually on all nodes, and returns its run on `at`.
 fn run_manually(world: &mut World, at: usize) -> RunId {
     let who = world.intent(at, (Method::Post, "/v1/jobs/a/run"), "");

@@ -871,8 +871,8 @@ impl World {
         let state = &self.watch.oracle.state;
         assert_eq!(state.jobs_by_name().len(), 0, "jobs can be deleted");
         assert_eq!(state.paused(), None, "a pause can be ended");
-        let open: Vec<_> = state.open_runs().collect();
-        assert!(open.is_empty(), "runs stay open: {open:?}");
+        let open: Vec<_> = state.open_runs().map(|(run, _)| (run, state.queue_of(run))).collect();
+        assert!(open.is_empty(), "runs stay open, in these queues: {open:?}");
         assert!(self.clients.asked.is_empty(), "a request has no answer");
         let bytes = state.snapshot();
         let servers = state.servers();
