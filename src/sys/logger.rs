@@ -278,7 +278,9 @@ impl DaemonLog {
         let time = if self.is_journal { None } else { Some(clock::now().wall.rfc3339()) };
         let level = level.as_str().to_lowercase();
         if self.json {
-            let mut members = BTreeMap::from([("level", level.as_str()), ("msg", message)]);
+            let mut members = BTreeMap::new();
+            members.insert("level", level.as_str());
+            members.insert("msg", message);
             if let Some(time) = &time {
                 members.insert("time", time);
             }

@@ -96,7 +96,9 @@ impl Spawner {
 
     /// The arguments of execve(2) for `order`, which must already be validated.
     fn image(&self, order: &SpawnOrder, user: &JobUser) -> io::Result<Image> {
-        let mut env: BTreeMap<&str, &str> = BTreeMap::from([
+        // `BTreeMap::from` would add a sorting routine to the launcher, whose size is limited.
+        let mut env: BTreeMap<&str, &str> = BTreeMap::new();
+        env.extend([
             ("HOME", &*user.home),
             ("LANG", DEFAULT_LANG),
             ("LOGNAME", &*user.name),
