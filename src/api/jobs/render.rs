@@ -14,7 +14,7 @@ use bellwether_core::job::{
     Counts, JobSilence, NamedKeys, RunTotals, SpecReader, UndeliveredNotification, render,
 };
 use bellwether_core::json::object::ToJson;
-use bellwether_core::schedule::{RecentRuns, fits};
+use bellwether_core::schedule::{RecentRuns, any_node_fits};
 use bellwether_core::store::{Job, Silence};
 
 use super::recipients::undelivered_to;
@@ -127,7 +127,7 @@ pub(crate) fn location(name: &str) -> String {
 /// Whether a registered node can run jobs with these tags, which have their stored form.
 pub(crate) fn has_node(view: &ApiView<'_>, tags: &[u8]) -> bool {
     let tags = &serde_json::from_slice::<Texts>(tags).unwrap_or_default();
-    view.state.members().any(|member| fits(view.state, member, tags))
+    any_node_fits(view.state, tags)
 }
 
 /// The warnings that hold as long as the definition `spec`, its time zone `zone` and the nodes are

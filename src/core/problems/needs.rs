@@ -16,7 +16,7 @@ use super::host::{HostFacts, missing_shell, subjects_of};
 use crate::job::fields::recipient::{CRONTAB_KEY, LINE_KEY};
 use crate::job::fields::value::Texts;
 use crate::job::{Spec, SpecReader};
-use crate::schedule::{fits, has_tags, wanted_nodes};
+use crate::schedule::{any_node_fits, fits, wanted_nodes};
 use crate::store::{Finding, Job, Member, ProblemCause, ProblemSubject, State};
 
 /// How long a launcher may take to report the comment of a line that has just been moved.
@@ -199,13 +199,12 @@ impl NeedIndex {
     }
 }
 
-/// The problem of the jobs with these `tags`, if no node has them. One that is drained or has left
-/// is expected back.
+/// The problem of the jobs with these `tags`, if no node has them. A drained one is expected back.
 pub(super) fn check_tags(state: &State, tags: &Texts) -> Option<Finding> {
-    if tags.is_empty() || state.members().any(|member| has_tags(state, member, tags)) {
+    if tags.is_empty() || any_node_fits(state, tags) {
         return None;
     }
-    let message = "no node that runs jobs has all the tags; add one, or change the tags";
+    let message = "no registered node that runs jobs has all the tags; add one, or change the tags";
     Some(Finding::new(ProblemCause::TooFewNodes, ProblemSubject::Tags, message))
 }
 

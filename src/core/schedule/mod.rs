@@ -50,8 +50,8 @@ pub use past::PastTimes;
 pub use rerun::{RERUNS_MAX, Rerun, rerun_inputs};
 pub use set_back::{SetBackJobs, clock_behind};
 pub use targets::{
-    NODE_TAG, NodeReach, TargetChoice, choose as choose_targets, choose_other, departed_nodes,
-    fits, has_tags, is_common_tag, is_node_of, nodes_after_parent, tags_of, wanted_nodes,
+    NODE_TAG, NodeReach, TargetChoice, any_node_fits, choose as choose_targets, choose_other,
+    departed_nodes, fits, is_common_tag, is_node_of, nodes_after_parent, tags_of, wanted_nodes,
     why_no_node,
 };
 

@@ -205,8 +205,13 @@ pub fn fits(state: &State, member: &Member, tags: &Texts) -> bool {
     member.state == MemberState::Registered && has_tags(state, member, tags)
 }
 
+/// Whether any node [`fits`] these `tags`.
+pub fn any_node_fits(state: &State, tags: &Texts) -> bool {
+    state.members().any(|member| fits(state, member, tags))
+}
+
 /// Whether `member` runs jobs and has all `tags` of a job.
-pub fn has_tags(state: &State, member: &Member, tags: &Texts) -> bool {
+fn has_tags(state: &State, member: &Member, tags: &Texts) -> bool {
     member.work
         && tags.iter().all(|(key, text)| {
             let (value, _count) = split_tag(text);

@@ -278,7 +278,8 @@ fn a_job_whose_last_node_is_removed_has_a_problem_until_it_has_another() {
 
     assert_eq!(request(&mut world, Method::Delete, "/v1/members/n4", &Value::Null), 200);
     world.pass(70 * SECOND);
-    let wanted = "a: no node that runs jobs has all the tags; add one, or change the tags";
+    let wanted =
+        "a: no registered node that runs jobs has all the tags; add one, or change the tags";
     assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted]);
     assert_eq!(listed(&mut world, "/v1/jobs/a/why", "kind"), ["too_few_nodes"]);
     assert_eq!(listed(&mut world, "/v1/jobs/b/why", "kind"), [""; 0]);
@@ -287,6 +288,18 @@ fn a_job_whose_last_node_is_removed_has_a_problem_until_it_has_another() {
     assert_eq!(request(&mut world, Method::Patch, "/v1/jobs/a", &keys), 201);
     world.pass(70 * SECOND);
     assert_eq!(told(&world), [[Failure, Recovery]]);
+}
+
+/// A node that was replaced stays in the registry as one that has left, with its tags.
+#[test]
+fn a_node_that_has_left_does_not_count_for_the_tags_of_a_job() {
+    let mut world = with_two_workers(11);
+    add(&mut world, "a", json!({ "schedule": "@yearly", "tags": { "node": "n4" } }));
+    world.fault(Fault::Leave(WORKER, 100 * SECOND));
+    world.pass(70 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/jobs/a/why", "kind"), ["too_few_nodes"]);
+    world.pass(70 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/jobs/a/why", "kind"), [""; 0]);
 }
 
 #[test]
