@@ -400,6 +400,7 @@ fn live_through_reloads(seed: u64) {
     add_job_beside_liar(&mut world);
     let theirs = state(&world).job_named("theirs.n5").unwrap().version;
     let mut wanted = BTreeMap::new();
+    let mut checked = state(&world).applied();
     for round in 0..60 {
         let at = rng.below(5) as usize;
         if at == LIAR {
@@ -415,7 +416,10 @@ fn live_through_reloads(seed: u64) {
         let until = world.t + rng.below(1_500 * MS);
         while world.t < until {
             world.pass(2 * MS);
-            check_always(state(&world));
+            if state(&world).applied() != checked {
+                checked = state(&world).applied();
+                check_always(state(&world));
+            }
         }
     }
     world.stop_faults();
