@@ -224,7 +224,10 @@ impl<'a> DueTime<'a> {
     /// Adds the runs of its next fire, the original or a rerun. [`EarlierResults::accepts`] says
     /// which of them count.
     pub(super) fn add_fire(&mut self, fire: FireRuns) {
-        let fire_nodes: BTreeSet<NodeId> = fire.iter().map(|run| run.execution.run.node).collect();
+        // A retry may have moved away from the node of its first attempt.
+        let last_attempts = fire.iter().filter(|run| run.role != Role::Superseded);
+        let fire_nodes: BTreeSet<NodeId> =
+            last_attempts.map(|run| run.execution.run.node).collect();
         let earlier = EarlierResults::of(self, &fire_nodes);
         self.add_results(fire, &|execution| earlier.accepts(execution), &fire_nodes);
     }

@@ -205,6 +205,20 @@ fn the_original_of_a_rerun_survives_encoding_and_needs_the_new_schema() {
 }
 
 #[test]
+fn a_rerun_whose_retry_has_moved_replaces_the_failure_on_its_first_node() {
+    let rerun = "put a retries=1; claim 4 due=500; end 5.1 failed; retry 5.1 on=1; \
+                 end 5.1.2 failed; claim 4 due=500 rerun of=5; end 9.1 failed";
+    for (lines, wanted) in [
+        ("retry 9.1 on=1; end 9.1.2 succeeded", "succeeded"),
+        ("retry 9.1 on=2; end 9.2.2 succeeded", "succeeded"),
+        ("retry 9.1 on=2; end 9.2.2 killed", "killed"),
+        ("retry 9.1 on=2; end 9.2.2 missed why=away", "failed"),
+    ] {
+        assert_eq!(answer(SCHEMA, &format!("{rerun}; {lines}; outcomes 4")), wanted, "{lines}");
+    }
+}
+
+#[test]
 fn a_rerun_belongs_to_the_due_time_that_it_names() {
     let twice = "put a; claim 4 due=500; end 5.1 failed; back 400; claim 4 due=500; end 8.1 failed";
     let once = "put a; claim 4 due=500; end 5.1 succeeded";
