@@ -132,6 +132,7 @@ impl Trial {
             || case.history.runs.iter().any(has_worked)
             || case.history.job.name == PINNED && case.new.run.is_none()
             || case.ended_fires().any(is_end)
+            || case.follows_late_success()
             || self.was_suspended_since(case, last)
     }
 
@@ -177,6 +178,23 @@ impl Case<'_> {
         let by_claim = count(&fires);
         fires.sort_by_key(|fire| fire.due);
         by_claim.max(count(&fires))
+    }
+
+    /// Whether, since the last notification of a miss, a node has missed a due time and then done
+    /// the one before it. Only then does that miss turn out to have a new cause.
+    fn follows_late_success(&self) -> bool {
+        let Some(last) = self.before.iter().rfind(|it| it.event == "missed") else { return false };
+        let runs = &self.history.runs;
+        for miss in runs.iter().filter(|run| run.state == "missed" && run.finished > last.at) {
+            if let Some(earlier) =
+                runs.iter().rfind(|it| it.node == miss.node && it.group < miss.group)
+                && earlier.state == "succeeded"
+                && (miss.finished..=self.new.at + SKEW_MS).contains(&earlier.finished)
+            {
+                return true;
+            }
+        }
+        false
     }
 
     fn follows_miss(&self) -> bool {

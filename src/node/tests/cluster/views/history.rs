@@ -202,6 +202,8 @@ impl History {
         // Several fires after a parent job may share a second.
         let follows_same =
             |due: &DueTime| due.parts.values().any(|it| it.run.parent_due == first.parent_due);
+        let is_in_range = self.ranges.iter().any(|it| it.count > 0 && it.covers(first.due));
+        let same = same.filter(|due| follows_same(due) || !is_in_range);
         if let Some(due) = same.max_by_key(|due| (follows_same(due), !due.missing(job).is_empty()))
         {
             due.groups.push(first.group);

@@ -2,16 +2,21 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_core::store::{FinalState, Finished, Record};
 use serde_json::Value;
 
-use super::history::{is_late_success, is_range};
+use super::history::{id_of, is_late_success, is_range};
 use super::jobs::{JOBS, WARN_AFTER_MS};
 use super::trial::{SERVERS, SKEW_MS, Trial, items, states_of, text};
+use crate::tests::disk::decode;
 
 pub(crate) const NO_PROCESS_IS_NOT_LONG: &str = "only a process that has run for long is long";
 const NO_PROCESS_IS_NOT_RUNNING: &str = "only a run with a process is running";
 const ENDED_STAYS: &str = "an ended run never changes";
 const SILENT_IS_UNKNOWN: &str = "a run on a node that does not respond has no kill_at";
+
+/// How long after its registration a node may need to report the ends of its former processes.
+const REPORTED_WITHIN_MS: i64 = 1_000;
 
 /// The keys of a lost run that the late report of its node may fill in.
 const REPORTED_LATE: [&str; 11] = [
@@ -90,7 +95,8 @@ impl Trial {
             || format!("{view} has {states:?} for {job}; its oldest process: {oldest_ms:?} ms");
         if states.contains(&"running") {
             self.count("running jobs", true);
-            self.check(NO_PROCESS_IS_NOT_RUNNING, oldest_ms.is_some(), case);
+            let holds = oldest_ms.is_some() || self.has_returned_with_lost_run(job);
+            self.check(NO_PROCESS_IS_NOT_RUNNING, holds, case);
         }
         if states.contains(&"long") {
             self.count("long jobs", true);
@@ -101,6 +107,29 @@ impl Trial {
             "unknown or blocked jobs",
             states.contains(&"unknown") || states.contains(&"blocked"),
         );
+    }
+
+    /// Whether a node has just started, and had a process of `job` that was given up. Until its
+    /// launcher has responded, it takes that process for alive.
+    fn has_returned_with_lost_run(&self, job: &str) -> bool {
+        let mut given_up = BTreeSet::new();
+        for entry in self.world.watch.committed.iter().map(decode) {
+            match entry.record {
+                Record::Finished(Finished { run, ending, .. }) => {
+                    let is_own = self.witness(&id_of(run)).is_some_and(|it| it.job == job);
+                    if is_own && ending.end == FinalState::Lost {
+                        given_up.insert(run.node);
+                    }
+                }
+                Record::Node(member) if self.now() - entry.wall.0 <= REPORTED_WITHIN_MS => {
+                    if given_up.contains(&member.id) {
+                        return true;
+                    }
+                }
+                _ => {}
+            }
+        }
+        false
     }
 
     /// Compares the ended runs with what was shown before. A range of skips may grow.

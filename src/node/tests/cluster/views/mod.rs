@@ -6,8 +6,8 @@
 //! and `alerts` checks the notifications. `ledger` checks which due times must run, be caught up or
 //! be repeated.
 //!
-//! `VIEW_SEEDS=n` runs n simulations, and `VIEW_SEED=n` repeats one. `CLUSTER_TELL` and
-//! `CLUSTER_MISTAKE` work as for the other simulations.
+//! `VIEW_SEEDS=n` runs n simulations, from the seed `VIEW_FROM`, and `VIEW_SEED=n` repeats one.
+//! `CLUSTER_TELL` and `CLUSTER_MISTAKE` work as for the other simulations.
 
 mod alerts;
 mod calm;
@@ -76,9 +76,10 @@ const MINIMUMS: [(&str, u64); 26] = [
 #[test]
 fn each_view_tells_what_the_processes_have_done() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    let first = number("VIEW_FROM").unwrap_or(0);
     let seeds = match number("VIEW_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("VIEW_SEEDS").unwrap_or(SEEDS),
+        None => first..first + number("VIEW_SEEDS").unwrap_or(SEEDS),
     };
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
     let wrong =
