@@ -81,8 +81,9 @@ if [ $1 -eq 0 ]; then
     if [ -n "$units" ]; then
         printf '%%s\n' "bellwether: warning: no job starts these units on this host any more:" "$units" >&2
         # A timer may name any unit, but a masked one does not tell which.
+        installed=$(systemctl list-unit-files --no-legend '*.timer') || :
         timers=$({
-            systemctl list-unit-files --no-legend '*.timer' | cut -d ' ' -f 1 | grep -v '@\.timer$'
+            printf '%%s\n' "$installed" | cut -d ' ' -f 1 | grep -v -e '@\.timer$' -e '^$'
             printf '%%s\n' "$units" | sed 's/\.service$/.timer/'
         } | sort -u | while read -r timer; do
             state=$(systemctl show -p LoadState -p ActiveState -p Unit -- "$timer") || continue
@@ -95,7 +96,7 @@ if [ $1 -eq 0 ]; then
         if [ -n "$timers" ]; then
             printf '%%s\n' "These timers of theirs are off:" "$timers" \
                 "To enable one again, without repeating its last run:" \
-                "touch /var/lib/systemd/timers/stamp-TIMER; systemctl unmask TIMER; systemctl enable --now TIMER" >&2
+                "touch /var/lib/systemd/timers/stamp-TIMER && systemctl unmask TIMER && systemctl enable --now TIMER" >&2
         fi
     fi
 fi
