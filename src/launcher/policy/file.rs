@@ -142,7 +142,12 @@ impl PolicyFile {
     }
 
     fn read_bytes(&self) -> io::Result<Vec<u8>> {
-        let file = File::open(PathHandle::of_root_file(&self.path)?.magic_path())?;
+        let handle = PathHandle::of_root_file(&self.path)?;
+        let file = match File::open(handle.magic_path()) {
+            // There is no /proc, as in a chroot. Only root can make the path lead elsewhere.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => File::open(&self.path)?,
+            opened => opened?,
+        };
         let mut bytes = Vec::new();
         file.take(key_value::FILE_MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
         Ok(bytes)
