@@ -124,7 +124,11 @@ upgrade() {
     check "with all its processes" fails is_sleeping
     job limited '"schedule": "@manually", "command": "true", "limits": {"tasks": 9}'
     check "all nodes have cgroups" bellwether run -f limited
-    check "the default stays" test "$(runs limited | grep -o '"succeeded"' | wc -l)" = 3
+    # Only a package without this file has run a job on all nodes by default.
+    local nodes=3
+    dpkg-deb -c released.deb >/tmp/files
+    if grep -q /defaults.conf /tmp/files; then nodes=1; fi
+    check "the default stays" test "$(runs limited | grep -o '"succeeded"' | wc -l)" = $nodes
 }
 
 boot
