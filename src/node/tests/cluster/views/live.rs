@@ -114,6 +114,7 @@ impl Trial {
     fn has_returned_with_lost_run(&self, job: &str) -> bool {
         let mut given_up = BTreeSet::new();
         for entry in self.world.watch.committed.iter().map(decode) {
+            let is_recent = self.now() - entry.wall.0 <= REPORTED_WITHIN_MS;
             match entry.record {
                 Record::Finished(Finished { run, ending, .. }) => {
                     let is_own = self.witness(&id_of(run)).is_some_and(|it| it.job == job);
@@ -121,11 +122,7 @@ impl Trial {
                         given_up.insert(run.node);
                     }
                 }
-                Record::Node(member) if self.now() - entry.wall.0 <= REPORTED_WITHIN_MS => {
-                    if given_up.contains(&member.id) {
-                        return true;
-                    }
-                }
+                Record::Node(member) if is_recent && given_up.contains(&member.id) => return true,
                 _ => {}
             }
         }
