@@ -148,7 +148,7 @@ pub(crate) fn only(view: &ApiView<'_>, fields: &Fields, mut object: Vec<u8>) -> 
 }
 
 /// The response to a request that stores a job.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct StoredJobResponse {
     /// 200 or 201. A response with status 201 has a `Location` header.
     pub status: u16,

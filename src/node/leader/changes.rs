@@ -6,9 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bellwether_api::{
-    self as api, ChangeKey, ChangeRequest, OnApplied, RunOnce, Scope, StoredJobResponse,
-};
+use bellwether_api::{self as api, ChangeKey, ChangeRequest, OnApplied, RunOnce, Scope};
 use bellwether_base::ident::{Index, JobId, RequestId};
 use bellwether_base::time::Mono;
 use bellwether_core::store::{Job, Operation, Record, RequestKey, SCHEMA, StateChange};
@@ -66,6 +64,8 @@ struct PendingChange {
     scope: Scope,
     key: Option<RequestKey>,
     then: OnApplied,
+    /// The response if the record is void, but an earlier record of the change was not.
+    if_void: Option<Response>,
 }
 
 impl Changes {
@@ -133,7 +133,8 @@ impl Leader {
         self.changes.locked.insert(lock.clone());
         let request = Some(client.id);
         let late_at = cx.now.mono + OUTCOME_WAIT;
-        let pending = PendingChange { request, late_at, lock, actor, scope, key, then };
+        let pending =
+            PendingChange { request, late_at, lock, actor, scope, key, then, if_void: None };
         self.append_change(cx, record, pending);
     }
 
@@ -279,37 +280,34 @@ impl Leader {
             self.changes.locked.remove(&lock);
         }
         let Some(mut pending) = self.changes.pending.remove(&index) else { return };
-        let mut is_void = matches!(change, StateChange::Void(_));
-        if let OnApplied::Stored(StoredJobResponse { warnings, run_once, .. }) = &mut pending.then {
-            match run_once {
-                RunOnce::Wanted if !is_void => {
-                    let claim = match pending.lock.job(cx.replica.state()) {
-                        Some(job) => api::claim_manually(&self.api_view(cx), job),
-                        None => Err("it was deleted".into()),
-                    };
-                    match claim {
-                        Ok(record) => {
-                            *run_once = RunOnce::Done;
-                            pending.late_at = cx.now.mono + OUTCOME_WAIT;
-                            let record = api::keyed(record, pending.key.clone());
-                            return self.append_change(cx, record, pending);
-                        }
-                        Err(why) => {
-                            *run_once = RunOnce::No;
-                            warnings.push(format!("runoncreate: {why}"));
-                        }
-                    }
+        let is_void = matches!(change, StateChange::Void(_));
+        if let OnApplied::Stored(stored) = &mut pending.then
+            && stored.run_once == RunOnce::Wanted
+            && !is_void
+        {
+            stored.run_once = RunOnce::No;
+            let view = self.api_view(cx);
+            let claim = match pending.lock.job(view.state) {
+                Some(job) => api::claim_manually(&view, job),
+                None => Err("it was deleted".into()),
+            };
+            match claim {
+                Ok(record) => {
+                    // By the time that the claim is void, the job may be gone.
+                    let mut not_run = stored.clone();
+                    not_run.warnings.push(NOT_RUN.to_owned());
+                    let not_run = OnApplied::Stored(not_run);
+                    let view = view.within(&pending.scope);
+                    pending.if_void = Some(api::applied(&view, &pending.lock, not_run, index));
+                    stored.run_once = RunOnce::Done;
+                    pending.late_at = cx.now.mono + OUTCOME_WAIT;
+                    let record = api::keyed(record, pending.key.clone());
+                    return self.append_change(cx, record, pending);
                 }
-                // The job is stored, but the claim after it was void.
-                RunOnce::Done if is_void => {
-                    *run_once = RunOnce::No;
-                    is_void = false;
-                    warnings.push(NOT_RUN.to_owned());
-                }
-                RunOnce::Wanted | RunOnce::Done | RunOnce::No => {}
+                Err(why) => stored.warnings.push(format!("runoncreate: {why}")),
             }
         }
-        let PendingChange { request, lock, scope, key, then, .. } = pending;
+        let PendingChange { request, lock, scope, key, then, if_void, .. } = pending;
         self.changes.locked.remove(&lock);
         if let Some(key) = key {
             self.changes.keys.remove(&key.text);
@@ -318,7 +316,7 @@ impl Leader {
             return cx.responder().ask_leftovers(request, query);
         }
         let response = if is_void {
-            api::overtaken()
+            if_void.unwrap_or_else(api::overtaken)
         } else {
             api::applied(&self.api_view(cx).within(&scope), &lock, then, index)
         };
@@ -402,7 +400,7 @@ mod tests {
     use bellwether_base::time::Second;
     use bellwether_core::job::{Catchup, Spec};
     use bellwether_core::store::{Member, Record, SCHEMA, Servers};
-    use bellwether_http::Method;
+    use bellwether_http::{Body, Method};
 
     use crate::Input;
     use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync, sync_one};
@@ -484,6 +482,21 @@ mod tests {
         assert_eq!(shown, [(404, false), (201, false), (201, true), (200, false)]);
         assert_eq!(node.state().applied().0, index + 1);
         assert!(node.state().job_named("a").is_some());
+    }
+
+    /// An ephemeral job is deleted like this, when an earlier run of it succeeds.
+    #[test]
+    fn a_job_that_is_deleted_before_its_run_on_create_is_reported_as_stored() {
+        let mut node = node_after(records_of(&every_second()), 0);
+        sync(&mut node);
+        let job = node.state().job_named("a").unwrap().id;
+        ask(&mut node, Method::Patch, "/v1/jobs/a?runoncreate", r#"{"owner":"x"}"#);
+        node.append(Record::JobDelete { job, kill: false }, "test");
+        let answers = sync(&mut node);
+        let Body::Bytes(body) = &answers[0].body else { panic!("{answers:?}") };
+        let body = String::from_utf8_lossy(body);
+        assert_eq!(answers[0].status, 201, "{body}");
+        assert!(body.contains(r#""owner":"x""#) && body.contains(super::NOT_RUN), "{body}");
     }
 
     /// An older server would halt at a record that it can't read.
