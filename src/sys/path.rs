@@ -92,6 +92,30 @@ impl PathHandle {
         PathBuf::from(format!("/proc/self/fd/{}", self.0.as_raw_fd()))
     }
 
+    /// Opens this very file for reading. `path` is where it was found, and is used only on a system
+    /// without /proc, such as a chroot.
+    ///
+    /// # Errors
+    /// Those of open(2), and one that says that `path` now leads to another file.
+    pub fn open_for_reading(&self, path: &Path) -> io::Result<File> {
+        match File::open(self.magic_path()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => self.open_again(path),
+            opened => opened,
+        }
+    }
+
+    fn open_again(&self, path: &Path) -> io::Result<File> {
+        // Opening a FIFO would block.
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+        let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+        let found = self.metadata()?;
+        let opened = file.metadata()?;
+        if found.dev() != opened.dev() || found.ino() != opened.ino() {
+            return Err(io::Error::other("was replaced while it was being opened"));
+        }
+        Ok(file)
+    }
+
     /// The target of this symbolic link.
     fn read_link(&self) -> io::Result<PathBuf> {
         let target = rustix::fs::readlinkat(&self.0, "", Vec::new())?;
@@ -137,6 +161,19 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt, lchown, symlink};
 
     use super::*;
+
+    #[test]
+    fn without_proc_only_the_file_that_was_found_is_opened() {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("file");
+        fs::write(&path, "first").unwrap();
+        let handle = PathHandle::open(&path).unwrap();
+        assert_eq!(io::read_to_string(handle.open_again(&path).unwrap()).unwrap(), "first");
+        fs::remove_file(&path).unwrap();
+        rustix::fs::mkfifoat(CWD, &path, Mode::RUSR).unwrap();
+        let error = handle.open_again(&path).unwrap_err();
+        assert!(error.to_string().contains("was replaced"), "{error}");
+    }
 
     #[test]
     fn a_path_of_root_has_no_part_that_another_user_can_change() {

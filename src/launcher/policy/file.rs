@@ -2,7 +2,6 @@
 //! configuration file.
 
 use std::ffi::CString;
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
 
@@ -142,12 +141,7 @@ impl PolicyFile {
     }
 
     fn read_bytes(&self) -> io::Result<Vec<u8>> {
-        let handle = PathHandle::of_root_file(&self.path)?;
-        let file = match File::open(handle.magic_path()) {
-            // There is no /proc, as in a chroot. Only root can make the path lead elsewhere.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => File::open(&self.path)?,
-            opened => opened?,
-        };
+        let file = PathHandle::of_root_file(&self.path)?.open_for_reading(&self.path)?;
         let mut bytes = Vec::new();
         file.take(key_value::FILE_MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
         Ok(bytes)

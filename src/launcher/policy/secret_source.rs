@@ -2,7 +2,6 @@
 //!
 //! No message contains a value, or a part of a line that may be one.
 
-use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -109,7 +108,7 @@ fn read(path: &Path, owner: PathOwner) -> io::Result<Vec<u8>> {
              defaultMode: 0400 (Kubernetes) or mode: 0400 (Docker)",
         ));
     }
-    let value = read_limited(File::open(handle.magic_path())?, VALUE_MAX_BYTES)?;
+    let value = read_limited(handle.open_for_reading(path)?, VALUE_MAX_BYTES)?;
     let content = value.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&value);
     if content.trim_ascii().is_empty() {
         return Err(io::Error::other("is empty"));

@@ -323,6 +323,11 @@ fn the_recipes_of_the_manual_work() {
     let script = recipe.concat().replace("/etc/bellwether", &home.path().to_string_lossy());
     let script = script.replace("launcher.conf", "policy").replace("bellwether-job", "root");
     assert_eq!(follow(&agent, &script).matches("\n********\n").count(), 2);
+    // A package may be installed in a chroot that has no /proc.
+    let program = env!("CARGO_BIN_EXE_bellwether");
+    let check =
+        format!("unshare -m sh -ec 'mount -t tmpfs none /proc; {program} check-config policy'");
+    follow(&agent, &format!("cd {}; {check}", home.path().display()));
     let check = "chmod 644 secrets/db-password; ! bellwether check-config policy";
     let said = follow(&agent, &format!("cd {}; {check}", home.path().display()));
     assert!(said.contains("secret db-password: ") && said.contains("chmod 600"), "{said}");
