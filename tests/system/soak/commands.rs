@@ -1,8 +1,8 @@
 //! Compares what `why`, `status`, `jobs` and `rerun` say after a soak with the witness files. Then
 //! `rerun --since` must do the work that is missing, and no other.
 
-use super::work::{self, Job, Outcome, Work, outcome, problems, second_of, time_of};
-use crate::common::{Agent, DEADLINE, program, wait_until};
+use super::work::{self, Job, Outcome, PERIOD_S, Work, outcome, problems, second_of, time_of};
+use crate::common::{Agent, DEADLINE, pass, program, wait_until};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,12 +45,18 @@ impl Commands {
     /// Ends the schedules. The jobs stay enabled, because a disabled one does not count as failing.
     /// Returns when their last runs have ended.
     pub(crate) fn finish(&mut self, servers: &[Agent]) {
+        let user = User { servers, turn: Cell::new(0) };
+        // A failure that ends after the success of a later due time leaves the job failing. The
+        // witnesses do not show when a run has ended for the leader, so the newest due time must
+        // come after all the runs that a fault has delayed.
+        user.wait_for_ends_until(&self.jobs, jiff::Timestamp::now().as_second());
+        pass(Duration::from_secs(2 * PERIOD_S.unsigned_abs()));
         for job in &self.jobs {
             let shown = patch(&servers[0], job, &json!({"schedule": "@manually"}));
             let second = |key: &str| second_of(shown[key].as_str().expect("a time"));
             self.periods.push(second("created_at") + 1..=second("updated_at"));
         }
-        User { servers, turn: Cell::new(0) }.wait_for_ends(&self.jobs);
+        user.wait_for_ends(&self.jobs);
     }
 
     /// Checks the commands before and after the reruns, and returns a summary. `status` names only
@@ -153,11 +159,24 @@ impl User<'_> {
 
     /// Unlike the list of open runs, this also waits for a retry that is not yet decided.
     fn wait_for_ends(&self, jobs: &[Job]) {
+        self.wait_for_ends_until(jobs, i64::MAX);
+    }
+
+    /// The same for the due times up to the second `last`.
+    fn wait_for_ends_until(&self, jobs: &[Job], last: i64) {
+        let is_awaited = |due: &Value| {
+            let second = second_of(due["scheduled_for"].as_str().expect("a time"));
+            due["outcome"] == "open" && second <= last
+        };
         for job in jobs {
             let path = format!("/v1/jobs/{}/outcomes?consistent&_end=1000", job.name);
             wait_until(RERUNS_WITHIN, "each due time has ended", || {
                 let reply = self.servers[0].unix().try_request("GET", &path, &[], None).ok()?;
-                (reply.status == 200 && !reply.text().contains(r#""outcome":"open""#)).then_some(())
+                if reply.status != 200 {
+                    return None;
+                }
+                let outcomes = reply.json();
+                (!outcomes.as_array().expect("a list").iter().any(is_awaited)).then_some(())
             });
         }
     }

@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 /// The jobs are due at each even second.
-const PERIOD_S: i64 = 2;
+pub(crate) const PERIOD_S: i64 = 2;
 /// The part of the work of a job that any node may do.
 const ANY_NODE: &str = "any";
 
