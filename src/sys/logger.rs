@@ -278,6 +278,7 @@ impl DaemonLog {
         let time = if self.is_journal { None } else { Some(clock::now().wall.rfc3339()) };
         let level = level.as_str().to_lowercase();
         if self.json {
+            // `BTreeMap::from` would add a sorting routine to the launcher, whose size is limited.
             let mut members = BTreeMap::new();
             members.insert("level", level.as_str());
             members.insert("msg", message);

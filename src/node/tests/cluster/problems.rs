@@ -290,7 +290,7 @@ fn a_job_whose_last_node_is_removed_has_a_problem_until_it_has_another() {
     assert_eq!(told(&world), [[Failure, Recovery]]);
 }
 
-/// A node that was replaced stays in the registry as one that has left, with its tags.
+/// Such a node stays in the registry, with its tags.
 #[test]
 fn a_node_that_has_left_does_not_count_for_the_tags_of_a_job() {
     let mut world = with_two_workers(11);
