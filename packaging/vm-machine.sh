@@ -94,15 +94,31 @@ if [ -n "${MACHINE_DISK:-}" ]; then
     truncate -s "$MACHINE_DISK" "$work/second"
     host+=("ubd1=$work/second")
 fi
-# In a PID namespace of its own, so that nothing of the machine outlives this script.
-timeout -k 1 "$limit_s" unshare --pid --fork --kill-child linux.uml "mem=${MACHINE_MEMORY:-768M}" uml_dir="$work" \
-    ubd0="$work/disk,$image" root=/dev/ubda rw hostfs="$work/host" con=null con0=null,fd:2 \
-    ssl=null quiet selinux=0 "${host[@]}" </dev/null >"$work/log" 2>&1 &
-machine=$!
-# A kernel with a network can hang after it has halted.
-while kill -0 "$machine" 2>/dev/null && [ ! -s "$work/host/code" ]; do sleep 0.5; done
-kill "$machine" 2>/dev/null || :
-wait "$machine" 2>/dev/null || :
+
+# Runs the kernel in a PID namespace of its own, so that nothing of the machine outlives this script.
+# A shell is process 1 there, because that process cannot abort: it would spin until the limit.
+run_kernel() {
+    timeout -k 1 "$limit_s" unshare --pid --fork --kill-child sh -c 'linux.uml "$@"; exit' sh \
+        "mem=${MACHINE_MEMORY:-768M}" uml_dir="$work" ubd0="$work/disk,$image" root=/dev/ubda rw \
+        hostfs="$work/host" con=null con0=null,fd:2 ssl=null quiet selinux=0 "${host[@]}" \
+        </dev/null >"$work/log" 2>&1 &
+    local machine=$!
+    # A kernel with a network can hang after it has halted.
+    while kill -0 "$machine" 2>/dev/null && [ ! -s "$work/host/code" ]; do sleep 0.5; done
+    kill "$machine" 2>/dev/null || :
+    wait "$machine" 2>/dev/null || :
+}
+
+# Whether the guest had shut down for a reboot, and the kernel aborted while it restarted itself.
+has_failed_to_restart() {
+    [[ $(tail -n 2 "$work/log") = 'reboot: Restarting system'*Aborted* ]]
+}
+
+run_kernel
+while has_failed_to_restart; do
+    echo "machine.sh: the kernel has failed to restart itself, and is started again" >&2
+    run_kernel
+done
 sleep 0.2
 kill "$tail"
 if [ ! -s "$work/host/code" ]; then
