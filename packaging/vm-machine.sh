@@ -95,8 +95,8 @@ if [ -n "${MACHINE_DISK:-}" ]; then
     host+=("ubd1=$work/second")
 fi
 
-# Runs the kernel in a PID namespace of its own, so that nothing of the machine outlives this script.
-# A shell is process 1 there, because that process cannot abort: it would spin until the limit.
+# Runs the kernel in a PID namespace of its own, so that nothing of the machine outlives this
+# script. A shell is process 1 there: a kernel in that place cannot abort, and spins instead.
 run_kernel() {
     timeout -k 1 "$limit_s" unshare --pid --fork --kill-child sh -c 'linux.uml "$@"; exit' sh \
         "mem=${MACHINE_MEMORY:-768M}" uml_dir="$work" ubd0="$work/disk,$image" root=/dev/ubda rw \
