@@ -56,9 +56,9 @@ run_each() {
 }
 
 # A leader that gets no processor for a second loses its office, so the trials of clusters come first,
-# with little beside them. The tests that queue for a browser get a process of their own. The rest is
-# all that these filters do not match.
-trials="cluster:: soak:: survival:: processes::faults::"
+# with little beside them. So does completion, which gives up after half a second. The tests that
+# queue for a browser get a process of their own. The rest is all that these filters do not match.
+trials="cluster:: soak:: survival:: processes::faults:: commands::completion::"
 browser=browser::
 skip() { printf -- '--skip %s ' "$@"; }
 
