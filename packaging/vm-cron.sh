@@ -106,6 +106,16 @@ check "status names the remedy" prints 'metadata.crontab' bellwether status
 crontab -u alice /tmp/moved
 until_true 150 "the problem ends" fails problem
 
+step "a variable of a moved line is changed"
+sed 's/hello world/good night/' /tmp/moved | crontab -u alice -
+until_true 300 "it is a standing problem" problem
+check "the comparison names it" prints 'a variable above' bellwether migrate cron --all --check
+checksum=$(grep -o '[0-9a-f]\{16\}$' /run/out | head -n 1)
+crontab -u alice -l | sed "s/checksum .*/checksum $checksum/" | crontab -u alice -
+check "its remedy" bellwether migrate cron --all --check
+until_true 150 "the problem ends" fails problem
+crontab -u alice /tmp/moved
+
 follow cron.md 'Go back to cron'
 check "the crontabs are as before" diff /tmp/before <(crontabs)
 check "no job is left" test -z "$(bellwether jobs -o name)"

@@ -260,8 +260,8 @@ fn check_crontab<'a>(
 ) -> Option<Finding> {
     origin.strip_prefix(&member.name)?.strip_prefix(':')?;
     let comments = facts.policy.as_ref()?.moved_lines.as_ref()?;
-    let message = "the moved line is back, or its comment was edited or removed, and the job runs \
-                   as before; run \"bellwether migrate cron --all --check\" there, or remove \
+    let message = "the moved line is back, or its comment or a variable has changed, and the job \
+                   runs as before; run \"bellwether migrate cron --all --check\" there, or remove \
                    metadata.crontab from the job if all is well";
     let subject = ProblemSubject::Crontab(origin.to_owned());
     let finding = Finding::new(ProblemCause::CrontabChanged, subject, message);

@@ -1,5 +1,5 @@
 //! Finds the comments that `migrate cron` has left in crontabs, so that the agent can tell when one
-//! is gone or edited. Only their hashes leave the launcher.
+//! is gone or edited, or a variable has changed. Only their hashes leave the launcher.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, File};
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bellwether_base::exec::crontab::{
-    CrontabKind, Dialect, MovedLine, fingerprint, ignored_name, moved_line,
+    CrontabKind, Dialect, MovedLine, fingerprint, ignored_name, moved_line, outdated_checksums,
 };
 use bellwether_base::time::Mono;
 use bellwether_sys::file::read_limited;
@@ -57,8 +57,12 @@ fn search(root: &Path) -> Option<BTreeSet<u64>> {
     (found.len() <= LINES_MAX).then_some(found)
 }
 
-/// The hashes of the comments in `crontab`, except those whose line is there again.
+/// The hashes of the comments in `crontab`, except those whose line is there again. None of them
+/// counts if a variable has changed.
 fn comments(crontab: &[u8]) -> Vec<u64> {
+    if !outdated_checksums(crontab).is_empty() {
+        return Vec::new();
+    }
     let lines = || crontab.split(|byte| *byte == b'\n');
     let all: HashSet<&[u8]> = lines().map(<[u8]>::trim_ascii).collect();
     let mut found = Vec::new();
@@ -96,13 +100,15 @@ fn crontabs(root: &Path) -> Option<Vec<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bellwether_base::exec::crontab::checksum_comment;
 
     #[test]
     fn the_comments_of_all_crontabs_are_found_within_the_limits() {
         let comment = |name: &str| format!("#bellwether {name} 2026-01-02T03:04:15Z @daily x\n");
         let many: String = (0..=LINES_MAX).map(|number| comment(&number.to_string())).collect();
+        let below = comment("b") + &checksum_comment(b"A=1\n");
         let long = " ".repeat(BYTES_MAX as usize);
-        let rows: [(&str, String, Option<&[&str]>); 12] = [
+        let rows: [(&str, String, Option<&[&str]>); 14] = [
             ("etc/cron.d/shop", comment("b") + &comment("c"), Some(&["a", "b", "c"])),
             ("var/spool/cron/crontabs/ann", comment("b"), Some(&["a", "b"])),
             ("var/spool/cron/tabs/ann", comment("b"), Some(&["a", "b"])),
@@ -110,6 +116,8 @@ mod tests {
             ("etc/cron.d/shop", format!("#{}", comment("b")), Some(&["a"])),
             ("etc/cron.d/shop", comment("b") + " @daily x \n", Some(&["a"])),
             ("etc/cron.d/shop", comment("b") + "#@daily x\n@daily y\n", Some(&["a", "b"])),
+            ("etc/cron.d/shop", format!("A=1\n{below}"), Some(&["a", "b"])),
+            ("etc/cron.d/shop", format!("A=2\n{below}"), Some(&["a"])),
             ("etc/cron.d/shop.dpkg-old", comment("b"), Some(&["a"])),
             ("etc/cron.d/shop.disabled", comment("b"), Some(&["a"])),
             ("etc/cron.d/shop~", comment("b"), Some(&["a"])),

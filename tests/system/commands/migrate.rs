@@ -85,7 +85,10 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
     let table = host.table();
     let (start, end) = table.split_once("Z ").expect("a marker");
     assert!(start.starts_with(&format!("MAILTO=\"\"\n#bellwether {name} 2")), "{table}");
-    assert_eq!(Some(end), CRONTAB.strip_prefix("MAILTO=\"\"\n"));
+    let checksum = table.lines().nth(2).expect("a third line");
+    assert!(checksum.starts_with("# bellwether does not follow changes"), "{table}");
+    let end = end.replace(&format!("{checksum}\n"), "");
+    assert_eq!(Some(&*end), CRONTAB.strip_prefix("MAILTO=\"\"\n"));
     let saved = fs::read_dir(host.file("saved")).expect("a directory").flatten();
     assert!(saved.map(|file| fs::read_to_string(file.path()).expect("text")).eq([CRONTAB]));
 
@@ -96,6 +99,8 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
     }
     for (changed, wanted) in [
         (table.replace("0 3 1 1", "0 4 1 1"), "line 2: runs with its old text"),
+        (table.replace("MAILTO=\"\"", "MAILTO=ann"), "line 3: a variable above has changed"),
+        (format!("PATH=/opt\n{table}"), "line 4: a variable above has changed"),
         (table.replace(&name, "gone"), "line 2: runs nowhere: the job gone"),
         (CRONTAB.replace("0 3 1 1", "45 3 1 1"), "line 2: runs twice: the job backup-2."),
         (String::new(), "is gone, but the job still runs"),

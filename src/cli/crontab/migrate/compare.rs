@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bellwether_base::exec::crontab::fingerprint;
+use bellwether_base::exec::crontab::{fingerprint, outdated_checksums};
 use bellwether_core::problems::essence;
 
 use super::marker;
@@ -29,7 +29,7 @@ pub(super) struct Mismatch {
     pub(super) kind: MismatchKind,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum MismatchKind {
     /// Cron runs the line, and the job runs the same command.
     Twice,
@@ -41,13 +41,15 @@ pub(super) enum MismatchKind {
     Edited,
     /// That comment was removed.
     Removed,
+    /// A variable above this checksum has changed. The value is the checksum that would be right.
+    Variables(String),
 }
 
 impl Mismatch {
     /// What is wrong, and the remedy.
     pub(super) fn message(&self) -> String {
         let job = &self.job;
-        match self.kind {
+        match &self.kind {
             MismatchKind::Twice => format!(
                 "runs twice: the job {job} has the same command; remove the line or the job"
             ),
@@ -65,6 +67,10 @@ impl Mismatch {
             MismatchKind::Removed => format!(
                 "the line of the job {job} is gone, but the job still runs; to stop it, use job \
                  delete"
+            ),
+            MismatchKind::Variables(checksum) => format!(
+                "a variable above has changed, and the jobs keep the old value; use migrate cron \
+                 --undo and migrate again, or use job edit and change the checksum to {checksum}"
             ),
         }
     }
@@ -96,6 +102,11 @@ pub(super) fn compare(
             None => note(Some(number), marker.job, MismatchKind::Nowhere),
         }
     }
+    if let Some(job) = marked.first() {
+        for (number, checksum) in outdated_checksums(crontab) {
+            note(Some(number), job, MismatchKind::Variables(checksum));
+        }
+    }
     let mut by_command: BTreeMap<(&str, &str), Vec<&HostJob>> = BTreeMap::new();
     for job in on_host {
         by_command.entry((&job.user, essence(&job.command))).or_default().push(job);
@@ -125,13 +136,19 @@ pub(super) fn compare(
 mod tests {
     use super::JobState::{Disabled, Enabled, Staged};
     use super::*;
+    use bellwether_base::exec::crontab::checksum_comment;
     use bellwether_crontab::{Dialect, ImportRules, read_crontab};
 
     #[test]
     fn each_way_in_which_a_crontab_and_its_job_drift_apart_is_found() {
         const LINE: &str = "15 2 * * * dump\n";
         let moved = |line: &str| format!("#bellwether j 1970-01-01T00:00:15Z {line}");
+        let checked = |start: &str| format!("{start}{}", checksum_comment(b"A=1"));
+        let changed = "3 Variables(\"2164eae8d26c1aeb\")";
         for (crontab, state, wanted) in [
+            (checked(&format!("A=1\n{}", moved(LINE))), Some(Enabled), ""),
+            (checked(&format!("A=2\n{}", moved(LINE))), Some(Enabled), changed),
+            (checked("A=2\n"), None, ""),
             (moved(LINE), Some(Enabled), ""),
             (moved(LINE), Some(Disabled), ""),
             (moved(LINE) + "0 9 * * * dump\n@daily other\n", Some(Enabled), ""),

@@ -95,7 +95,8 @@ fn commit(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
             for job in enabled.filter(|job| plan.old_jobs.contains(&job.name)) {
                 site.stage(&job.name)?;
             }
-            marker::restore(&plan.crontab, |number| plan.lines.contains_key(&number))
+            let is_wanted = |number| plan.lines.contains_key(&number);
+            marker::tidied(&marker::restore(&plan.crontab, is_wanted))
         }
     };
     if site.read()? != plan.crontab {
