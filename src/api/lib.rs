@@ -65,6 +65,7 @@ pub use response::group::group_of;
 pub use response::incremental::IncrementalRead;
 pub use response::stream::{ResponseStream, StreamProgress};
 pub use router::idempotency::{add_key, key_text};
+pub use router::params::ACTIONS as AUDIT_ACTIONS;
 pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::leftovers::{LeftoverQuery, NodeLeftovers};
 pub use runs::output::{OutputHead, OutputRequest, output_head};

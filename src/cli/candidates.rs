@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
+use bellwether_api::AUDIT_ACTIONS;
 use bellwether_api::types::{
     DeletedJob, Execution, ExecutionState, Job, JobVersion, JsonStr, Member, MetadataSummary,
     Suspension, SuspensionKind,
@@ -131,11 +132,7 @@ fn values(client: &ApiClient<'_>, kind: Values, partial: &Partial) -> Result<Vec
             let words = ExecutionState::WORDS.iter().map(|(_, word)| *word).chain(["open"]);
             words.map(|word| format!("{earlier}{word}")).collect()
         }
-        Values::AuditActions => {
-            let action = client.parameter("get", "/v1/audit/changes", "action")?;
-            let words = action["schema"]["enum"].as_array().into_iter().flatten();
-            words.filter_map(|word| Some(word.as_str()?.to_owned())).collect()
-        }
+        Values::AuditActions => AUDIT_ACTIONS.into_iter().map(Into::into).collect(),
     })
 }
 

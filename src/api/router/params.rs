@@ -296,7 +296,7 @@ pub(crate) const NEW: Param = text("new", "The server that replaces it");
 pub(crate) const TO: Param = text("to", "The voter that is to lead; by default any");
 
 /// The actions of the entries in all parts of the audit log.
-pub(crate) const ACTIONS: [&str; 32] = [
+pub const ACTIONS: [&str; 32] = [
     "create",
     "change",
     "enable",

@@ -303,12 +303,7 @@ impl<'a> ApiClient<'a> {
     }
 
     /// How the agent describes a parameter of a route; null if it does not have it.
-    pub(super) fn parameter(
-        &self,
-        method: &str,
-        path: &str,
-        name: &str,
-    ) -> Result<&Value, Failure> {
+    fn parameter(&self, method: &str, path: &str, name: &str) -> Result<&Value, Failure> {
         let all = self.document()?["paths"][path][method]["parameters"].as_array();
         Ok(all.into_iter().flatten().find(|known| known["name"] == name).unwrap_or(&Value::Null))
     }
