@@ -185,9 +185,9 @@ old_kernel() {
     for unit in bellwether bellwether-launcher; do
         mkdir -p /run/systemd/system/$unit.service.d
         # Each possible descriptor is now closed with a call, which takes very long in this machine.
-        # shellcheck disable=SC2086 # a list of words
-        printf '[Service]\nLimitNOFILE=1024\nSystemCallFilter=~%s\n' "$(printf '%s:ENOSYS ' $calls)" \
-            >/run/systemd/system/$unit.service.d/old.conf
+        # The file comes after test.conf. systemd 257 refuses CALL:ENOSYS in a list of allowed calls.
+        printf '%s\n' '[Service]' LimitNOFILE=1024 SystemCallErrorNumber=ENOSYS \
+            "SystemCallFilter=~$calls" >/run/systemd/system/$unit.service.d/with-old-kernel.conf
     done
     systemctl daemon-reload
     check "restart" systemctl restart bellwether-launcher bellwether
