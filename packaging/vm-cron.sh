@@ -112,7 +112,7 @@ until_true 300 "it is a standing problem" problem
 check "the comparison names it" prints 'a variable above' bellwether migrate cron --all --check
 checksum=$(grep -o '[0-9a-f]\{16\}$' /run/out | head -n 1)
 crontab -u alice -l | sed "s/checksum .*/checksum $checksum/" | crontab -u alice -
-check "its remedy" bellwether migrate cron --all --check
+check "its remedy" bellwether migrate cron --user alice --check
 until_true 150 "the problem ends" fails problem
 crontab -u alice /tmp/moved
 
