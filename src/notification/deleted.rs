@@ -118,14 +118,14 @@ fn worst(runs: impl Iterator<Item = Execution>) -> Option<Execution> {
 }
 
 /// Whether `execution` is a last attempt that has failed, and not at someone's request.
-fn is_failure(execution: &Execution) -> bool {
+pub(super) fn is_failure(execution: &Execution) -> bool {
     let Some(ending) = execution.run.outcome() else { return false };
     let was_killed = ending.reason == Some(Reason::Killed)
         || (ending.end == FinalState::Killed && !ending.is_interrupted());
     ending.is_error() && !execution.run.retried && !was_killed
 }
 
-fn is_lost(execution: &Execution) -> bool {
+pub(super) fn is_lost(execution: &Execution) -> bool {
     execution.run.outcome().is_some_and(|ending| ending.end == FinalState::Lost)
 }
 

@@ -23,6 +23,7 @@ mod nodes;
 mod outbox;
 pub(crate) mod outcome;
 mod output;
+mod params;
 mod payload;
 mod problems;
 mod readable;

@@ -1,10 +1,11 @@
-//! Notifications about single runs: their start, their end, their output, and the failures of
-//! deleted jobs.
+//! Notifications about single runs: their start, their end, their output, and the failures that
+//! no alert names.
 //!
 //! They are decided in the order of the journal. The state has the [`RunPosition`] up to which that
 //! is done, so a new leader finds the rest in the history of the jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::rng::stable_hash;
@@ -17,7 +18,7 @@ use bellwether_core::store::{
     StateChange,
 };
 
-use super::deleted;
+use super::{deleted, params};
 
 /// Most events that wait for a decision. Further ones are dropped and counted.
 const RUN_EVENTS_MAX: usize = 100_000;
@@ -27,8 +28,8 @@ const DECIDED_AT_ONCE: usize = 1_000;
 /// The events of runs about which nothing is decided yet.
 #[derive(Debug)]
 pub(super) struct RunEvents {
-    /// The events by the record that has caused them, their run and [`RunEvent::replaces_alert`].
-    queue: BTreeMap<(Index, RunId, bool), RunEvent>,
+    /// The events by the record that has caused them, their run and their purpose.
+    queue: BTreeMap<(Index, RunId, Purpose), RunEvent>,
     /// Failed runs that need a retry. If that is cancelled, they are the last attempt.
     retrying: BTreeMap<RunId, (JobId, Execution)>,
     /// The last record that was applied before this leader began to watch.
@@ -53,8 +54,18 @@ struct RunEvent {
     has_output: bool,
     /// Whether it is older than the rules in the settings.
     is_before_settings: bool,
-    /// Whether it is the failure of a deleted job, for the recipients of alerts.
-    replaces_alert: bool,
+    purpose: Purpose,
+}
+
+/// Why an event may be notified.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Purpose {
+    /// Rules ask for such events.
+    Rules,
+    /// It is the failure of a deleted job, for the recipients of alerts.
+    DeletedJob,
+    /// It is a failure with parameters, for the recipients of an open alert.
+    Params,
 }
 
 impl RunEvents {
@@ -91,6 +102,7 @@ impl RunEvents {
             }
         }
         self.note_deleted_failures(state, change);
+        self.note_failed_params(state);
         for &(job, run) in state.dequeued().iter().filter(|(_, run)| run.attempt == 1) {
             if let Some(execution) = self.execution(state, job, run) {
                 self.push(index, RunEvent::start(job, execution, at));
@@ -134,6 +146,9 @@ impl RunEvents {
                 let at = finished.max(job.deletion().map(|it| it.until)).unwrap_or_default();
                 self.push(index, RunEvent::deleted_failure(job.id, failure, at));
             }
+        }
+        if state.notifications().notified(job.id).next().is_some() {
+            self.push_failed_params(job, Index(position.index.0 + 1)..=self.began);
         }
         if !self.concerns(state, job.id) {
             return;
@@ -189,11 +204,12 @@ impl RunEvents {
             }
             let defaults = if event.is_before_settings { &[] } else { defaults };
             let rules = rules(&job.spec, defaults);
-            if event.replaces_alert {
-                decided.extend(deleted::reports(state, job, &rules, event.execution, event.at));
-            } else {
-                decided.extend(event.notifications(state, &rules));
-            }
+            let RunEvent { execution, at, .. } = event;
+            decided.extend(match event.purpose {
+                Purpose::Rules => event.notifications(state, &rules),
+                Purpose::DeletedJob => deleted::reports(state, job, &rules, execution, at),
+                Purpose::Params => params::notifications(state, job, &rules, execution, at),
+            });
             if decided.len() >= DECIDED_AT_ONCE {
                 break;
             }
@@ -232,6 +248,31 @@ impl RunEvents {
         }
     }
 
+    /// Notes the failures with parameters that the record that was just applied has made final.
+    fn note_failed_params(&mut self, state: &State) {
+        let mut seen = BTreeSet::<JobId>::new();
+        for ended in state.ended() {
+            if let Some(job) = state.job(ended.job)
+                && let Some(inputs) = job.inputs(ended.execution.group)
+                && !inputs.params().is_empty()
+                && seen.insert(job.id)
+            {
+                self.push_failed_params(job, state.applied()..=state.applied());
+            }
+        }
+    }
+
+    fn push_failed_params(&mut self, job: &Job, records: RangeInclusive<Index>) {
+        for (index, failure) in params::candidates(job) {
+            if records.contains(&index)
+                && let Some(ending) = failure.run.outcome()
+            {
+                let event = RunEvent::end(job.id, failure, true, ending.finished);
+                self.push(index, RunEvent { purpose: Purpose::Params, ..event });
+            }
+        }
+    }
+
     /// Ends the failed runs that will get no retry after all.
     fn end_cancelled(&mut self, state: &State) {
         let cancelled = self.retrying.keys().filter(|run| state.owed_retry(**run).is_none());
@@ -265,7 +306,7 @@ impl RunEvents {
             return;
         }
         if self.queue.len() < RUN_EVENTS_MAX {
-            self.queue.insert((index, event.execution.id(), event.replaces_alert), event);
+            self.queue.insert((index, event.execution.id(), event.purpose), event);
         } else {
             self.dropped += 1;
         }
@@ -281,12 +322,12 @@ impl RunEvent {
             kind: Some(NotificationKind::Start),
             has_output: false,
             is_before_settings: false,
-            replaces_alert: false,
+            purpose: Purpose::Rules,
         }
     }
 
     fn deleted_failure(job: JobId, execution: Execution, at: Wall) -> Self {
-        Self { replaces_alert: true, ..Self::end(job, execution, true, at) }
+        Self { purpose: Purpose::DeletedJob, ..Self::end(job, execution, true, at) }
     }
 
     fn end(job: JobId, execution: Execution, is_last: bool, at: Wall) -> Self {
@@ -302,7 +343,7 @@ impl RunEvent {
             kind,
             has_output: execution.may_have_output(),
             is_before_settings: false,
-            replaces_alert: false,
+            purpose: Purpose::Rules,
         }
     }
 

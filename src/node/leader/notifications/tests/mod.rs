@@ -23,6 +23,7 @@ use crate::{DiskSpace, Durable, Input, Node};
 mod addresses;
 mod deleted;
 mod misses;
+mod params;
 mod reports;
 mod silences;
 
@@ -224,6 +225,10 @@ impl Office {
     }
 
     fn claim_on(&mut self, name: &str, targets: Vec<NodeId>) -> Index {
+        self.claim_with(name, targets, Inputs::default())
+    }
+
+    fn claim_with(&mut self, name: &str, targets: Vec<NodeId>, inputs: Inputs) -> Index {
         let job = self.node.state().job_named(name).expect("it exists");
         let version = job.version;
         let job = job.id;
@@ -235,7 +240,7 @@ impl Office {
             trigger: FireTrigger::Manual,
             targets,
             parent: None,
-            inputs: Inputs::default(),
+            inputs,
         });
         self.node.append(claim, "test")
     }
