@@ -650,8 +650,8 @@ each other. To replace an earlier import, use job apply with --set and --prune."
                  it is named as FILE. Needs root.",
             ),
             Opt::flag("check").excludes("undo").help(
-                "Moves nothing, but prints the lines that run twice, nowhere or with an old text, \
-                 and exits with 1 if there is one.",
+                "Moves nothing, but prints the lines that run twice, nowhere, or with an old text \
+                 or old variables, and exits with 1 if there is one.",
             ),
             Opt::flag("undo").help("Gives the lines back to cron, and deletes their jobs."),
             Opt::value("node", "NODE").kind(Kind::NODE).help(
