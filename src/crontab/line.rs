@@ -198,6 +198,7 @@ pub(super) fn intended(line: &str, has_user: bool) -> Option<CronEntry<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bellwether_base::exec::crontab::checksum_comment;
 
     #[test]
     fn variables_are_read_as_each_cron_does() {
@@ -220,6 +221,9 @@ mod tests {
             for (dialect, wanted) in [(Dialect::Debian, debian), (Dialect::Cronie, cronie)] {
                 let found = variable(line, dialect).map(|it| format!("{}={}", it.name, it.value));
                 assert_eq!(found.as_deref(), wanted, "{line} {dialect:?}");
+                // The checksum of a moved crontab has a rule of its own, which must not miss one.
+                let is_checked = checksum_comment(line.as_bytes()) != checksum_comment(b"");
+                assert!(is_checked || found.is_none(), "{line}");
             }
         }
     }
