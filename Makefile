@@ -186,21 +186,21 @@ deb rpm tar dist:
 # Installs, upgrades and removes the packages in a bare Debian. Needs root, Debian's packages
 # mmdebstrap, lintian, rpm, rpmlint, gpg and jq, syft, and a mirror of Debian.
 package-test:
-	sh packaging/test.sh
+	sh tests/packages/run.sh
 
 # The packages as services of a real systemd, in guests with Debian 12 and 13. Needs root, Debian's
 # packages mmdebstrap, user-mode-linux and rpm, and a mirror of Debian. For one guest on one system:
 # make vm-test GUESTS=units SUITES=trixie
 vm-test:
-	sh packaging/vm-test.sh $(GUESTS)
+	sh tests/guests/run.sh $(GUESTS)
 
 # The packages for arm64 under an emulator. Needs root, qemu-user, and what `make dist` needs.
 arm64-test:
-	CARGO="$(CARGO)" sh packaging/arm64-test.sh
+	CARGO="$(CARGO)" sh tests/packages/arm64.sh
 
 # Starts per second in the same machine: with cgroups, without them, and with systemd-run.
 vm-bench:
-	SUITES=bookworm sh packaging/vm-test.sh bench
+	SUITES=bookworm sh tests/guests/run.sh bench
 
 # A program that needs no library of the system. Its encryption needs a C compiler for musl.
 static_target ?= $(shell uname -m)-unknown-linux-musl
@@ -220,7 +220,7 @@ image: static
 	$(DOCKER) build -t bellwether "$(image_dir)"
 
 image-test: image
-	sh packaging/container/test.sh "$(DOCKER)" $(DOCKER_RUN_OPTIONS)
+	sh tests/packages/image.sh "$(DOCKER)" $(DOCKER_RUN_OPTIONS)
 
 clean:
 	$(CARGO) clean

@@ -1,5 +1,5 @@
 //! Jobs that start a unit. A thread plays systemd on the system bus, and a script journalctl, so
-//! these tests show the launcher's part. `packaging/vm-units.sh` has the real systemd.
+//! these tests show the launcher's part. `tests/guests/units.sh` has the real systemd.
 
 use super::demands::run_with;
 use super::upgrades::{install, make_pipe, release, wait_for_program};

@@ -1,11 +1,11 @@
 #!/bin/bash
-# A job is due during a reboot, and what it needs comes late. Runs in the machine of vm-machine.sh,
+# A job is due during a reboot, and what it needs comes late. Runs in the machine of machine.sh,
 # whose argument is the number of reboots so far. One thing is slow at each boot, so that the wait
 # for it hides no other. The directory has new.deb.
 # needs: PACKAGE=deb
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 units=/etc/systemd/system
 cases=(network clock remote_home optional_home no_network)
 

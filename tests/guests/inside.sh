@@ -8,8 +8,8 @@ conf=/etc/bellwether/bellwether.conf
 policy=/etc/bellwether/launcher.conf
 tokens=/etc/bellwether/tokens
 
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 
 # refused WHAT TEXT: the agent does not start, does not try again, and its status has the text.
 refused() {

@@ -1,11 +1,11 @@
 #!/bin/bash
 # Measures the package with 50 jobs on a host with 128 MB of memory and 200 MB of free disk, and
 # checks that its default limits fit there. Compares what a run writes with cron, timers and a
-# released version. Runs in the machine of vm-machine.sh, beside new.deb and released.deb.
+# released version. Runs in the machine of machine.sh, beside new.deb and released.deb.
 # needs: RELEASED=343e8b73 MACHINE_MEMORY=128M MACHINE_PACKAGES=cron,strace,jq
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 export BELLWETHER_ADDR=/run/bellwether/api.sock
 data=/var/lib/bellwether
 units=/etc/systemd/system

@@ -1,11 +1,11 @@
 #!/bin/bash
 # Takes the same work through the same events under cron, a timer and bellwether, and compares the
-# results with the table in the manual. Runs in the machine of vm-machine.sh, whose argument is the
+# results with the table in the manual. Runs in the machine of machine.sh, whose argument is the
 # number of reboots so far, and sets its clock. The directory has cron.md, old.deb and new.deb.
 # needs: MACHINE_PACKAGES=cron,jq
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 export BELLWETHER_ADDR=/run/bellwether/api.sock TZ=UTC
 units=/etc/systemd/system
 jobs=/etc/bellwether/jobs.d

@@ -1,11 +1,11 @@
 #!/bin/bash
 # Root fills the disk of the data directory and keeps writing, until a job cleans up. XFS and btrfs
 # are on a second disk that has only that directory; ext4 is the root file system. Runs in the
-# machine of vm-machine.sh, whose argument is the number of reboots so far, beside new.deb.
+# machine of machine.sh, whose argument is the number of reboots so far, beside new.deb.
 # needs: MACHINE_DISK=2G MACHINE_PACKAGES=xfsprogs,btrfs-progs,jq
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 export BELLWETHER_ADDR=/run/bellwether/api.sock TZ=UTC
 data=/var/lib/bellwether
 seen=/run/seen

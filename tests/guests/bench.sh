@@ -1,10 +1,10 @@
 #!/bin/bash
 # Compares how many runs per second start with cgroups, without them, and with systemd-run(1). Runs
-# in the machine of vm-machine.sh, in a directory with new.deb.
+# in the machine of machine.sh, in a directory with new.deb.
 # needs: PACKAGE=deb
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 turns=5
 count=200
 drop_in=/etc/systemd/system/bellwether-launcher.service.d/bench.conf

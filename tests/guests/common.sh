@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Functions for the scripts that run in the machine of vm-machine.sh.
+# Functions for the scripts that run in the machine of machine.sh.
 
 step() { echo "vm-test: $*"; }
 

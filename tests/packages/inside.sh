@@ -1,5 +1,5 @@
 #!/bin/sh
-# The part of test.sh that runs in a bare Debian without a running systemd. The directory /test has
+# The part of run.sh that runs in a bare Debian without a running systemd. The directory /test has
 # the packages new.deb and old.deb, which is version 0.0.1.
 set -eu
 export LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive

@@ -8,7 +8,7 @@
 # also lacks clone3(2), and children that share the memory of their parent. And it is itself behind
 # /proc/self/exe, so that a launcher keeps upgrading itself in place while an agent is connected.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 step() { echo "arm64-test: $*"; }
 
@@ -51,7 +51,7 @@ run_in_namespace() {
         echo '0 0 4294967295' >"/proc/$holder/$map"
     done
     nsenter --user --target "$holder" unshare --mount --pid --fork --kill-child --mount-proc \
-        sh packaging/arm64-test.sh --inside "$work"
+        sh tests/packages/arm64.sh --inside "$work"
 }
 
 register_emulator() {

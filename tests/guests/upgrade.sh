@@ -1,10 +1,10 @@
 #!/bin/bash
-# An upgrade from an earlier version while jobs run, in the machine of vm-machine.sh. The directory has
+# An upgrade from an earlier version while jobs run, in the machine of machine.sh. The directory has
 # released.deb and new.deb.
 # needs: RELEASED=343e8b73,24e6d28
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 
 # pss UNIT: the proportional set size of its main process, in KiB.
 pss() { awk '/^Pss:/ { print $2 }' "/proc/$(property "$1" MainPID)/smaps_rollup"; }

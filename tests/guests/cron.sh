@@ -1,10 +1,10 @@
 #!/bin/bash
 # Runs the same crontabs under Debian's cron and after `bellwether migrate cron`, in the machine of
-# vm-machine.sh. The directory has cron.md and new.deb.
+# machine.sh. The directory has cron.md and new.deb.
 # needs: MACHINE_PACKAGES=cron
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 seen=/var/tmp/seen
 lines='args input root system tick'
 

@@ -1,12 +1,12 @@
 #!/bin/bash
 # The packaged agent, in its sandbox, names the user who has logged in and then used sudo, also in
-# journald, and starts with the keys of the manual. Runs in the machine of vm-machine.sh, whose user
+# journald, and starts with the keys of the manual. Runs in the machine of machine.sh, whose user
 # admin has a key for ssh(1). The directory has audit.md, monitoring.md and security.md.
 # needs: PACKAGE=deb
 set -euo pipefail
 
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 
 # logged_in COMMAND: sshd tells the kernel who has logged in.
 logged_in() { runuser -u admin -- ssh -n 127.0.0.1 "$1"; }

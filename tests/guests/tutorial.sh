@@ -1,10 +1,10 @@
 #!/bin/bash
-# Executes all commands of the tutorial, on three machines of vm-machine.sh. The directory has
+# Executes all commands of the tutorial, on three machines of machine.sh. The directory has
 # tutorial.md and new.deb. The machine n1 runs the test, and reaches the others with ssh(1).
 # needs: MACHINES=3
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 
 # on NODE COMMAND: as an administrator who has sudo(8).
 on() { runuser -u admin -- ssh -n "$1" "$2"; }

@@ -1,11 +1,11 @@
 #!/bin/bash
-# The clock is wrong for a while, and is then set right. Runs in the machine of vm-machine.sh, and
+# The clock is wrong for a while, and is then set right. Runs in the machine of machine.sh, and
 # sets its clock. Each case begins with new data, and jobs that have just run at 03:00. The directory
 # has new.deb.
 # needs: MACHINE_PACKAGES=jq
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 export TZ=UTC
 hour=3600
 day=$((24 * hour))

@@ -1,10 +1,10 @@
 #!/bin/bash
-# The package under a real systemd gives each run a cgroup. Runs in the machine of vm-machine.sh.
+# The package under a real systemd gives each run a cgroup. Runs in the machine of machine.sh.
 # The directory has new.deb, and witness.sh from the tests.
 # needs: PACKAGE=deb
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 unit=/sys/fs/cgroup/system.slice/bellwether-launcher.service
 cases='group session daemon handler breeder hopper'
 

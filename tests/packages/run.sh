@@ -7,7 +7,7 @@
 # BARE_DEBIAN=no  leaves out the installation
 set -eu
 umask 022
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 here=$(pwd -P)
 
 step() { echo "package-test: $*" >&2; }
@@ -163,8 +163,8 @@ bare_debian() {
     mmdebstrap --quiet --variant=apt --include=systemd,tzdata,man-db "${SUITE:-bookworm}" \
         "$work/root" ${MIRROR:+"$MIRROR"}
     cp -r "$work/test" "$work/root/test"
-    cp packaging/test-inside.sh "$work/root/test"
-    chroot "$work/root" sh /test/test-inside.sh
+    cp tests/packages/inside.sh "$work/root/test"
+    chroot "$work/root" sh /test/inside.sh
 }
 
 [ "${BARE_DEBIAN-}" = no ] || command -v mmdebstrap >/dev/null || fail "mmdebstrap is not installed"

@@ -1,10 +1,10 @@
 #!/bin/bash
 # The package mails through Debian's postfix with its default settings, which offer TLS with a
-# self-signed certificate. Runs in the machine of vm-machine.sh. The directory has new.deb.
+# self-signed certificate. Runs in the machine of machine.sh. The directory has new.deb.
 # needs: MACHINE_PACKAGES=postfix,ssl-cert,jq
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 name=cron1.example.org
 file=/etc/bellwether/bellwether.conf
 

@@ -1,11 +1,11 @@
 #!/bin/bash
 # Debian's Ansible deploys jobs to the package with the playbook of the manual. Runs in the machine
-# of vm-machine.sh. The directory has new.deb, files.md and data.md.
+# of machine.sh. The directory has new.deb, files.md and data.md.
 # needs: MACHINE_PACKAGES=ansible-core,cron
 set -euo pipefail
 
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 export BELLWETHER_ADDR=/run/bellwether/api.sock
 # This machine starts programs slowly.
 export ANSIBLE_GATHERING=explicit ANSIBLE_PIPELINING=true

@@ -1,11 +1,11 @@
 #!/bin/bash
-# Executes the commands of the chapter on clusters, on four machines of vm-machine.sh with the
+# Executes the commands of the chapter on clusters, on four machines of machine.sh with the
 # package. The directory has clusters.md, new.deb, and released.deb with an earlier version. The
 # machine n1 runs the test, and reaches the others with ssh(1).
 # needs: RELEASED=343e8b73,035225a MACHINES=4
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 all='n1 n2 n3 n4'
 
 # on NODE COMMAND: as an administrator who has sudo(8).

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the image as its users do: test.sh DOCKER [OPTION]..., where the options are for `DOCKER
+# Runs the image as its users do: image.sh DOCKER [OPTION]..., where the options are for `DOCKER
 # run`.
 set -eu
 

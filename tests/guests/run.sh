@@ -1,22 +1,22 @@
 #!/bin/sh
-# Tests the packages in guests with a real systemd, as root: see vm-machine.sh.
+# Tests the packages in guests with a real systemd, as root: see machine.sh.
 #
-#   vm-test.sh [GUEST...]
+#   run.sh [GUEST...]
 #
-# The guest `units` runs vm-units.sh. Without arguments, all run but `bench`. A failure does not stop
+# The guest `units` runs units.sh. Without arguments, all run but `bench`. A failure does not stop
 # the others, and a table at the end has the time and the result of each.
 #
 # SUITES    the versions of Debian; default: bookworm trixie
 # PROGRAM   a program that is built already, with its launcher beside it
 #
-# A line `# needs: NAME=VALUE...` in a script sets variables of vm-machine.sh, and these:
+# A line `# needs: NAME=VALUE...` in a script sets variables of machine.sh, and these:
 #
 # PACKAGE   deb or rpm; default: deb. The guest gets new.PACKAGE, and old.deb with a lower version.
 # RELEASED  commits, with commas between them. Their packages are built once. The guest runs once
 #           for each, and gets it as released.PACKAGE.
 # MACHINES  the number of machines, which then have a network
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 cache=${MACHINE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/bellwether}
 packages=${CARGO_TARGET_DIR:-target}/packages
@@ -48,7 +48,7 @@ build_released() {
 # Exports the variables that the script of the guest $1 needs.
 load_needs() {
     PACKAGE=deb RELEASED='' MACHINES=''
-    needs=$(sed -n 's/^# needs: //p' "packaging/vm-$1.sh")
+    needs=$(sed -n 's/^# needs: //p' "tests/guests/$1.sh")
     for need in $needs; do
         export "${need?}"
     done
@@ -73,23 +73,23 @@ run_cluster() {
     # A missing image cannot be made in that namespace, so boot one machine outside of it first.
     printf '#!/bin/sh\n' >"$work/test/nothing"
     chmod +x "$work/test/nothing"
-    bash packaging/vm-machine.sh "$work/test" nothing || return
+    bash tests/guests/machine.sh "$work/test" nothing || return
     # shellcheck disable=SC2016 # the other shell expands it
     unshare --net --pid --fork --kill-child --mount-proc sh -ec '
         ip link set lo up multicast on
         ip route add 224.0.0.0/4 dev lo
         for number in $(seq 2 "$3"); do
-            MACHINE_NUMBER=$number MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2" &
+            MACHINE_NUMBER=$number MACHINE_WORK=$1 bash tests/guests/machine.sh "$1/test" "$2" &
         done
-        MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$@"
+        MACHINE_NUMBER=1 MACHINE_WORK=$1 bash tests/guests/machine.sh "$1/test" "$2"' sh "$work" "$@"
 }
 
 # run_guest GUEST
 run_guest() {
     if [ -n "$MACHINES" ]; then
-        run_cluster "vm-$1.sh" "$MACHINES"
+        run_cluster "$1.sh" "$MACHINES"
     else
-        bash packaging/vm-machine.sh "$work/test" "vm-$1.sh"
+        bash tests/guests/machine.sh "$work/test" "$1.sh"
     fi
 }
 
@@ -108,7 +108,7 @@ run() (
     done
 )
 
-all=$(grep -l '^# needs:' packaging/vm-*.sh | sed 's|^packaging/vm-||; s|\.sh$||')
+all=$(grep -l '^# needs:' tests/guests/*.sh | sed 's|^tests/guests/||; s|\.sh$||')
 # shellcheck disable=SC2046 # a list of words
 [ $# -gt 0 ] || set -- $(echo "$all" | grep -vx bench)
 for guest; do
@@ -122,7 +122,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM HUP
 mkdir "$work/test"
-cp packaging/vm-*.sh tests/testdata/witness.sh docs/*.md "$work/test"
+cp tests/guests/*.sh tests/testdata/witness.sh docs/*.md "$work/test"
 for guest; do
     prepare "$guest"
 done

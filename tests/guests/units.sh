@@ -1,10 +1,10 @@
 #!/bin/bash
-# Jobs start units of a real systemd. Runs in the machine of vm-machine.sh, whose argument is the
+# Jobs start units of a real systemd. Runs in the machine of machine.sh, whose argument is the
 # number of reboots so far. The directory has old.deb and new.deb.
 # needs: MACHINE_PACKAGES=logrotate,jq
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 export BELLWETHER_ADDR=/run/bellwether/api.sock
 units=/etc/systemd/system
 

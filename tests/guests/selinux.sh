@@ -1,10 +1,10 @@
 #!/bin/bash
-# The package while SELinux enforces Debian's policy. Runs in the machine of vm-machine.sh, whose
+# The package while SELinux enforces Debian's policy. Runs in the machine of machine.sh, whose
 # argument is the number of reboots so far. The directory has old.deb, new.deb and the manual.
 # needs: MACHINE_MEMORY=1G MACHINE_PACKAGES=selinux-basics,selinux-policy-default,nginx-light
 set -euo pipefail
-# shellcheck source=packaging/vm-common.sh
-. ./vm-common.sh
+# shellcheck source=tests/guests/common.sh
+. ./common.sh
 export BELLWETHER_ADDR=/run/bellwether/api.sock
 
 is_ready() { until_true 60 "the agent is ready" bellwether status --quiet; }
