@@ -48,7 +48,10 @@
 //! |---|---|---|
 //! | `base` | [`ident`], [`time`], [`codec`], [`text`], [`exec`] and others | the vocabulary |
 //! | `consensus` | [`journal`], [`cluster`], [`mesh`] | what is durable, who leads, who is alive |
-//! | `core` | [`cron`], [`job`], [`store`], [`schedule`], [`run`] and others | jobs and runs |
+//! | [`cron`] | | schedules and time zones |
+//! | [`json`] | | strict JSON, and its canonical form |
+//! | [`job`] | | the definition of a job |
+//! | `core` | [`store`], [`schedule`], [`run`], [`audit`] and others | the state, due times, runs |
 //! | [`http`] | | HTTP/1.1, but no route |
 //! | `report` | [`api::types`] and others | the JSON objects, and the words for a failure |
 //! | [`api`] | | the routes |
@@ -73,10 +76,9 @@ pub use bellwether_base::{
     buffer, codec, english, exec, fault, ident, key_value, rng, text, time, timer,
 };
 pub use bellwether_consensus::{cluster, journal, mesh};
-pub use bellwether_core::{
-    audit, cron, job, json, metrics, problems, run, schedule, settings, store,
-};
+pub use bellwether_core::{audit, metrics, problems, run, schedule, settings, store};
 pub use {bellwether_api as api, bellwether_http as http};
+pub use {bellwether_cron as cron, bellwether_job as job, bellwether_json as json};
 pub use {bellwether_node as node, bellwether_notification as notification};
 
 // What may run as root.

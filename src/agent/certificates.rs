@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bellwether_base::text::escape_control;
 use bellwether_base::time::{Mono, Now, Wall};
-use bellwether_core::cron::civil::format_utc;
+use bellwether_cron::civil::format_utc;
 use bellwether_sys::file::read_limited;
 
 use super::secrets::{self, Reader};

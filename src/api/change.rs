@@ -1,23 +1,21 @@
 //! The one path of every change of a job: parse, validate, authorize, commit.
 //!
 //! Each step takes the result of the previous one, which nothing else can make: a
-//! [`Draft`](bellwether_core::job::Draft), a [`ValidJob`], an [`Authorized`] value, a [`Change`].
+//! [`Draft`](bellwether_job::Draft), a [`ValidJob`], an [`Authorized`] value, a [`Change`].
 
 use std::ops::Deref;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
-use bellwether_core::cron::would_repeat;
-use bellwether_core::job::fields::recipient::{Recipient, recipients};
-use bellwether_core::job::node_files::Source;
-use bellwether_core::job::{
-    Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob, differences,
-};
 use bellwether_core::schedule::{NODE_TAG, timing};
 use bellwether_core::store::{
     Claim, EndRules, Facts, Feature, Finished, Job, JobPut, Member, MemberState, Operation,
     Overlap, Record, Rollback, Servers,
 };
+use bellwether_cron::would_repeat;
+use bellwether_job::fields::recipient::{Recipient, recipients};
+use bellwether_job::node_files::Source;
+use bellwether_job::{Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob, differences};
 
 use super::ApiView;
 use super::error::{ApiError, ErrorCode};

@@ -3,9 +3,9 @@
 
 use std::fmt;
 
-use bellwether_core::job::DefinitionError;
-use bellwether_core::json::object::ToJson;
 use bellwether_http::Response;
+use bellwether_job::DefinitionError;
+use bellwether_json::object::ToJson;
 
 use super::types::{ErrorBody, JsonStr, NestedErrors};
 

@@ -12,8 +12,8 @@ use bellwether_api::types::{
     DeletedJob, Execution, ExecutionState, Job, JobVersion, JsonStr, Member, MetadataSummary,
     Suspension, SuspensionKind,
 };
-use bellwether_core::job::Feature;
-use bellwether_core::job::fields::value::Word;
+use bellwether_job::Feature;
+use bellwether_job::fields::value::Word;
 
 use super::client::failure::Failure;
 use super::client::{ApiClient, NAMES_MAX, in_path, job_path};

@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use bellwether_base::text::quoted;
-use bellwether_core::job::{FIELDS, JobField};
+use bellwether_job::{FIELDS, JobField};
 
 /// One command, such as `jobs` or `job delete`.
 #[derive(PartialEq, Eq, Debug)]

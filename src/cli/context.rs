@@ -6,7 +6,7 @@ use std::io::{self, BufRead, IsTerminal, Read, Write};
 use bellwether_base::english::counted;
 use bellwether_base::text::{abridged, percent_encoded};
 use bellwether_base::time::Wall;
-use bellwether_core::cron::{Zone, Zones};
+use bellwether_cron::{Zone, Zones};
 
 use super::client::ApiClient;
 use super::client::failure::Failure;

@@ -8,11 +8,11 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::thread;
 use std::time::Instant;
 
-use bellwether_core::job::fields::expression;
-use bellwether_core::job::fields::http::{
+use bellwether_job::fields::expression;
+use bellwether_job::fields::http::{
     BODY_DIFFERS, BODY_MATCHES, CURL, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, WRITE_FAILED,
 };
-use bellwether_core::job::fields::request::{CurlReport, HttpRequest};
+use bellwether_job::fields::request::{CurlReport, HttpRequest};
 
 /// How many of the last bytes of a body are searched.
 const BODY_MAX_BYTES: usize = 16 << 20;

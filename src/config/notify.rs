@@ -3,10 +3,10 @@
 //!
 //! Dkron's settings for notifications are among them. Its webhooks get a request for each run.
 
-use bellwether_core::job::fields::notify::kinds;
-use bellwether_core::job::fields::url::is_url;
-use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::settings::SMTP_PORT;
+use bellwether_job::fields::notify::kinds;
+use bellwether_job::fields::url::is_url;
+use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_notification::{
     Heartbeat, MailServer, NotificationSettings, OWNER, Template, TemplateFlaw, WebhookFormat,
 };

@@ -8,12 +8,13 @@ use bellwether_api::{ProxyRole, SocketRole};
 use bellwether_base::ident;
 use bellwether_base::text::{character, escape_control, is_invisible, quoted};
 use bellwether_core::audit::AccessRule;
-use bellwether_core::cron::duration;
-use bellwether_core::job::spec;
+use bellwether_core::settings;
 use bellwether_core::settings::Settings;
 use bellwether_core::settings::parse::{count, flag, path, size, time, word};
 use bellwether_core::settings::types::{Fallback, Setting, ValueKind};
-use bellwether_core::{cron, settings};
+use bellwether_cron as cron;
+use bellwether_cron::duration;
+use bellwether_job::spec;
 
 use super::given::{GivenSetting, SettingSource};
 use bellwether_agent::Account;

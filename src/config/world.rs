@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use bellwether_core::cron::Zones;
+use bellwether_cron::Zones;
 
 use bellwether_agent::{Account, FileZones};
 

@@ -1,14 +1,13 @@
-//! What a job is, when it is due, and what happens to its runs. A module uses only those above it.
+//! The replicated state: which due times are claimed, and what happens to their runs. A module uses
+//! only those above it.
 #![forbid(unsafe_code)]
 
-// When a job is due.
-pub mod cron;
-
-// Reads and writes JSON.
-pub mod json;
-
-// The definition of a job.
-pub mod job;
+// The paths of version 0.4.0.
+#[doc(hidden)]
+pub use {
+    bellwether_cron as cron, bellwether_job as job, bellwether_json as json,
+    bellwether_json::json_struct,
+};
 
 // The replicated state, and the records that change it.
 pub mod store;

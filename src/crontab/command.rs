@@ -1,7 +1,7 @@
 //! The command of a line and its standard input.
 
 use bellwether_base::text::{character, quoted};
-use bellwether_core::job::shell_words::command_words;
+use bellwether_job::shell_words::command_words;
 
 use super::names::simple_commands;
 use super::types::Dialect;
@@ -52,7 +52,7 @@ impl CronCommand {
         let Some(first) = words.next() else { return Some("it has no command".into()) };
         let is_field = first.chars().all(|c| c.is_ascii_digit() || "*?,-/".contains(c))
             || words.next().is_some()
-                && bellwether_core::cron::parse(&format!("* * * * {first}")).is_ok();
+                && bellwether_cron::parse(&format!("* * * * {first}")).is_ok();
         let hint = if first.starts_with('-') {
             ""
         } else if is_field {

@@ -182,7 +182,7 @@ pub(super) fn intended(line: &str, has_user: bool) -> Option<CronEntry<'_>> {
     if !text.starts_with(|c: char| c.is_ascii_digit() || "*@~".contains(c)) {
         return None;
     }
-    bellwether_core::cron::parse(&text).ok()?;
+    bellwether_cron::parse(&text).ok()?;
     let mut user = "";
     if has_user {
         (user, command) = command.split_once(char::is_whitespace)?;

@@ -228,7 +228,7 @@ fn split_scripts(word: &str) -> String {
     let mut split = String::new();
     let mut last = None;
     for c in word.chars() {
-        if let Some(own) = bellwether_core::job::script(c) {
+        if let Some(own) = bellwether_job::script(c) {
             if last.is_some_and(|last| last != own) {
                 split.push('-');
             }

@@ -7,7 +7,7 @@
 use std::ops::Range;
 
 use bellwether_base::time::Second;
-use bellwether_core::cron::{self, JobTraits, Zone};
+use bellwether_cron::{self as cron, JobTraits, Zone};
 
 const MINUTE: i64 = 60;
 const HOUR: i64 = 3_600;

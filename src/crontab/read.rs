@@ -9,10 +9,10 @@ use serde_json::Map;
 
 use bellwether_base::text::{self, escape_control, quoted};
 use bellwether_base::time::Second;
-use bellwether_core::cron::{Zone, Zones, check_zone_name};
-use bellwether_core::job::format::file;
-use bellwether_core::job::spec::NOTE_MAX_BYTES;
-use bellwether_core::job::{Context, Draft, Mode, RunOn};
+use bellwether_cron::{Zone, Zones, check_zone_name};
+use bellwether_job::format::file;
+use bellwether_job::spec::NOTE_MAX_BYTES;
+use bellwether_job::{Context, Draft, Mode, RunOn};
 
 use super::command::CronCommand;
 use super::line::{self, CronEntry, Line};

@@ -5,7 +5,7 @@
 
 use bellwether_base::text::{deceptive, quoted};
 use bellwether_base::time::Second;
-use bellwether_core::cron::{self, Zone};
+use bellwether_cron::{self as cron, Zone};
 
 use super::types::Dialect;
 

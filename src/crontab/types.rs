@@ -2,7 +2,7 @@
 
 pub use bellwether_base::exec::crontab::{CrontabKind, Dialect};
 use bellwether_base::text::escape_control;
-use bellwether_core::job::format::file::entry;
+use bellwether_job::format::file::entry;
 
 use super::random::RandomTimes;
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bellwether_core::job::fields::mailbox::{ASSIGNMENT, has_assignment};
-use bellwether_core::job::fields::notify::addresses;
-use bellwether_core::job::spec::SPEC_MAX_BYTES;
+use bellwether_job::fields::mailbox::{ASSIGNMENT, has_assignment};
+use bellwether_job::fields::notify::addresses;
+use bellwether_job::spec::SPEC_MAX_BYTES;
 
 use super::line::{DEBIAN_TEXT_MAX_BYTES, Variable};
 use super::types::{Dialect, ImportRules};

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Map;
 
-use bellwether_core::job::format::file::{FileJob, add};
+use bellwether_job::format::file::{FileJob, add};
 
 use super::CheckedFile;
 use bellwether_crontab::files::installed_dialect;

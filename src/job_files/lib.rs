@@ -12,11 +12,11 @@ mod tests;
 pub mod watch;
 
 use bellwether_base::time::Wall;
-use bellwether_core::cron::Zones;
-use bellwether_core::job::format::file::{FileError, FileJob, parse_partly};
-use bellwether_core::job::node_files::{Source, check_together};
-use bellwether_core::job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJob};
 use bellwether_core::problems::missing_shell;
+use bellwether_cron::Zones;
+use bellwether_job::format::file::{FileError, FileJob, parse_partly};
+use bellwether_job::node_files::{Source, check_together};
+use bellwether_job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJob};
 use serde_json::{Map, Value};
 
 use bellwether_crontab::ImportRules;

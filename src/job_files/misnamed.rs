@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use bellwether_core::job::format::file::{FileJob, parse_partly};
+use bellwether_job::format::file::{FileJob, parse_partly};
 
 use super::cron::rules_of;
 use bellwether_crontab::{Dialect, read_crontab};

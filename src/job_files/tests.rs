@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use bellwether_core::job::testing::context;
+use bellwether_job::testing::context;
 
 use super::directories::{ENTRIES_MAX, JobDirs, Reading};
 use super::*;

@@ -177,9 +177,9 @@ pub(super) fn newest_wall(state: &State, records: &[Entry]) -> Wall {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_core::job::Spec;
     use bellwether_core::store::JobPut;
     use bellwether_http::Method;
+    use bellwether_job::Spec;
 
     use super::*;
     use crate::testing::{self, ask, every_second, get, node_after, records_of};

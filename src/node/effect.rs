@@ -16,13 +16,13 @@ use bellwether_consensus::cluster::{Envelope, Promise};
 use bellwether_consensus::journal::LogPosition;
 use bellwether_consensus::journal::RawRecord;
 use bellwether_core::audit::{Actor, ArchiveEvent, AuditTask, Excerpt, LogName, RefusedRequest};
-use bellwether_core::job::node_files::{FileFault, NodeFiles};
 use bellwether_core::metrics::SystemMeasures;
 use bellwether_core::problems::HostReport;
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::run::session;
 use bellwether_core::store::{Entry, State};
 use bellwether_http::{BodyPiece, Request, Response};
+use bellwether_job::node_files::{FileFault, NodeFiles};
 
 pub use log::Level;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bellwether_base::ident::Epoch;
 use bellwether_base::time::Mono;
-use bellwether_core::job::node_files::{FileReceipt, NodeFiles};
+use bellwether_job::node_files::{FileReceipt, NodeFiles};
 
 use crate::effect::{Effect, Effects, FileDelay, FileProgress};
 

@@ -251,13 +251,13 @@ mod tests {
     };
     use bellwether_base::ident::{ClusterId, Epoch, Index, Instance, JobId, NodeId, RunId};
     use bellwether_consensus::cluster::{Append, EntryId, Envelope, Message};
-    use bellwether_core::cron::civil::format_utc;
-    use bellwether_core::job::Spec;
     use bellwether_core::store::{
         Claim, Condition, Ending, FinalState, Finished, FireTrigger, Impairment, Inputs, Reason,
         Record, Servers,
     };
+    use bellwether_cron::civil::format_utc;
     use bellwether_http::Method;
+    use bellwether_job::Spec;
 
     use crate::OUTCOME_WAIT;
     use crate::testing::{

@@ -48,8 +48,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::Now;
-use bellwether_core::cron::Zones;
 use bellwether_core::store::State;
+use bellwether_cron::Zones;
 
 use audit::Auditor;
 use clock::{ClockGuard, newest_wall};

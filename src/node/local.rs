@@ -6,8 +6,8 @@ use std::time::Duration;
 use bellwether_api::{DeliveryTools, HostRule};
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
-use bellwether_core::cron::Zones;
 use bellwether_core::settings::{DiskBudget, Settings};
+use bellwether_cron::Zones;
 use bellwether_notification::NotificationSettings;
 
 use crate::effect::DirectoryIdentity;

@@ -7,11 +7,11 @@ use bellwether_api::{Caller, HostRule, Role};
 use bellwether_base::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId, StoreId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_consensus::cluster::Promise;
-use bellwether_core::cron::Zone;
-use bellwether_core::job::Spec;
 use bellwether_core::settings::Settings;
 use bellwether_core::store::{Entry, Facts, JobPut, Member, MemberState, Record, Servers, State};
+use bellwether_cron::Zone;
 use bellwether_http::{Body, Headers, Method, Request, Response};
+use bellwether_job::Spec;
 
 use super::{
     DirectoryIdentity, Durable, Effect, FrameContent, Input, Node, NodeSettings, PeerMessage,

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use bellwether_base::ident::{JobId, RecipientId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::job::fields::recipient::{recipients, rules as rules_of};
-use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{
     JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start,
 };
 use bellwether_core::store::{
     DueTime, Execution, FinalState, Job, Notification, NotifiedAlert, Silence, State, Status,
 };
+use bellwether_job::fields::recipient::{recipients, rules as rules_of};
+use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
 use super::subscribers::is_subscribed;
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NotificationId, RecipientId};
 use bellwether_base::time::Wall;
-use bellwether_core::job::fields::recipient::{node_rules, recipients};
-use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::store::{Notification, NotificationChanges, NotifiedAlert, State};
+use bellwether_job::fields::recipient::{node_rules, recipients};
+use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_report::types::StandingProblemItem;
 
 use super::subscribers::subscriptions;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::Zones;
 use bellwether_core::schedule::Scheduler;
 use bellwether_core::store::State;
+use bellwether_cron::Zones;
 use bellwether_report::Quorum;
 
 use super::settings::NotificationSettings;

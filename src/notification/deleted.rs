@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, RecipientId};
 use bellwether_base::time::Wall;
-use bellwether_core::job::fields::recipient::recipients;
-use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::RecentRuns;
 use bellwether_core::store::{Execution, FinalState, Job, Notification, Reason, State};
+use bellwether_job::fields::recipient::recipients;
+use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
 /// The run to report if `last` has ended its fire.
 pub(super) fn failure_of_fire(state: &State, job: &Job, last: Execution) -> Option<Execution> {

@@ -6,7 +6,7 @@
 use serde::de::IgnoredAny;
 
 use bellwether_base::text::percent_encoded;
-use bellwether_core::json::write::push_text;
+use bellwether_json::write::push_text;
 
 use super::readable::visible;
 

@@ -9,10 +9,6 @@ use std::time::Duration;
 use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::{Mono, Now, Second, Wall};
-use bellwether_core::cron::{self, Zone};
-use bellwether_core::job::NotificationKind;
-use bellwether_core::job::SpecReader;
-use bellwether_core::job::fields::params::ParamValues;
 use bellwether_core::run::blocked::{Blockage, advice};
 use bellwether_core::run::last_line::with_last_line;
 use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
@@ -22,6 +18,10 @@ use bellwether_core::store::{
     JobTiming, Notification, Reason, RecordedSkip, RunState, Skip, SkipReason, State, Status,
     subject_node, subject_problem,
 };
+use bellwether_cron::{self as cron, Zone};
+use bellwether_job::NotificationKind;
+use bellwether_job::SpecReader;
+use bellwether_job::fields::params::ParamValues;
 use bellwether_report::reason::{self, Cause};
 
 use super::cluster::ClusterFacts;

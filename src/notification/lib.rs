@@ -35,7 +35,7 @@ mod subscribers;
 mod template;
 mod watch;
 
-pub use bellwether_core::job::fields::recipient::{OWNER, Recipient, recipients, rules};
+pub use bellwether_job::fields::recipient::{OWNER, Recipient, recipients, rules};
 pub use context::MessageContext;
 pub use delivery::{Delivery, compose, heartbeat};
 pub use dropped::DropCause;

@@ -2,7 +2,7 @@
 
 use bellwether_base::ident::NotificationId;
 use bellwether_base::text::{escape_control, shortened, to_base64};
-use bellwether_core::job::fields::mailbox::{Mailbox, mailboxes};
+use bellwether_job::fields::mailbox::{Mailbox, mailboxes};
 
 use super::cluster::ClusterFacts;
 use super::facts::NotificationFacts;

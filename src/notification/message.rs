@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::english;
 use bellwether_base::ident::{Index, JobId, NotificationId};
 use bellwether_base::text::{escape_control, percent_encoded};
-use bellwether_core::job::NotificationKind;
 use bellwether_core::store::{Execution, Notification, State, subject_node};
+use bellwether_job::NotificationKind;
 use bellwether_report::listed;
 
 use super::cluster::ClusterFacts;

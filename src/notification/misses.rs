@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, NodeId, RecipientId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_core::job::fields::recipient::recipients;
-use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::store::{
     Ending, Execution, FinalState, FireTrigger, Job, Notification, Reason, RecordedSkip, Role,
     Skip, SkipReason, State,
 };
+use bellwether_job::fields::recipient::recipients;
+use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
 /// Most due times of one job that are searched for its last success on all nodes.
 const SEARCHED_MAX: usize = 1_000;

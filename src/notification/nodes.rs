@@ -9,13 +9,13 @@ use std::time::Duration;
 use bellwether_base::ident::{NodeId, RecipientId};
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
-use bellwether_core::job::fields::value::Word;
-use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::store::{
     Condition, Feature, Impairment, Member, MemberState, Notification, NotificationChanges, State,
     WAITING_MAX, node_subject,
 };
+use bellwether_job::fields::value::Word;
+use bellwether_job::{NotificationKind, NotificationRule};
 
 use super::cluster::{ClusterAlerts, ClusterFacts, ClusterSubject, Course};
 use super::context::MessageContext;

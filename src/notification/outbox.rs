@@ -14,11 +14,11 @@ use std::time::Duration;
 use bellwether_base::exec::{DELIVERY, is_delivery};
 use bellwether_base::ident::{Index, Instance, NodeId, NotificationId, RecipientId, RunId};
 use bellwether_base::time::{Mono, Wall};
-use bellwether_core::job::NotificationKind;
-use bellwether_core::job::fields::recipient::{Recipient, recipients};
 use bellwether_core::store::{
     AddressChange, Notification, NotifiedAlert, SettledNotifications, State,
 };
+use bellwether_job::NotificationKind;
+use bellwether_job::fields::recipient::{Recipient, recipients};
 
 use super::batch::{capacity, compatible};
 use super::context::MessageContext;
@@ -119,7 +119,7 @@ enum Packing {
     /// It is a report.
     Report,
     /// The recipient has a rule with
-    /// [`each_run`](bellwether_core::job::NotificationRule::each_run).
+    /// [`each_run`](bellwether_job::NotificationRule::each_run).
     EachRun,
 }
 

@@ -2,12 +2,12 @@
 
 use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, ListedRun, StartFailure};
 use bellwether_base::text::shortened;
-use bellwether_core::job::fields::http;
-use bellwether_core::job::fields::notify::addresses;
-use bellwether_core::job::fields::recipient::Recipient;
-use bellwether_core::job::fields::url::Url;
-use bellwether_core::job::fields::value::MASK;
-use bellwether_core::job::shell_words::command_words;
+use bellwether_job::fields::http;
+use bellwether_job::fields::notify::addresses;
+use bellwether_job::fields::recipient::Recipient;
+use bellwether_job::fields::url::Url;
+use bellwether_job::fields::value::MASK;
+use bellwether_job::shell_words::command_words;
 use bellwether_report::reason;
 
 use super::redirect::Exchange;

@@ -5,11 +5,11 @@
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::Wall;
-use bellwether_core::job::fields::recipient::recipients;
-use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::schedule::RecentRuns;
 use bellwether_core::store::{Execution, Job, Notification, State, Status};
+use bellwether_job::fields::recipient::recipients;
+use bellwether_job::fields::value::Texts;
+use bellwether_job::{NotificationKind, NotificationRule};
 
 use super::deleted::{is_failure, is_lost};
 

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
-use bellwether_core::json::rfc3339;
+use bellwether_json::rfc3339;
 use bellwether_report::execution::execution_object;
 use bellwether_report::types::{Execution, StandingProblemItem};
 

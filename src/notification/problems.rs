@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
-use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::problems::{describe, title};
 use bellwether_core::store::{
     Notification, NotificationChanges, ProblemId, State, problem_subject,
 };
+use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_report::problem_object;
 use bellwether_report::types::StandingProblemItem;
 

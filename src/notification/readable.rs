@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bellwether_base::text::escape_control;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::Zone;
-use bellwether_core::cron::civil::{format_in, parse_rfc3339};
+use bellwether_cron::Zone;
+use bellwether_cron::civil::{format_in, parse_rfc3339};
 
 const DAY: i64 = 86_400;
 /// 1970-01-01 was a Thursday.

@@ -4,7 +4,7 @@
 //! that the webhook has moved. So curl posts again after each redirect but a 303, and a 405 to that
 //! request shows that a 302 has led to a mere page.
 
-use bellwether_core::job::fields::http::{CurlOption, STATUS};
+use bellwether_job::fields::http::{CurlOption, STATUS};
 
 /// Most redirects that curl follows.
 pub(super) const REDIRECTS_MAX: &str = "10";

@@ -10,13 +10,13 @@ use std::ops::RangeInclusive;
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
-use bellwether_core::job::fields::recipient::{own_rules, recipients, rules};
-use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::RecentRuns;
 use bellwether_core::store::{
     EndedRun, Execution, FinalState, Fire, Job, Notification, RunPosition, RunState, State,
     StateChange,
 };
+use bellwether_job::fields::recipient::{own_rules, recipients, rules};
+use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
 use super::{deleted, params};
 

@@ -1,7 +1,7 @@
 //! The agent's settings for notifications.
 
-use bellwether_core::job::NotificationRule;
-use bellwether_core::job::fields::recipient::Recipient;
+use bellwether_job::NotificationRule;
+use bellwether_job::fields::recipient::Recipient;
 
 use super::template::Template;
 
@@ -59,7 +59,7 @@ pub struct WebhookFormat {
     pub url: String,
     /// The body; `None` for the usual JSON.
     pub template: Option<Template>,
-    /// Further headers, as [`header`](bellwether_core::job::fields::http::header) returns them.
+    /// Further headers, as [`header`](bellwether_job::fields::http::header) returns them.
     pub headers: Vec<String>,
 }
 

@@ -6,7 +6,7 @@
 use core::net::IpAddr;
 
 use bellwether_base::text::percent_encoded;
-use bellwether_core::job::fields::http::CurlOption;
+use bellwether_job::fields::http::CurlOption;
 
 use super::mail::NotificationMail;
 use super::settings::MailServer;

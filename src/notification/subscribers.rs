@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::shortened;
-use bellwether_core::job::fields::recipient::{Recipient, own_rules, recipients};
-use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::store::{
     AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subscriber, Subscription,
     is_about_cluster, subject_node, subject_problem,
 };
+use bellwether_job::fields::recipient::{Recipient, own_rules, recipients};
+use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
 /// Longest label of a recipient in the state, in bytes.
 const LABEL_MAX_BYTES: usize = 100;

@@ -10,9 +10,6 @@ use bellwether_base::ident::{
     StoreId,
 };
 use bellwether_base::time::{Mono, Now, Wall};
-use bellwether_core::cron::Zone;
-use bellwether_core::cron::civil::parse_rfc3339;
-use bellwether_core::job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
 use bellwether_core::schedule::{Scheduler, earliest_start, timing};
 use bellwether_core::store::{
     Claim, Condition, Ending, Entry, Facts, FinalState, Finding, Finished, FireTrigger, Impairment,
@@ -20,6 +17,9 @@ use bellwether_core::store::{
     ProblemCause, ProblemSubject, Reason, Record, Servers, Skip, SkipReason, StandingProblem,
     State, StateChange, node_subject, problem_subject,
 };
+use bellwether_cron::Zone;
+use bellwether_cron::civil::parse_rfc3339;
+use bellwether_job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
 use bellwether_report::Quorum;
 
 use super::*;
@@ -628,7 +628,7 @@ fn a_notice_about_a_deleted_job_is_still_right() {
 fn options(delivery: &Delivery) -> Vec<String> {
     assert_eq!(
         delivery.program,
-        Program::Words(bellwether_core::job::fields::http::CURL.map(Into::into).into())
+        Program::Words(bellwether_job::fields::http::CURL.map(Into::into).into())
     );
     delivery.input.lines().map(str::to_owned).collect()
 }
@@ -1017,7 +1017,7 @@ fn with_an_older_server_misses_during_a_failure_are_told_unless_they_go_on_from_
     for (first, wanted) in [("04:00", &[][..]), ("06:00", &[NotificationKind::Missed])] {
         let mut world = World::new();
         let server = world.state.member(node()).expect("it is registered").clone();
-        let schema = bellwether_core::job::Feature::Outcomes.schema() - 1;
+        let schema = bellwether_job::Feature::Outcomes.schema() - 1;
         world.apply("00:00", Record::Node(Member { schema, ..server }));
         let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
         let job = world.job(Spec { notify: vec![rule], ..named("a") });

@@ -11,13 +11,13 @@ use bellwether_base::codec::Codec;
 use bellwether_base::exec::DELIVERY;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::job::SpecReader;
-use bellwether_core::job::fields::recipient::rules;
-use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{RunStarts, Scheduler};
 use bellwether_core::store::{
     Job, JobCursor, Notification, NotificationChanges, SkippedTimes, State, StateChange,
 };
+use bellwether_job::SpecReader;
+use bellwether_job::fields::recipient::rules;
+use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
 use super::alerts::{examine, notifying_job};
 use super::misses::{MissEvent, is_notified, missed_in_silence, missed_since, notify_misses};

@@ -11,15 +11,15 @@ use bellwether_base::exec::order::{AbnormalEnd, StartStage};
 use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
-use bellwether_core::job::SpecReader;
-use bellwether_core::job::fields::http;
-use bellwether_core::job::warnings::lasting;
 use bellwether_core::run::last_line::with_last_line;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{
     Ending, Execution, FinalState, Hindrance, Job, LockMiss, ProcessFailure, Reason, RunState,
     SkipReason, State,
 };
+use bellwether_job::SpecReader;
+use bellwether_job::fields::http;
+use bellwether_job::warnings::lasting;
 
 /// Most bytes of output that a cause quotes.
 const QUOTE_MAX_BYTES: usize = 1_024;
@@ -446,7 +446,7 @@ fn errno_text(errno: i32) -> Cow<'static, str> {
 #[cfg(test)]
 mod tests {
     use bellwether_base::time::Wall;
-    use bellwether_core::job::Spec;
+    use bellwether_job::Spec;
 
     use super::*;
 

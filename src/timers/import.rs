@@ -7,10 +7,10 @@ use bellwether_base::exec::unit::NAME_MAX_BYTES;
 use bellwether_base::key_value;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::Second;
-use bellwether_core::cron::{self, Expression, Zone, civil};
-use bellwether_core::job::format::file::entry;
-use bellwether_core::job::node_files::Source;
-use bellwether_core::job::{Context, Spec};
+use bellwether_cron::{self as cron, Expression, Zone, civil};
+use bellwether_job::format::file::entry;
+use bellwether_job::node_files::Source;
+use bellwether_job::{Context, Spec};
 
 use super::calendar::Field;
 use super::name::UnitName;

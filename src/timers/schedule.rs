@@ -7,8 +7,8 @@
 use std::ops::RangeInclusive;
 
 use bellwether_base::time::Second;
-use bellwether_core::cron::civil::utc_offset_minutes;
-use bellwether_core::cron::{JobTraits, Schedule, Zone};
+use bellwether_cron::civil::utc_offset_minutes;
+use bellwether_cron::{JobTraits, Schedule, Zone};
 
 use super::calendar::{Calendar, FROM_END, Field, Values, WEEKDAYS};
 

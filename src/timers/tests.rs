@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
-use bellwether_core::cron::Zone;
+use bellwether_cron::Zone;
 
 use super::*;
 use bellwether_job_files::local_context;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_base::text::quoted;
-use bellwether_core::cron::{Zone, Zones};
+use bellwether_cron::{Zone, Zones};
 
 use super::calendar::Calendar;
 use super::name::UnitName;

@@ -20,7 +20,7 @@ use std::fmt::Debug;
 use std::io::{self, Read, Write};
 
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil::format_utc;
+use bellwether_cron::civil::format_utc;
 
 /// What a program without TLS says to settings and addresses that need it; `None` if it has TLS.
 pub const UNSUPPORTED: Option<&str> = if cfg!(feature = "tls") { None } else { Some(NOT_BUILT) };

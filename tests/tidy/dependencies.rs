@@ -7,13 +7,13 @@ use crate::{Complaint, complain};
 /// The modules of the crates that have several layers. A module uses only those before it.
 const ORDERS: [&[&str]; 2] = [
     &["journal", "cluster", "mesh"],
-    &["cron", "json", "job", "store", "audit", "schedule", "run", "metrics", "settings"],
+    &["store", "audit", "schedule", "run", "metrics", "settings"],
 ];
 
 /// Nouns that must not appear in the names of a module.
 const NOUNS: [(&str, &[&str], &str); 3] = [
     ("src/consensus/cluster/", &["job"], "the cluster never knows what a job is"),
-    ("src/core/cron/", &["node"], "cron never knows what a node is"),
+    ("src/cron/", &["node"], "cron never knows what a node is"),
     ("src/sys/", &["job", "schedule", "cluster"], "sys knows no noun of the domain"),
 ];
 
@@ -23,9 +23,9 @@ const KNOWS_JOBS: &str = "src/sys/logger.rs";
 /// Dependencies that only a part of a crate may name.
 const PLACES: [(&str, &[&str]); 6] = [
     ("httparse", &["src/http/request.rs", "src/cli/client/http.rs"]),
-    ("jiff", &["src/core/cron/"]),
+    ("jiff", &["src/cron/"]),
     ("mio", &["src/agent/", "src/launcher/"]),
-    ("regex_lite", &["src/core/job/fields/expression.rs"]),
+    ("regex_lite", &["src/job/fields/expression.rs"]),
     ("rustls", &["src/tls/engine/"]),
     (
         "ring",
@@ -40,8 +40,19 @@ const PLACES: [(&str, &[&str]); 6] = [
 ];
 
 /// The crates that only decide.
-const PURE: [&str; 8] =
-    ["api", "base", "consensus", "core", "http", "node", "notification", "report"];
+const PURE: [&str; 11] = [
+    "api",
+    "base",
+    "consensus",
+    "core",
+    "cron",
+    "http",
+    "job",
+    "json",
+    "node",
+    "notification",
+    "report",
+];
 
 /// Access to the system, which pure crates do not have. Clippy can forbid single functions, but no
 /// whole module.
@@ -172,14 +183,14 @@ mod tests {
     #[test]
     fn a_dependency_that_points_up_is_seen() {
         for (path, text, complaints) in [
-            ("src/core/cron/mod.rs", "use crate::store::State;", 1),
-            ("src/core/cron/mod.rs", "use crate::{cron::Span, job::{A, B}};", 2),
-            ("src/core/cron/field.rs", "use super::super::job::Job;", 1),
-            ("src/core/cron/field.rs", "use super::job::Job;", 0),
-            ("src/core/cron/mod.rs", "fn f() { crate::store::apply() }", 1),
-            ("src/core/cron/mod.rs", "#[cfg(test)]\nmod tests { use crate::run::Run; }", 0),
-            ("src/core/cron/mod.rs", "// crate::run\npub(crate) fn f() { \"crate::run\" }", 0),
-            ("src/core/schedule.rs", "use crate::job::Job; use crate::cron::Spec;", 0),
+            ("src/core/store/mod.rs", "use crate::audit::State;", 1),
+            ("src/core/store/mod.rs", "use crate::{store::Job, run::{A, B}};", 2),
+            ("src/core/store/field.rs", "use super::super::run::Run;", 1),
+            ("src/core/store/field.rs", "use super::run::Run;", 0),
+            ("src/core/store/mod.rs", "fn f() { crate::audit::apply() }", 1),
+            ("src/core/store/mod.rs", "#[cfg(test)]\nmod tests { use crate::run::Run; }", 0),
+            ("src/core/store/mod.rs", "// crate::run\npub(crate) fn f() { \"crate::run\" }", 0),
+            ("src/core/schedule.rs", "use crate::store::Job; use crate::audit::Entry;", 0),
             ("src/core/schedule.rs", "use super::run::Run;", 1),
             ("src/consensus/journal/mod.rs", "use crate::{cluster, mesh};", 2),
             ("src/main.rs", "use bellwether::cli;", 0),
@@ -193,7 +204,7 @@ mod tests {
         for (path, text, complaints) in [
             ("src/consensus/cluster/mod.rs", "use crate::ident::JobName; // a job", 1),
             ("src/consensus/cluster/mod.rs", "fn f(jobs: u8, next_job: u8, jobless: u8) {}", 2),
-            ("src/core/cron/mod.rs", "struct NodeId;", 1),
+            ("src/cron/mod.rs", "struct NodeId;", 1),
             ("src/sys/lib.rs", "fn spawn_job() {} fn sched_yield() {}", 1),
             ("src/node/lib.rs", "struct Job; struct Node;", 0),
         ] {
@@ -206,8 +217,8 @@ mod tests {
         for (path, text, complaints) in [
             ("src/http/request.rs", "use httparse::Status;", 0),
             ("src/http/response.rs", "use httparse::Status;", 1),
-            ("src/core/job/mod.rs", "let x = jiff::Zoned::now();", 1),
-            ("src/core/cron/zones.rs", "use jiff::tz::TimeZone;", 0),
+            ("src/job/mod.rs", "let x = jiff::Zoned::now();", 1),
+            ("src/cron/zones.rs", "use jiff::tz::TimeZone;", 0),
             ("src/agent/lib.rs", "use mio::Poll; let ring = 1; use ::jiff::Zoned;", 1),
             ("src/sys/clock.rs", "use libc::c_int; use mio::Poll;", 1),
             ("tests/system/common/mod.rs", "use libc::c_int;", 0),

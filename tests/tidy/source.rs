@@ -2,7 +2,7 @@
 //! without tests. Not a parser: it knows as much of the language as the rules need.
 
 /// The crates, each of which is a directory below `src`.
-pub(crate) const CRATES: [&str; 17] = [
+pub(crate) const CRATES: [&str; 20] = [
     "agent",
     "api",
     "base",
@@ -10,9 +10,12 @@ pub(crate) const CRATES: [&str; 17] = [
     "config",
     "consensus",
     "core",
+    "cron",
     "crontab",
     "http",
+    "job",
     "job_files",
+    "json",
     "launcher",
     "node",
     "notification",

@@ -11,7 +11,7 @@ use log::warn;
 
 use bellwether_base::time::Mono;
 use bellwether_core::audit::LogEntry;
-use bellwether_core::json::object::ToJson;
+use bellwether_json::object::ToJson;
 
 use crate::journald::{ENTRY_MAX_BYTES, Journald};
 

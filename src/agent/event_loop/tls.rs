@@ -3,7 +3,7 @@
 use log::{error, info, warn};
 
 use bellwether_api::host::ProblemKind;
-use bellwether_core::cron::civil::format_utc;
+use bellwether_cron::civil::format_utc;
 use bellwether_launcher::ReloadReport;
 
 use super::Agent;

@@ -14,7 +14,7 @@ use log::{info, warn};
 use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::cron::{Zone, Zones, civil};
+use bellwether_cron::{Zone, Zones, civil};
 use bellwether_sys::logger::{OUTPUT, cut};
 
 use crate::journald;

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use bellwether_core::cron::{TZIF_MAX_BYTES, Zone, Zones, check_zone_name};
+use bellwether_cron::{TZIF_MAX_BYTES, Zone, Zones, check_zone_name};
 
 /// The directory of the time zone files, tzfile(5), unless the environment variable `TZDIR` is set.
 pub const ZONE_DIR: &str = "/usr/share/zoneinfo";
@@ -127,7 +127,7 @@ fn version_of(dir: &Path) -> Option<String> {
 mod tests {
     use super::*;
     use bellwether_base::time::Second;
-    use bellwether_core::cron::civil::format_in;
+    use bellwether_cron::civil::format_in;
 
     #[test]
     fn a_name_never_leads_out_of_the_directory_and_no_other_file_is_a_zone() {

@@ -7,7 +7,7 @@ use std::{fs, iter};
 
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Second;
-use bellwether_core::cron::{Zone, Zones};
+use bellwether_cron::{Zone, Zones};
 
 use super::{FileZones, read_zone};
 

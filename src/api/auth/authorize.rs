@@ -5,7 +5,7 @@
 //! Whether a particular job is in its scope is checked later, when the handler looks the job up
 //! through `scoped_view`.
 
-use bellwether_core::cron::civil::format_utc;
+use bellwether_cron::civil::format_utc;
 use bellwether_http::{Request, Response};
 
 use super::caller::{Caller, CallerOrigin, Grant, SignOnError, TokenError};

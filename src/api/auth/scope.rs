@@ -10,11 +10,11 @@ use std::sync::Arc;
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::{check_job_name, check_name};
 use bellwether_base::text::glob_matches;
-use bellwether_core::job::fields::process::check_user;
-use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::{Spec, SpecReader};
 use bellwether_core::schedule::{Budget, NODE_TAG};
 use bellwether_core::store::Job;
+use bellwether_job::fields::process::check_user;
+use bellwether_job::fields::value::Texts;
+use bellwether_job::{Spec, SpecReader};
 
 /// Most patterns of a scope.
 const PATTERNS_MAX: usize = 16;

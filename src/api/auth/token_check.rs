@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use bellwether_base::text::from_base64;
 use bellwether_base::time::{Mono, Wall};
 use bellwether_core::audit::{AccessRule, Actor, Principal};
-use bellwether_core::cron::civil::format_utc;
+use bellwether_cron::civil::format_utc;
 use bellwether_http::Request;
 
 use super::caller::{Caller, CallerOrigin, Grant, TokenError};

@@ -11,7 +11,7 @@ use ring::digest::{SHA256, digest};
 
 use bellwether_base::ident;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil::{format_utc, parse_rfc3339_strict};
+use bellwether_cron::civil::{format_utc, parse_rfc3339_strict};
 
 use super::role::Role;
 use super::scope::Scope;

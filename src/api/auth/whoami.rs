@@ -1,7 +1,7 @@
 //! Tells a caller who it is, and what it may do.
 
-use bellwether_core::json::object::ToJson;
 use bellwether_http::Response;
+use bellwether_json::object::ToJson;
 
 use super::caller::Grant;
 use crate::types::{CallerRole, Identity, JsonStr};

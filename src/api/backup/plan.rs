@@ -12,11 +12,11 @@ use serde_json::{Map, Value};
 
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::quoted;
-use bellwether_core::job::warnings::limited;
-use bellwether_core::job::{Draft, RunOn, Spec, SpecReader, differences};
-use bellwether_core::json::object::ToJson;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, RestorePart, SET_KEY, set_of};
+use bellwether_job::warnings::limited;
+use bellwether_job::{Draft, RunOn, Spec, SpecReader, differences};
+use bellwether_json::object::ToJson;
 
 use super::locks::RestoredLocks;
 use super::report::{UnchangedJob, UnchangedJobs};

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use bellwether_base::text;
 use bellwether_base::text::BYTE_ORDER_MARK;
-use bellwether_core::json;
+use bellwether_json as json;
 
 use crate::error::{ApiError, ErrorCode};
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
-use bellwether_core::job::warnings::{TagLookup, limited};
-use bellwether_core::json::object::ToJson;
 use bellwether_core::store::Restored;
+use bellwether_job::warnings::{TagLookup, limited};
+use bellwether_json::object::ToJson;
 
 use crate::jobs::render;
 use crate::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};

@@ -6,9 +6,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
-use bellwether_core::job::SpecReader;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{ChainError, Job, check_chain};
+use bellwether_job::SpecReader;
 
 use crate::change::{Authorized, Editor, HIDDEN_CHILD};
 use crate::error::{ApiError, ErrorCode, Remedy};

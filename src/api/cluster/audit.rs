@@ -3,10 +3,10 @@
 use bellwether_core::audit::{
     Actor, ActorFields, AuditFilter, AuditPage, AuditQuery, Bound, LogName,
 };
-use bellwether_core::cron::moment::Direction;
-use bellwether_core::json::object::ToJson;
 use bellwether_core::store::AuditEntry;
+use bellwether_cron::moment::Direction;
 use bellwether_http::{Body, Response};
+use bellwether_json::object::ToJson;
 
 use crate::response::paging::Page;
 use crate::router::params::{

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::{Mono, Wall};
-use bellwether_core::job::Feature;
-use bellwether_core::job::fields::value::Word;
 use bellwether_core::run::blocked::replace_command;
 use bellwether_core::run::dispatch::SESSIONS_WITHIN;
 use bellwether_core::store::{Condition, Impairment, Member, MemberState};
+use bellwether_job::Feature;
+use bellwether_job::fields::value::Word;
 use bellwether_report::{Quorum, listed};
 
 use crate::host::NOT_REGISTERED;

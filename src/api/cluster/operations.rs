@@ -9,7 +9,6 @@ use serde_json::{Map, Value};
 
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::Second;
-use bellwether_core::json::object::ToJson;
 use bellwether_core::run::ORDERS_END_AFTER;
 use bellwether_core::run::blocked::replace_command;
 use bellwether_core::run::launch::{execution_id, node_name};
@@ -18,6 +17,7 @@ use bellwether_core::store::{
     Queue, Reason, RunState,
 };
 use bellwether_http::Response;
+use bellwether_json::object::ToJson;
 
 use super::{ambiguous, member_named, member_object, members_named};
 use crate::change::Change;

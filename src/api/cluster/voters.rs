@@ -8,10 +8,10 @@ use serde_json::{Map, Value};
 
 use bellwether_base::ident::NodeId;
 use bellwether_consensus::cluster::{LEARNERS_MAX, VOTERS_MAX};
-use bellwether_core::json::object::ToJson;
 use bellwether_core::run::blocked::replace_command;
 use bellwether_core::store::{Impairment, Member, MemberState, Servers};
 use bellwether_http::Response;
+use bellwether_json::object::ToJson;
 
 use super::{ambiguous, member_named, member_object, members_named};
 use crate::change::Change;
@@ -272,7 +272,7 @@ pub(crate) fn name_of(view: &ApiView<'_>, node: NodeId) -> String {
 }
 
 fn body(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
-    bellwether_core::json::read_body(call.body()).map_err(|why| malformed(&why))
+    bellwether_json::read_body(call.body()).map_err(|why| malformed(&why))
 }
 
 fn name(

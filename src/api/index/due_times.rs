@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bellwether_base::time::{Mono, Second, Wall};
-use bellwether_core::cron::moment::Direction;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{JobCursor, StateChange};
+use bellwether_cron::moment::Direction;
 
 use super::due_counter::{DueCounter, TooMuchWork, add};
 use super::ended_runs::{is_frequent, wanted};

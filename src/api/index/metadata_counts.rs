@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::Mono;
-use bellwether_core::job::SpecReader;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, JobCursor};
+use bellwether_job::SpecReader;
 
 use crate::ApiView;
 use crate::jobs::state::misses;

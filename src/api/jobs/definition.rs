@@ -4,17 +4,17 @@ use serde_json::{Map, Value};
 
 use bellwether_base::exec::Tracking;
 use bellwether_base::text::quoted;
-use bellwether_core::cron::{Zone, Zones};
-use bellwether_core::job::NamedKeys;
-use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::format::file;
-use bellwether_core::job::format::file::FileJob;
-use bellwether_core::job::{Context, Draft, Mode, Spec};
-use bellwether_core::json;
 use bellwether_core::run::tracking;
 use bellwether_core::schedule::{fits, is_node_of};
 use bellwether_core::store::Member;
+use bellwether_cron::{Zone, Zones};
 use bellwether_http::Response;
+use bellwether_job::NamedKeys;
+use bellwether_job::fields::value::Texts;
+use bellwether_job::format::file;
+use bellwether_job::format::file::FileJob;
+use bellwether_job::{Context, Draft, Mode, Spec};
+use bellwether_json as json;
 
 use super::render;
 use crate::error::{ApiError, ErrorCode};

@@ -4,11 +4,11 @@
 //! changes of the same object.
 
 use bellwether_base::time::Second;
-use bellwether_core::job::warnings::limited;
-use bellwether_core::job::{Counts, RunTotals, Spec};
-use bellwether_core::json::object::ToJson;
 use bellwether_core::store::{JobPut, Record};
 use bellwether_http::{Body, Request, Response};
+use bellwether_job::warnings::limited;
+use bellwether_job::{Counts, RunTotals, Spec};
+use bellwether_json::object::ToJson;
 
 use super::{effect, preview, render};
 use crate::cluster::voters;

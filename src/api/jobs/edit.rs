@@ -6,11 +6,11 @@ use serde_json::Map;
 
 use bellwether_base::ident::{Index, RunId, check_job_name};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::{self, civil, moment::Direction};
-use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
 use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, Queue, SET_KEY, check_chain};
+use bellwether_cron::{self as cron, civil, moment::Direction};
 use bellwether_http::Response;
+use bellwether_job::fields::value::Texts;
+use bellwether_job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
 
 use super::definition::{
     FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,

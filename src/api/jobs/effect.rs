@@ -9,13 +9,13 @@ use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_core::audit::changes;
-use bellwether_core::job::Feature;
 use bellwether_core::run::launch::node_name;
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{
     Claim, DELETED_KEEP, DueTime, FinalState, FireTrigger, Job, Member, MemberState, Operation,
     Overlap, Record, Servers, State,
 };
+use bellwether_job::Feature;
 
 use crate::cluster::voters::name_of;
 use crate::jobs::stored::stored_spec;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::civil::format_utc;
-use bellwether_core::cron::duration;
-use bellwether_core::cron::moment::{Direction, Form};
+use bellwether_cron::civil::format_utc;
+use bellwether_cron::duration;
+use bellwether_cron::moment::{Direction, Form};
 
 use super::definition::invalid;
 use crate::router::params::{BEGINS_AT, ENDS_AFTER, ENDS_AT, Param};

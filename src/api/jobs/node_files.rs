@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::JobId;
 use bellwether_base::text::quoted;
 use bellwether_core::audit::Actor;
-use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::node_files::{
+use bellwether_core::schedule::fits;
+use bellwether_core::store::{FormerJob, JOBS_MAX, Job, Record};
+use bellwether_job::fields::value::Texts;
+use bellwether_job::node_files::{
     FileFault, LockDefinitions, NODE_TAG, NodeFile, NodeFiles, Source, check_together,
     first_beyond_limits,
 };
-use bellwether_core::job::{Context, DefinitionError, Draft, Feature, Spec, ValidJob};
-use bellwether_core::schedule::fits;
-use bellwether_core::store::{FormerJob, JOBS_MAX, Job, Record};
+use bellwether_job::{Context, DefinitionError, Draft, Feature, Spec, ValidJob};
 
 use super::definition::context;
 use super::edit::times;

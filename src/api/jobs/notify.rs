@@ -1,9 +1,9 @@
 //! Tests whether the recipients of a job can be reached.
 
 use bellwether_base::ident::JobId;
-use bellwether_core::job::fields::recipient::Recipient;
-use bellwether_core::json::object::ToJson;
 use bellwether_http::Response;
+use bellwether_job::fields::recipient::Recipient;
+use bellwether_json::object::ToJson;
 
 use super::recipients::KnownRecipients;
 use crate::response::pretty;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::job::Spread;
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::Job;
+use bellwether_job::Spread;
 
 use super::stored::stored_spec;
 use crate::ApiView;

@@ -1,10 +1,10 @@
 //! Routes that list the next due times of a job, or of a schedule that need not belong to one.
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::{self, Explanation, Expression, JobTraits, Zone, civil};
-use bellwether_core::job::Spec;
-use bellwether_core::json::object::ToJson;
+use bellwether_cron::{self as cron, Explanation, Expression, JobTraits, Zone, civil};
 use bellwether_http::Response;
+use bellwether_job::Spec;
+use bellwether_json::object::ToJson;
 
 use super::stored::stored_spec;
 use crate::error::{ApiError, ErrorCode};

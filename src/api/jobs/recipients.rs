@@ -2,13 +2,13 @@
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
-use bellwether_core::job::fields::recipient::{
+use bellwether_core::store::Job;
+use bellwether_job::fields::recipient::{
     OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, program_label,
     recipients, rules,
 };
-use bellwether_core::job::shell_words::command_words;
-use bellwether_core::job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
-use bellwether_core::store::Job;
+use bellwether_job::shell_words::command_words;
+use bellwether_job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
 
 use crate::ApiView;
 

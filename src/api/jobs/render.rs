@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use bellwether_base::ident::RecipientId;
-use bellwether_core::cron;
-use bellwether_core::job::fields::recipient::{recipients, rules};
-use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::format::canonical::masked;
-use bellwether_core::job::warnings::{self, TagLookup, limited};
-use bellwether_core::job::{
-    Counts, JobSilence, NamedKeys, RunTotals, SpecReader, UndeliveredNotification, render,
-};
-use bellwether_core::json::object::ToJson;
 use bellwether_core::schedule::{RecentRuns, any_node_fits};
 use bellwether_core::store::{Job, Silence};
+use bellwether_cron as cron;
+use bellwether_job::fields::recipient::{recipients, rules};
+use bellwether_job::fields::value::Texts;
+use bellwether_job::format::canonical::masked;
+use bellwether_job::warnings::{self, TagLookup, limited};
+use bellwether_job::{
+    Counts, JobSilence, NamedKeys, RunTotals, SpecReader, UndeliveredNotification, render,
+};
+use bellwether_json::object::ToJson;
 
 use super::recipients::undelivered_to;
 use super::state;

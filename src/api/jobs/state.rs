@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::job::format::canonical::disabled_reason;
 use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
     JobHealth, RecentRuns, deadline_source, departed_nodes, is_node_of, replaced_in_a_row,
 };
 use bellwether_core::store::{FinalState, Fire, Job, SkipReason};
+use bellwether_job::format::canonical::disabled_reason;
 
 use super::stored::stored_spec;
 use crate::ApiView;

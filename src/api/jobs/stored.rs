@@ -1,8 +1,8 @@
 //! Reads the stored definition of a job.
 
-use bellwether_core::job::Spec;
-use bellwether_core::job::format::canonical::CanonicalError;
 use bellwether_core::store::Job;
+use bellwether_job::Spec;
+use bellwether_job::format::canonical::CanonicalError;
 
 use crate::error::{ApiError, ErrorCode};
 

@@ -5,10 +5,10 @@ use bellwether_base::english::counted;
 use bellwether_base::ident::RunId;
 use bellwether_base::text::{abridged, quoted};
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil::format_utc;
-use bellwether_core::job::Spec;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::store::{Job, Queue, Run, RunState};
+use bellwether_cron::civil::format_utc;
+use bellwether_job::Spec;
 
 use crate::router::params::EXTEND;
 use crate::{ApiView, Call};

@@ -4,7 +4,7 @@
 //! client that defines a job may not even know that its name is taken.
 
 use bellwether_base::text::quoted;
-use bellwether_core::job::{Context, Draft, Mode, Spec, ValidJob, differences};
+use bellwether_job::{Context, Draft, Mode, Spec, ValidJob, differences};
 
 use crate::error::ApiError;
 use crate::{Call, conflict};

@@ -6,10 +6,6 @@ use serde_json::Value;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::text::quoted;
-use bellwether_core::cron;
-use bellwether_core::job::fields::params::read_values;
-use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::{Feature, RunOn, Spec, SpecReader};
 use bellwether_core::run::dispatch::BY_HAND_MAX;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
@@ -20,7 +16,11 @@ use bellwether_core::store::{
     Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, OWED_WAITING_MAX, Overlap,
     Queue, Reason, RunState, State,
 };
+use bellwether_cron as cron;
 use bellwether_http::{Body, Response};
+use bellwether_job::fields::params::read_values;
+use bellwether_job::fields::value::Texts;
+use bellwether_job::{Feature, RunOn, Spec, SpecReader};
 
 use super::definition::{known_body, optional_object};
 use super::stored::stored_spec;

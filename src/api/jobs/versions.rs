@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use bellwether_core::audit::changes;
-use bellwether_core::job::fields::processors;
-use bellwether_core::job::format::canonical::masked;
-use bellwether_core::job::{Spec, SpecReader, ValidJob};
-use bellwether_core::json::object::ToJson;
 use bellwether_core::store::{DELETED_MAX, Job, Operation, Revision, VERSIONS_MAX, Version};
 use bellwether_http::Response;
+use bellwether_job::fields::processors;
+use bellwether_job::format::canonical::masked;
+use bellwether_job::{Spec, SpecReader, ValidJob};
+use bellwether_json::object::ToJson;
 
 use super::definition::{known_body, malformed};
 use super::edit::{check_count, check_links, store_as, times};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bellwether_base::english::did_you_mean;
 use bellwether_base::text::{escape_control, nearest};
-use bellwether_core::json::compact::pairs;
+use bellwether_json::compact::pairs;
 
 use crate::Call;
 use crate::error::ApiError;

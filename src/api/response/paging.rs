@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bellwether_base::time::Wall;
-use bellwether_core::job::SpecReader;
-use bellwether_core::job::Status;
-use bellwether_core::job::fields::value::{Texts, Word};
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::Job;
+use bellwether_job::SpecReader;
+use bellwether_job::Status;
+use bellwether_job::fields::value::{Texts, Word};
 
 use crate::error::ApiError;
 use crate::index::order::{Order, Rank, Snapshot};

@@ -3,8 +3,8 @@
 //! Handlers write compact JSON, and [`indent_action`] is applied to what they return. A body that
 //! does not exist yet is indented when it is made.
 
-use bellwether_core::json::pretty::pretty;
 use bellwether_http::{Body, Response};
+use bellwether_json::pretty::pretty;
 
 use super::stream::ResponseStream;
 use crate::{ApiAction, OnApplied};

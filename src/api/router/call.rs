@@ -8,9 +8,9 @@ use std::time::Duration;
 use bellwether_base::english::any_of;
 use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::moment::{self, Direction, Form, Moment};
-use bellwether_core::cron::{Zone, duration};
 use bellwether_core::store::{Claim, Job};
+use bellwether_cron::moment::{self, Direction, Form, Moment};
+use bellwether_cron::{Zone, duration};
 use bellwether_http::{Headers, Request};
 
 use super::idempotency::has_own_key;

@@ -4,8 +4,8 @@ use serde_json::{Map, Value, json};
 
 use bellwether_base::time::Wall;
 use bellwether_core::audit::LogEntry;
-use bellwether_core::job::{definition_schema, job_schema};
-use bellwether_core::json::object::{JsonSchema, described};
+use bellwether_job::{definition_schema, job_schema};
+use bellwether_json::object::{JsonSchema, described};
 
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::route::{BodyKind, ReplyBody, Route, Scoping};

@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use bellwether_core::job::fields::value::Word as _;
+use bellwether_job::fields::value::Word as _;
 
 use crate::types::{ATTENTION, ExecutionState, JobStateName};
 use crate::{ApiError, ErrorCode};
@@ -31,7 +31,7 @@ pub(crate) enum ParamKind {
     Word(&'static [&'static str]),
     /// Some of these words, separated by commas.
     Words(&'static [&'static str]),
-    /// A time in one of the forms of [`bellwether_core::cron::moment`].
+    /// A time in one of the forms of [`bellwether_cron::moment`].
     Time,
     /// Texts by name: `key[name]=text`.
     Texts,

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use bellwether_core::json::object::JsonSchema;
 use bellwether_http::Method;
+use bellwether_json::object::JsonSchema;
 
 use super::params::{DRY_RUN, Param};
 use crate::{Call, Handled, Role};

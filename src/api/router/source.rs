@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::job::Feature;
+use bellwether_job::Feature;
 
 use super::route::{ReplyBody, Route, Source};
 use crate::error::{ApiError, ErrorCode};

@@ -5,9 +5,9 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use bellwether_core::job::Feature;
-use bellwether_core::json::object::ToJson;
 use bellwether_http::{Method, Request, Response};
+use bellwether_job::Feature;
+use bellwether_json::object::ToJson;
 
 use super::idempotency::RoutedPath;
 use super::openapi;

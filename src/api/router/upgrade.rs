@@ -6,12 +6,12 @@
 
 use serde_json::{Map, Value};
 
-use bellwether_core::job::Draft;
-use bellwether_core::job::Feature;
-use bellwether_core::job::format::file;
-use bellwether_core::json;
 use bellwether_core::store::SCHEMA;
 use bellwether_http::Request;
+use bellwether_job::Draft;
+use bellwether_job::Feature;
+use bellwether_job::format::file;
+use bellwether_json as json;
 
 use super::params::{ENDS_AFTER, ENDS_AT, KEEP_DISABLED};
 use super::route::{BodyKind, Route};

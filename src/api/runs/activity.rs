@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil::format_utc;
-use bellwether_core::cron::duration;
 use bellwether_core::run::dispatch::{Dispatch, RunContact};
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{Execution, Impairment, Killed, RunState};
+use bellwether_cron::civil::format_utc;
+use bellwether_cron::duration;
 
 use super::contact::contact;
 use super::holders;

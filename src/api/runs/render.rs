@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::json::object::ToJson;
 use bellwether_core::run::launch::{claimed_spec, node_name, skip_node_name};
 use bellwether_core::store::{Execution, Job, Killed, RunState, Skip, State};
+use bellwether_json::object::ToJson;
 pub(crate) use bellwether_report::execution::Style;
 use bellwether_report::execution::{RunProgress, run_object, skip_object};
 

@@ -5,9 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::civil::{FIRST, format_utc};
-use bellwether_core::cron::moment::{Direction, Form};
-use bellwether_core::json::object::ToJson;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{
     RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open, next_of_second,
@@ -15,7 +12,10 @@ use bellwether_core::schedule::{
 use bellwether_core::store::{
     DueTime, Ending, Execution, Feature, FinalState, FireTrigger, Job, SkipReason,
 };
+use bellwether_cron::civil::{FIRST, format_utc};
+use bellwether_cron::moment::{Direction, Form};
 use bellwether_http::Response;
+use bellwether_json::object::ToJson;
 
 use super::history::id_of;
 use super::outcomes::decisive;

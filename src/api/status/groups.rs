@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
-use bellwether_core::job::fields::value::Word;
 use bellwether_core::run::last_line::gist;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{FinalState, GroupName, Job, Reason, State};
+use bellwether_job::fields::value::Word;
 
 use crate::ApiView;
 use crate::index::Pending;

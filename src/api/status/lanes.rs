@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Wall;
-use bellwether_core::json::object::ToJson;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, SKIPS_MAX};
+use bellwether_json::object::ToJson;
 
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;

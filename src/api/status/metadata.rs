@@ -1,6 +1,6 @@
 //! The route that says which sets and metadata the jobs have, and where jobs fail.
 
-use bellwether_core::json::object::ToJson;
+use bellwether_json::object::ToJson;
 
 use crate::index::metadata_counts::MetadataCounter;
 use crate::index::{Need, Pending};

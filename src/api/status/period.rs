@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::moment::Direction;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{FinalState, Job};
+use bellwether_cron::moment::Direction;
 
 use crate::index::order::Rank;
 use crate::router::params::{FROM, REACHES};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_core::job::Spec;
-use bellwether_core::job::fields::value::Word;
 use bellwether_core::problems::{problems_of, subjects_of, warning};
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{Feature, Finding, Job, ProblemSubject, State};
+use bellwether_job::Spec;
+use bellwether_job::fields::value::Word;
 use bellwether_report::{listed, problem_object};
 
 use crate::ApiView;

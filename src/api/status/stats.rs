@@ -1,6 +1,6 @@
 //! Dkron's route that counts the runs of each day.
 
-use bellwether_core::json::object::ToJson;
+use bellwether_json::object::ToJson;
 
 use crate::index::ended_runs::{EndedRuns, KEPT_DAYS};
 use crate::index::{Need, Pending};

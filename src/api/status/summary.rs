@@ -5,7 +5,7 @@
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
-use bellwether_core::json::object::ToJson;
+use bellwether_json::object::ToJson;
 
 use super::attention::JobAlerts;
 use super::blocked::BlockedJobs;

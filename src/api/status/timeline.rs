@@ -1,12 +1,12 @@
 //! Routes that show when runs of all jobs were and will be, and which jobs need attention.
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::civil::format_utc;
-use bellwether_core::cron::duration;
-use bellwether_core::cron::moment::Direction;
-use bellwether_core::json::object::ToJson;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{FinalState, Job};
+use bellwether_cron::civil::format_utc;
+use bellwether_cron::duration;
+use bellwether_cron::moment::Direction;
+use bellwether_json::object::ToJson;
 
 use super::attention::JobAlerts;
 use super::groups::{Row, Rows};

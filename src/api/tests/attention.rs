@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use bellwether_core::job::NotificationKind;
-use bellwether_core::job::fields::recipient::Recipient;
+use bellwether_job::NotificationKind;
+use bellwether_job::fields::recipient::Recipient;
 
 use super::*;
 use bellwether_core::run::session::RunReport;

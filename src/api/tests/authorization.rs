@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use bellwether_core::job::Spec;
+use bellwether_job::Spec;
 
 use super::changes::upgraded;
 use super::routes::ROUTES;
@@ -187,7 +187,7 @@ fn what_a_reader_exports_has_no_secret_and_can_be_applied() {
     }
     let file = world.body("GET /v1/jobs/a?fields=file", 200);
     let keys =
-        bellwether_core::job::format::file::parse_one(file["file"].as_str().unwrap()).unwrap().keys;
+        bellwether_job::format::file::parse_one(file["file"].as_str().unwrap()).unwrap().keys;
     let apply = format!("POST /v1/restore\n\n{}", serde_json::Value::from(keys));
     world.peer = peer(Some(Role::Write));
     world.talk(&[

@@ -1,7 +1,7 @@
 //! Tests of changes of jobs: stored definitions, responses and errors.
 
 use super::*;
-use bellwether_core::job::Spec;
+use bellwether_job::Spec;
 use serde_json::{Value, json};
 
 #[test]

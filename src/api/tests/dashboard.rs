@@ -1,7 +1,7 @@
 //! Tests of how the pages of the dashboard are served.
 
-use bellwether_core::job::FIELDS;
-use bellwether_core::job::fields::value::Word;
+use bellwether_job::FIELDS;
+use bellwether_job::fields::value::Word;
 
 use super::*;
 use crate::dashboard::FILES;

@@ -3,8 +3,8 @@
 use super::changes::upgraded;
 use super::*;
 use bellwether_base::rng::Rng;
-use bellwether_core::job::testing::random_spec;
-use bellwether_core::job::{RunOn, RunTotals, Spec, render};
+use bellwether_job::testing::random_spec;
+use bellwether_job::{RunOn, RunTotals, Spec, render};
 use serde_json::{Value, json};
 
 /// A request with a job file as its body.

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::rng::Rng;
-use bellwether_core::job::spec::KEYS_MAX;
-use bellwether_core::job::{FIELDS, Spec};
+use bellwether_job::spec::KEYS_MAX;
+use bellwether_job::{FIELDS, Spec};
 
 use super::changes::upgraded;
 use super::*;

@@ -52,12 +52,12 @@ use std::sync::Arc;
 
 use bellwether_base::ident::{Boot, ClusterId, RunId, StoreId};
 use bellwether_base::time::{Mono, Second, Wall};
-use bellwether_core::cron::Zone;
 use bellwether_core::problems::ProblemTracker;
 use bellwether_core::store::{
     self, Claim, Ending, Entry, FinalState, Finished, FireTrigger, Member, MemberState, Servers,
     Skip, SkipReason,
 };
+use bellwether_cron::Zone;
 use bellwether_http::{Body, BodyPiece, Connection, ListenerSettings};
 
 use super::*;

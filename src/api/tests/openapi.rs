@@ -21,7 +21,7 @@ fn check(document: &Value, schema: &Value, value: &Value, at: &str) {
             ("minimum", Value::Number(number)) => number.as_u64() >= rule.as_u64(),
             ("format", Value::String(text)) => {
                 assert_eq!(rule, "date-time", "{at}");
-                bellwether_core::cron::civil::parse_rfc3339_strict(text).is_some()
+                bellwether_cron::civil::parse_rfc3339_strict(text).is_some()
             }
             ("items", Value::Array(values)) => {
                 for value in values {
@@ -152,7 +152,7 @@ fn unusual_responses_are_as_the_description_says() {
 fn the_schema_of_a_definition_has_every_field_with_its_bounds() {
     let document = table::document();
     let definition = &document["components"]["schemas"]["JobDefinition"]["properties"];
-    for field in &bellwether_core::job::FIELDS {
+    for field in &bellwether_job::FIELDS {
         assert!(definition[field.key]["description"].is_string(), "{}", field.key);
     }
     assert_eq!(definition["retries"]["maximum"], 10);

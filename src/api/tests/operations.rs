@@ -319,7 +319,7 @@ fn a_node_that_was_silent_for_a_few_beats_is_shown_as_unreachable() {
         let busy = world.body("GET /v1/busy", 200);
         let runs = busy.as_array().into_iter().flatten();
         let run = runs.into_iter().find(|run| run["node_name"] == "n3").unwrap();
-        let last_seen = bellwether_core::cron::civil::format_utc(began.wall);
+        let last_seen = bellwether_cron::civil::format_utc(began.wall);
         assert_eq!(run["reachable"], is_reachable, "{seconds}");
         assert_eq!(run["last_seen"], last_seen, "{seconds}");
         world.body("POST /v1/jobs/a/executions/6-n3-1/forget", forgotten);

@@ -239,7 +239,7 @@ fn the_open_reruns_of_a_job_are_limited() {
     let mut world = world();
     world.talk(&[(&hourly(""), "201")]);
     miss(&mut world, 1, RERUNS_MAX as i64 + 1);
-    let time = |hour| bellwether_core::cron::civil::format_utc(at(60 * hour));
+    let time = |hour| bellwether_cron::civil::format_utc(at(60 * hour));
     world.talk(&[("GET /v1/jobs/a/rerun", "200 | ~ \"more\":true")]);
     for hour in planned(&mut world, "") {
         rerun(&mut world, &format!("rerun?at={}", time(hour)));
@@ -325,7 +325,7 @@ fn a_backfill_takes_each_decided_due_time_that_is_not_open() {
 fn a_long_backfill_continues_where_it_has_stopped() {
     let mut world = world();
     world.talk(&[(&hourly(""), "201")]);
-    let time = bellwether_core::cron::civil::format_utc;
+    let time = bellwether_cron::civil::format_utc;
     let (_, first) = backfill(&mut world, &format!("since={}", time(at(-60 * RERUNS_MAX as i64))));
     assert_eq!((first.due_times.len(), first.next), (RERUNS_MAX, Some(NOON)));
     for due in first.due_times {

@@ -1,9 +1,9 @@
 //! Tests of restores: accepted bodies, errors, and that a backup restores everything.
 
 use bellwether_base::rng::Rng;
-use bellwether_core::job::Spec;
-use bellwether_core::job::testing::random_spec;
 use bellwether_core::store::{Facts, JobPut};
+use bellwether_job::Spec;
+use bellwether_job::testing::random_spec;
 
 use super::*;
 
@@ -354,7 +354,7 @@ fn jobs_are_restored_however_their_file_was_saved() {
     let a = job("a");
     let b = job("b");
     let array = format!("[{a},\n{b}]\n");
-    let pretty = bellwether_core::json::pretty::pretty(a.as_bytes());
+    let pretty = bellwether_json::pretty::pretty(a.as_bytes());
     let pretty = String::from_utf8(pretty).unwrap();
     for text in [
         format!("{a}\n{b}\n"),

@@ -143,8 +143,7 @@ fn pretty_changes_only_the_white_space_of_json() {
             let mut wanted = body_text(&compact);
             if is_json && !text.ends_with("/v1/leave") {
                 wanted =
-                    String::from_utf8(bellwether_core::json::pretty::pretty(wanted.as_bytes()))
-                        .unwrap();
+                    String::from_utf8(bellwether_json::pretty::pretty(wanted.as_bytes())).unwrap();
             }
             assert_eq!(indented.status, compact.status, "{text} {keys:?}");
             assert_eq!(body_text(&indented), wanted, "{text} {keys:?}");

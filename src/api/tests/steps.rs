@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use bellwether_core::job::Spec;
 use bellwether_core::store::{Facts, Inputs, JobPut};
+use bellwether_job::Spec;
 
 use super::*;
 use crate::backup::plan::COMPARED_MAX;
@@ -118,7 +118,7 @@ fn due_times_of_millennia_are_counted_in_steps_and_once_for_each_schedule() {
     let mut world = world_of(1_000, |_| scheduled("30 2 * * *"));
     let until = "until=9999-01-01T12:00:00Z";
     let days =
-        bellwether_core::cron::civil::parse_rfc3339("9999-01-01T12:00:00Z").unwrap().ms_since(NOON)
+        bellwether_cron::civil::parse_rfc3339("9999-01-01T12:00:00Z").unwrap().ms_since(NOON)
             / 86_400_000;
     assert_eq!(check(&mut world, &format!("upcoming?{until}"), 8)[999]["count"], days);
     for (filter, jobs) in [("", 1_000), ("&job=j0-0", 1)] {

@@ -22,10 +22,10 @@ use serde_json::{Map, Value};
 use bellwether_api::types::{Consequence, DryRunKeys, Explanation, Job, Member, Summary};
 use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
 use bellwether_base::english::did_you_mean;
-use bellwether_core::job::Draft;
-use bellwether_core::job::fields::value::Word;
-use bellwether_core::job::node_files::SourceKeys;
 use bellwether_core::store::{Feature, ProblemCause};
+use bellwether_job::Draft;
+use bellwether_job::fields::value::Word;
+use bellwether_job::node_files::SourceKeys;
 
 use crate::command::{CommandLine, Effect};
 pub(super) use bellwether_base::text::percent_encoded as in_path;

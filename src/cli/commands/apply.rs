@@ -11,8 +11,8 @@ use serde_json::Value;
 use bellwether_api::ApiError;
 use bellwether_api::types::RestoredJob;
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_core::job::Feature;
-use bellwether_core::job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
+use bellwether_job::Feature;
+use bellwether_job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
 use bellwether_sys::file::read_limited;
 
 use crate::client::Request;

@@ -8,9 +8,9 @@ use std::process::ExitCode;
 use bellwether_base::english::counted;
 use bellwether_base::ident::check_name;
 use bellwether_base::text::quoted;
-use bellwether_core::job::format::file::{self, FileJob};
-use bellwether_core::job::node_files::{FileFault, Source, check_together, first_beyond_limits};
-use bellwether_core::job::{Context, Spec};
+use bellwether_job::format::file::{self, FileJob};
+use bellwether_job::node_files::{FileFault, Source, check_together, first_beyond_limits};
+use bellwether_job::{Context, Spec};
 use bellwether_sys::clock;
 
 use super::apply::{STDIN, read};

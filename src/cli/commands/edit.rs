@@ -12,10 +12,10 @@ use tempfile::NamedTempFile;
 use bellwether_api::types::{Job, JobDifference, RestoreResult, RestoredJob};
 use bellwether_api::{ApiError, ErrorCode};
 use bellwether_base::text::escape_control;
-use bellwether_core::job;
-use bellwether_core::job::format::file;
-use bellwether_core::job::node_files::{Source, SourceKeys};
-use bellwether_core::job::{FIELDS, RunOn};
+use bellwether_job as job;
+use bellwether_job::format::file;
+use bellwether_job::node_files::{Source, SourceKeys};
+use bellwether_job::{FIELDS, RunOn};
 
 use super::apply::{parse_file, place};
 use super::selection;

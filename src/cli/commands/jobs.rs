@@ -9,9 +9,9 @@ use bellwether_api::ErrorCode;
 use bellwether_api::types::{Job, JobStateName, JobVersion, NotifyResult, PauseState};
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil;
-use bellwether_core::job::Feature;
-use bellwether_core::job::format::file;
+use bellwether_cron::civil;
+use bellwether_job::Feature;
+use bellwether_job::format::file;
 use bellwether_sys::clock;
 
 use super::edit::as_file;
@@ -402,7 +402,7 @@ pub(crate) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 mod tests {
     use serde_json::json;
 
-    use bellwether_core::job::FIELDS;
+    use bellwether_job::FIELDS;
 
     use super::*;
     use crate::tests::command_line;

@@ -9,8 +9,8 @@ use bellwether_base::ident;
 use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
 use bellwether_consensus::mesh::seal::{KeyPurpose, generate};
-use bellwether_core::cron::Zone;
-use bellwether_core::cron::moment::{self, Direction};
+use bellwether_cron::Zone;
+use bellwether_cron::moment::{self, Direction};
 use bellwether_sys::{clock, random, user};
 
 use crate::command::CommandLine;

@@ -7,10 +7,10 @@ use bellwether_api::types::{
     Member, SkippedCount,
 };
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_core::cron::{self, Zones};
-use bellwether_core::job::fields::value::Word;
-use bellwether_core::job::{Feature, Status};
 use bellwether_core::run::last_line::SEARCHED_BYTES;
+use bellwether_cron::{self as cron, Zones};
+use bellwether_job::fields::value::Word;
+use bellwether_job::{Feature, Status};
 
 use super::groups;
 use super::selection::{Selector, user_to_send};

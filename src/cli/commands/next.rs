@@ -9,9 +9,9 @@ use std::process::ExitCode;
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::{Diagnostic, escape_control};
 use bellwether_base::time::Second;
-use bellwether_core::cron::explain::differs_in_dkron;
-use bellwether_core::cron::moment::{self, Direction};
-use bellwether_core::cron::{
+use bellwether_cron::explain::differs_in_dkron;
+use bellwether_cron::moment::{self, Direction};
+use bellwether_cron::{
     Explanation, Expression, JobTraits, SCHEDULE_MAX_BYTES, Zone, Zones, check_zone_name, civil,
     explain, parse,
 };

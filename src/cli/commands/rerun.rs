@@ -9,10 +9,10 @@ use bellwether_api::{ErrorCode, listed};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil;
-use bellwether_core::cron::moment::{self, Direction};
-use bellwether_core::job::Feature;
 use bellwether_core::store::FinalState;
+use bellwether_cron::civil;
+use bellwether_cron::moment::{self, Direction};
+use bellwether_job::Feature;
 
 use super::follow::{conclude_start, confirm_repetition, run_with_id, start, why_twice};
 use super::lists::{foreign_zone, with_times};

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{DeletedJob, Job};
 use bellwether_base::text::quoted;
-use bellwether_core::job::Feature;
+use bellwether_job::Feature;
 
 use crate::client::failure::Failure;
 use crate::client::{Request, in_path};

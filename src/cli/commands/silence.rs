@@ -7,8 +7,8 @@ use serde_json::{Map, Value};
 
 use bellwether_api::types::{Job, JsonStr};
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil;
-use bellwether_core::job::{Feature, JobSilence};
+use bellwether_cron::civil;
+use bellwether_job::{Feature, JobSilence};
 
 use super::selection;
 use crate::client::failure::Failure;

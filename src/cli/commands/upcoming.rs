@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use bellwether_api::types::{Offsets, PauseState, UpcomingJob};
 use bellwether_base::english::counted;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil::parse_rfc3339;
+use bellwether_cron::civil::parse_rfc3339;
 
 use super::lists::with_times;
 use super::selection::user_to_send;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use bellwether_api::types::{Job, JobVersion, RestoreResult, RestoredJob};
 use bellwether_api::{ErrorCode, ROLLBACK_FIELD};
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_core::cron::civil;
+use bellwether_cron::civil;
 
 use super::edit::{as_file, changes};
 use crate::client::failure::Failure;

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{CallerRole, Identity};
-use bellwether_core::cron::civil::format_in;
+use bellwether_cron::civil::format_in;
 
 use crate::client::failure::Failure;
 use crate::client::read_json;

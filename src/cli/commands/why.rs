@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{ExecutionState, Explanation, JobGroup, JsonStr, Offsets};
-use bellwether_core::cron::{self, Zones};
 use bellwether_core::run::last_line::gist;
+use bellwether_cron::{self as cron, Zones};
 
 use super::follow::{run_with_id, runs_of};
 use super::groups;

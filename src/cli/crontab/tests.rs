@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use bellwether_core::job::format::file;
+use bellwether_job::format::file;
 
 use super::*;
 use crate::tests::command_line;

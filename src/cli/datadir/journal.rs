@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use bellwether_base::text::escape_json;
 use bellwether_consensus::journal::{FileSummary, OpenError, Storage, StorageError};
-use bellwether_core::cron::civil;
+use bellwether_cron::civil;
 
 use super::inspect::{Survey, log_verdict, open, shown};
 use super::quarantine::Consent;

@@ -128,7 +128,7 @@ fn losses(found: &Survey) -> Vec<String> {
         messages.push("no record is lost".to_owned());
     }
     messages.push("the output of ended runs is lost".to_owned());
-    let newest = bellwether_core::cron::civil::format_utc(state.newest_wall());
+    let newest = bellwether_cron::civil::format_utc(state.newest_wall());
     messages.push(format!(
         "all records up to index {kept} are kept, the last one from {newest}, with {} jobs; {} \
          open runs end as lost",

@@ -13,8 +13,8 @@ use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::text::abridged;
 use bellwether_consensus::journal::{Hard, LogPosition};
 use bellwether_consensus::mesh::successor;
-use bellwether_core::cron::civil::format_utc;
 use bellwether_core::store::{MemberState, Reason, State};
+use bellwether_cron::civil::format_utc;
 use bellwether_node::Recovery;
 use bellwether_sys::clock;
 

@@ -12,10 +12,10 @@ use bellwether_api::types::RestoreResult::{
 use bellwether_api::types::RestoredJob;
 use bellwether_base::text::escape_control;
 use bellwether_core::audit::shown_changed_part;
-use bellwether_core::job::fields::value::{MASK, Word};
-use bellwether_core::job::{FIELDS, masked_command};
-use bellwether_core::json::object::ToJson;
-use bellwether_core::json::rfc3339;
+use bellwether_job::fields::value::{MASK, Word};
+use bellwether_job::{FIELDS, masked_command};
+use bellwether_json::object::ToJson;
+use bellwether_json::rfc3339;
 
 use super::table::{Format, each};
 use crate::client::Request;

@@ -11,8 +11,8 @@ use crate::context::Context;
 use crate::terminal::Content;
 use bellwether_api::types::{Execution, ExecutionState, JsonStr};
 use bellwether_base::time::Wall;
-use bellwether_core::cron::{Zone, civil, duration};
 use bellwether_core::store::FinalState;
+use bellwether_cron::{Zone, civil, duration};
 use bellwether_sys::terminal_columns;
 use std::time::Duration;
 

@@ -1,16 +1,17 @@
 //! Help and man pages, as the table of settings makes them.
 
 use bellwether_api::types::JobStateName;
-use bellwether_core::job::fields::value::Word;
+use bellwether_job::fields::value::Word;
 
 use super::super::help;
 use super::*;
 use crate::help::{completion, usage};
 use bellwether_config::load;
-use bellwether_core::job::testing::context;
-use bellwether_core::job::{Draft, FIELDS, Mode, RunTotals, render};
+use bellwether_core::settings;
 use bellwether_core::settings::types;
-use bellwether_core::{json, settings};
+use bellwether_job::testing::context;
+use bellwether_job::{Draft, FIELDS, Mode, RunTotals, render};
+use bellwether_json as json;
 use std::collections::BTreeSet;
 
 /// Set to write the man pages anew instead of comparing them.

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_notification::{Heartbeat, MailServer, NotificationSettings, Template};
 
 use super::*;

@@ -196,7 +196,7 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
     ] {
         assert_eq!(read(kind(name), text), Err(error), "{name} {text:?}");
     }
-    let value = format!("a={}", "x".repeat(bellwether_core::job::spec::VALUE_MAX_BYTES + 1));
+    let value = format!("a={}", "x".repeat(bellwether_job::spec::VALUE_MAX_BYTES + 1));
     assert!(read(kind("tag"), &value[..value.len() - 1]).is_ok());
     assert!(read(kind("tag"), &value).is_err());
     let host = "x".repeat(254);

@@ -145,8 +145,8 @@ impl Actor {
         }
     }
 
-    /// Leaves out what a server without [`Feature::Persons`](crate::job::Feature::Persons) would
-    /// read in another way.
+    /// Leaves out what a server without [`Feature::Persons`](bellwether_job::Feature::Persons)
+    /// would read in another way.
     pub fn downgrade(&mut self) {
         self.login = None;
         if let Principal::SignedOn(name) = &self.principal {

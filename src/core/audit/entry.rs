@@ -8,16 +8,16 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::fields::params::ParamValues;
+use bellwether_job::fields::processors::Processors;
+use bellwether_job::fields::value::MASK;
+use bellwether_job::{FIELDS, MaskRules, Spec, shown_part};
+use bellwether_json::object::{is_default, json_struct};
+use bellwether_json::rfc3339;
+use bellwether_json::string::JsonStr;
 
 use super::LogName;
 use super::actor::Actor;
-use crate::job::fields::params::ParamValues;
-use crate::job::fields::processors::Processors;
-use crate::job::fields::value::MASK;
-use crate::job::{FIELDS, MaskRules, Spec, shown_part};
-use crate::json::object::{is_default, json_struct};
-use crate::json::rfc3339;
-use crate::json::string::JsonStr;
 use crate::store::{AuditDetails, AuditEntry, AuditEvent};
 
 /// The action of an entry that stands for entries that are not there.

@@ -10,11 +10,11 @@ use std::time::Duration;
 use bellwether_base::ident::Digest;
 use bellwether_base::time::Wall;
 use bellwether_consensus::journal::storage::{Storage, StorageError, Stored, remove_if_there};
+use bellwether_json::object::ToJson;
 
 use super::LogName;
 use super::chain::{self, ORIGIN};
 use super::entry::{LOST, LogEntry};
-use crate::json::object::ToJson;
 
 /// The size at which a segment is complete, in bytes, unless the log is small.
 const SEGMENT_BYTES: u64 = 1024 * 1024;

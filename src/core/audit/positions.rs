@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use bellwether_base::ident::Digest;
 use bellwether_base::time::Wall;
+use bellwether_cron::civil;
 
 use super::chain::{from_hex, hash, to_hex, unlink};
 use super::{LogEntry, LogName};
-use crate::cron::civil;
 
 /// The first word in the line of a landmark.
 const KEPT: &str = "kept";

@@ -8,12 +8,12 @@ use std::time::Duration;
 use bellwether_base::text::percent_encoded;
 use bellwether_base::time::Wall;
 use bellwether_consensus::journal::storage::{Storage, Stored};
+use bellwether_json::object::ToJson;
 
 use super::LogName;
 use super::actor::{Actor, ActorFields};
 use super::entry::{DAMAGED, EXPIRED, LogEntry};
 use super::files::{Log, lines, parse};
-use crate::json::object::ToJson;
 
 /// A page ends with the line that reaches this size, in bytes.
 pub const PAGE_BYTES: usize = 512 * 1024;

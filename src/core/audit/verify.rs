@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use bellwether_base::ident::Digest;
 use bellwether_base::time::Wall;
+use bellwether_cron::civil;
 
 use super::chain::{self, ORIGIN};
 use super::entry::EXPIRED;
 use super::files::parse;
 use super::{Landmark, LogName, Position};
-use crate::cron::civil;
 
 /// Most findings that are kept.
 pub(super) const FINDINGS_MAX: usize = 100;
@@ -264,7 +264,7 @@ impl fmt::Display for Finding {
 mod tests {
     use super::*;
     use crate::audit::{LogEntry, Positions, PositionsKind};
-    use crate::json::object::ToJson;
+    use bellwether_json::object::ToJson;
 
     const DAY_MS: i64 = 86_400_000;
     const AGE_DAYS: u64 = 366;

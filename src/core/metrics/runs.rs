@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
+use bellwether_job::Spread;
 
 use super::text::{Histogram, Metric};
-use crate::job::Spread;
 use crate::store::{EndedRun, Ending, FinalState, FireTrigger, Job, RunState, SkippedTimes, State};
 
 const RUNS: Metric = Metric::counter(

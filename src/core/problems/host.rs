@@ -6,10 +6,10 @@ use bellwether_base::codec::{Codec, fields};
 use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
 use bellwether_base::exec::unit::timer_warning;
 use bellwether_base::rng::stable_hash;
+use bellwether_cron as cron;
+use bellwether_job::shell_words::command_words;
+use bellwether_job::{DefinitionError, Executor, Shell, Spec};
 
-use crate::cron;
-use crate::job::shell_words::command_words;
-use crate::job::{DefinitionError, Executor, Shell, Spec};
 use crate::store::{Finding, ProblemCause, ProblemSubject};
 
 /// Most findings of one node. The last one then says that there are more.

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, NodeId};
+use bellwether_job::{RunOn, Spec};
 
 use super::needs::{LiveName, node_count, with_jobs};
-use crate::job::{RunOn, Spec};
 use crate::schedule::is_node_of;
 use crate::store::{Finding, Member, ProblemCause, ProblemSubject, State};
 

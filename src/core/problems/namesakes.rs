@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use bellwether_cron as cron;
+use bellwether_job::Spec;
+use bellwether_job::node_files::is_job_file;
+
 use super::host::cron_line_of;
 use super::needs::LiveName;
-use crate::cron;
-use crate::job::Spec;
-use crate::job::node_files::is_job_file;
 use crate::schedule::fits;
 use crate::store::{Finding, Job, Member, ProblemCause, ProblemSubject, State};
 

@@ -11,11 +11,11 @@ use bellwether_base::exec::crontab::moved_line;
 use bellwether_base::ident::JobId;
 use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
+use bellwether_job::fields::recipient::{CRONTAB_KEY, LINE_KEY};
+use bellwether_job::fields::value::Texts;
+use bellwether_job::{Spec, SpecReader};
 
 use super::host::{HostFacts, missing_shell, subjects_of};
-use crate::job::fields::recipient::{CRONTAB_KEY, LINE_KEY};
-use crate::job::fields::value::Texts;
-use crate::job::{Spec, SpecReader};
 use crate::schedule::{any_node_fits, fits, wanted_nodes};
 use crate::store::{Finding, Job, Member, ProblemCause, ProblemSubject, State};
 

@@ -1,12 +1,12 @@
 //! What the facts of a host mean for a job. The simulations of the node test the tracker.
 
 use bellwether_base::exec::policy::{PolicyStatus, UnitGrants, UserState};
+use bellwether_job::fields::value::Word;
+use bellwether_job::format::file::parse_one;
+use bellwether_job::testing::context;
+use bellwether_job::{Draft, Mode, Spec};
 
 use super::*;
-use crate::job::fields::value::Word;
-use crate::job::format::file::parse_one;
-use crate::job::testing::context;
-use crate::job::{Draft, Mode, Spec};
 use crate::store::{Finding, ProblemCause, ProblemSubject};
 
 fn spec(lines: &str) -> Spec {

@@ -9,13 +9,13 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, NodeId};
 use bellwether_base::text::quoted;
 use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_job::Spec;
 
 use super::host::{HostFacts, HostReport, condense, subjects_of, too_many};
 use super::left_out::LeftOut;
 use super::namesakes::{check_namesake, shares_name};
 use super::needs::{LiveName, NeedIndex, with_jobs};
 use super::words::{is_about, zone_of};
-use crate::job::Spec;
 use crate::schedule::Scheduler;
 use crate::store::{
     Feature, Finding, Job, JobCursor, Member, MemberState, PROBLEMS_KEPT_MAX, ProblemCause,

@@ -1,11 +1,11 @@
 //! Which jobs a standing problem concerns, and what people read about it.
 
 use bellwether_base::text::abridged;
+use bellwether_cron as cron;
+use bellwether_job::Spec;
 
 use super::host::{missing_shell, subjects_of};
 use super::needs::{check_count, check_tags, node_count};
-use crate::cron;
-use crate::job::Spec;
 use crate::schedule::is_node_of;
 use crate::store::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem, State};
 

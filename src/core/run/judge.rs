@@ -7,10 +7,10 @@ use std::rc::Rc;
 
 use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_base::ident::RunId;
+use bellwether_job::fields::exit_codes::ExitMeanings;
+use bellwether_job::fields::http;
+use bellwether_job::{Executor, Spec, SpecReader};
 
-use crate::job::fields::exit_codes::ExitMeanings;
-use crate::job::fields::http;
-use crate::job::{Executor, Spec, SpecReader};
 use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
 
 /// Changes `report` into the record of the run's end. Returns the definition that ran, if it has

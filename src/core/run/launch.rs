@@ -12,16 +12,16 @@ use bellwether_base::exec::{CURL, REQUEST};
 use bellwether_base::ident::{Index, Instance, JobId, NodeId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
+use bellwether_cron::civil;
+use bellwether_job::fields::exit_codes::ExitCodes;
+use bellwether_job::fields::http;
+use bellwether_job::fields::params::VARIABLE_PREFIX;
+use bellwether_job::fields::process::RUN_VARIABLES;
+use bellwether_job::fields::request::secret_options;
+use bellwether_job::spec::RETRY_WAIT_MAX;
+use bellwether_job::{Concurrency, Executor, Feature, Lock, Shell, Spec, Spread};
 
 use super::rules;
-use crate::cron::civil;
-use crate::job::fields::exit_codes::ExitCodes;
-use crate::job::fields::http;
-use crate::job::fields::params::VARIABLE_PREFIX;
-use crate::job::fields::process::RUN_VARIABLES;
-use crate::job::fields::request::secret_options;
-use crate::job::spec::RETRY_WAIT_MAX;
-use crate::job::{Concurrency, Executor, Feature, Lock, Shell, Spec, Spread};
 use crate::schedule::{Scheduler, choose_other};
 use crate::store::{Fire, Job, Queue, Run, RunState, Skip, State};
 

@@ -7,8 +7,7 @@ use std::time::Duration;
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{Epoch, RunId};
 use bellwether_base::time::Mono;
-
-use crate::job::Spec;
+use bellwether_job::Spec;
 
 /// The longest time that a run stays open while its node has no session. After that, the run is
 /// lost.

@@ -3,10 +3,10 @@
 //! The due times in between are missed, and never caught up: the work may have been done elsewhere.
 
 use bellwether_base::time::Second;
+use bellwether_cron::JobTraits;
 
 use super::set_back::{SAME_WITHIN, WAIT_MAX};
 use super::{PastTimes, Timeline, earliest, owed};
-use crate::cron::JobTraits;
 use crate::store::{DueRange, InterruptionCause, Job, JobPut, JobReturn, Record};
 
 impl PastTimes<'_> {

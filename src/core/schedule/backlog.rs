@@ -7,9 +7,9 @@
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 use bellwether_base::timer::TimerQueue;
+use bellwether_job::Feature;
 
 use super::{CLAIMS_PER_DECISION, STALE_ALARMS_MAX, Scheduler};
-use crate::job::Feature;
 use crate::store::{Record, SkipReason, State};
 
 /// The due times that wait for room.

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use bellwether_base::ident::RunId;
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::{Feature, SpecReader, Spread};
 
 use super::{Scheduler, earliest, rules, timeline, whole_seconds};
 
-use crate::job::{Feature, SpecReader, Spread};
 use crate::store::{
     DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger, Job, JudgedDueTime,
     Overlap, Reason, Role, RunState, SkipReason, State, Status,

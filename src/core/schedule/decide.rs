@@ -2,12 +2,12 @@
 
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::{Now, Second};
+use bellwether_job::{Feature, Spec, Spread};
 
 use super::fire::{FireCause, NodeWait, Reach};
 use super::rules::CatchupLimits;
 use super::targets::{first_nodes, is_node_of, without_node_since};
 use super::{Decision, Scheduler, Timeline, owed, rules, whole_seconds};
-use crate::job::{Feature, Spec, Spread};
 use crate::store::{DueRange, Job, Record, Skip, SkipReason, State};
 
 impl Scheduler {

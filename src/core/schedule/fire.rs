@@ -2,12 +2,12 @@
 
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Now, Second};
+use bellwether_job::{Feature, RunOn, Spec};
 
 use super::targets::{
     NodeReach, TargetChoice, choose, first_nodes, is_node_of, nodes_after_parent,
 };
 use super::{Scheduler, whole_seconds};
-use crate::job::{Feature, RunOn, Spec};
 use crate::store::{
     Claim, FireKind, FireTrigger, Inputs, Job, Origin, Record, Repeat, Skip, SkipReason, State,
 };

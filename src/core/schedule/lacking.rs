@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use bellwether_base::time::Second;
+use bellwether_job::Feature;
 
 use super::PastTimes;
-use crate::job::Feature;
 use crate::store::{DueTime, Execution, FinalState, Fire, FireTrigger, Job, State};
 
 /// Results of one due time, whose place a rerun takes.

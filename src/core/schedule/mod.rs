@@ -31,9 +31,9 @@ use std::time::Duration;
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::{Now, Second, Wall};
 use bellwether_base::timer::TimerQueue;
+use bellwether_cron::{self as cron, JobTraits, Schedule, Zone, Zones};
+use bellwether_job::{Catchup, Spec};
 
-use crate::cron::{self, JobTraits, Schedule, Zone, Zones};
-use crate::job::{Catchup, Spec};
 use crate::store::{DueRange, Job, JobCursor, JobTiming, Record, SkipReason, State, Unapplied};
 
 use backlog::{Backlog, runs_in};

@@ -4,8 +4,8 @@
 use std::ops::RangeInclusive;
 
 use bellwether_base::time::Second;
+use bellwether_cron::{self as cron, JobTraits, Schedule, Zone, Zones};
 
-use crate::cron::{self, JobTraits, Schedule, Zone, Zones};
 use crate::store::{DueTime, InterruptionCause, Job, JobTiming, RecordedSkip, Skip, State};
 
 /// Most due times of one skip that are searched.

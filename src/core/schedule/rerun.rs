@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Second;
+use bellwether_job::{DefinitionError, Feature, Spec};
 
 use super::Repeated;
 use super::targets::{NodeReach, TargetChoice, choose, has_node, is_node_of, wanted_nodes};
-use crate::job::{DefinitionError, Feature, Spec};
 use crate::store::{DueTime, Inputs, Job, Repeat, State, TARGETS_MAX};
 
 /// Most open reruns of one job.

@@ -5,9 +5,9 @@
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::Index;
 use bellwether_base::time::Second;
+use bellwether_job::{Catchup, Spec};
 
 use super::{Scheduler, Timeline, whole_seconds};
-use crate::job::{Catchup, Spec};
 use crate::store::Job;
 
 /// The greatest age, in seconds, of a due time that counts as delayed and not as missed, if it

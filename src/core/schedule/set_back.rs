@@ -9,9 +9,9 @@
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second, Wall};
+use bellwether_job::Feature;
 
 use super::{Scheduler, Timeline, rules, timeline};
-use crate::job::Feature;
 use crate::store::{ClockReturn, Job, RELEASE, Record, State};
 
 /// By how many seconds a job may be decided ahead of the clock without a reason. The clocks of two

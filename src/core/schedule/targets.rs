@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use bellwether_base::ident::{JobId, NodeId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Second;
+use bellwether_job::fields::value::Texts;
+pub use bellwether_job::node_files::NODE_TAG;
+use bellwether_job::spec::split_tag;
+use bellwether_job::{RunOn, Spec};
 
-use crate::job::fields::value::Texts;
-pub use crate::job::node_files::NODE_TAG;
-use crate::job::spec::split_tag;
-use crate::job::{RunOn, Spec};
 use crate::store::{Impairment, Member, MemberState, Overlap, Queue, State, TARGETS_MAX};
 
 /// A tag that a Dkron node has without any setting.

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::cron::duration;
+use bellwether_cron::duration;
 
 /// Longest path, in bytes: the system's own limit.
 const PATH_MAX_BYTES: usize = 4_095;

@@ -7,14 +7,14 @@ use log::Level;
 
 use bellwether_base::exec::output::SPOOL_MAX_BYTES;
 use bellwether_consensus::cluster::VOTERS_MAX;
+use bellwether_job::RunOn;
+use bellwether_job::fields::notify::AFTER_MAX;
 
 use super::row::{count, duration, flag, path, size, text};
 use super::types::{NotificationValue, Setting, ValueKind};
-use crate::job::RunOn;
-use crate::job::fields::notify::AFTER_MAX;
 
 /// Maximum number of tags of a node: the same as the maximum that a job may require.
-const TAGS_MAX: usize = crate::job::spec::KEYS_MAX;
+const TAGS_MAX: usize = bellwether_job::spec::KEYS_MAX;
 const ADDRESSES_MAX: usize = 16;
 const HOSTS_MAX: usize = 64;
 const SOCKET_ROLES_MAX: usize = 64;

@@ -4,12 +4,12 @@
 //! and remember how far they were decided. If the clock returns, they continue from there.
 
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::Feature;
 
 use super::jobs::Job;
 use super::jobs::marks::Mark;
 use super::record::{ClockReturn, SetBack};
 use super::{InterruptionCause, State, StateChange};
-use crate::job::Feature;
 
 /// A clock that shows an earlier time than 2026-01-01T00:00:00Z is wrong.
 pub const RELEASE: Wall = Wall(1_767_225_600_000);

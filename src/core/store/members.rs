@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
 
 use super::record::{Member, MemberState, Reason};
 use super::{State, StateChange};
-use crate::job::Feature;
 
 /// Maximum number of former names of all nodes. Beyond it, the oldest is forgotten.
 pub const FORMER_NAMES_MAX: usize = 1_000;

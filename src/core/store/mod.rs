@@ -26,8 +26,6 @@ mod runs;
 mod snapshot;
 mod unapplied;
 
-pub use crate::job::node_files::SET_KEY;
-pub use crate::job::{Counts, Feature, Status};
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overridden};
 pub use audit::{AUDIT_MAX, AuditCounts};
 pub use clock::RELEASE;
@@ -101,6 +99,8 @@ use snapshot::walk::Backups;
 
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+pub use bellwether_job::node_files::SET_KEY;
+pub use bellwether_job::{Counts, Feature, Status};
 
 /// Maximum number of jobs in the state.
 pub const JOBS_MAX: usize = 1_000_000;

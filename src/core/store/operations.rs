@@ -7,12 +7,12 @@
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::Feature;
 
 use super::interruptions::Paused;
 use super::record::{Ending, FinalState, Operation, Reason};
 use super::runs::fires::{Fire, Killed, Run, RunState};
 use super::{State, StateChange, rules};
-use crate::job::Feature;
 
 impl State {
     /// The current pause, if the cluster is paused.

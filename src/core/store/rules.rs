@@ -6,11 +6,11 @@ use bellwether_base::fault;
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
 
 use super::State;
 use super::record::{Claim, Entry, Finished, FireTrigger, Reason, Retry, Skip};
 use super::runs::fires::Queue;
-use crate::job::Feature;
 
 impl State {
     /// Whether `claim` has an effect. The leader decided it from an earlier state, and the records

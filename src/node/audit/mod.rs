@@ -208,7 +208,7 @@ fn changes_of_recovery(state: &State) -> Vec<AuditedChange> {
         before: Vec::new(),
         after: Vec::new(),
         details: AuditDetails::default(),
-        masks: bellwether_core::job::MaskRules::ByType,
+        masks: bellwether_job::MaskRules::ByType,
     };
     numbered.filter(|(entry, _)| entry.index == recovery.index).map(change).collect()
 }

@@ -398,9 +398,9 @@ pub(super) fn keep_decided_due_times(view: View<'_>, record: &mut Record) {
 mod tests {
     use bellwether_base::ident::{ClusterId, NodeId};
     use bellwether_base::time::Second;
-    use bellwether_core::job::{Catchup, Spec};
     use bellwether_core::store::{Member, Record, SCHEMA, Servers};
     use bellwether_http::{Body, Method};
+    use bellwether_job::{Catchup, Spec};
 
     use crate::Input;
     use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync, sync_one};
@@ -445,9 +445,8 @@ mod tests {
         ] {
             let mut node = node_after(records_of(&all), 0);
             sync(&mut node);
-            let time = |since| {
-                format!("?since={}", bellwether_core::cron::civil::format_utc(at(since).wall))
-            };
+            let time =
+                |since| format!("?since={}", bellwether_cron::civil::format_utc(at(since).wall));
             let enable = format!("/v1/jobs/a/enable{}", since.map_or_else(String::new, time));
             let pause = [(4, "/v1/pause"), (6, "/v1/unpause")].into_iter().filter(|_| pauses);
             let requests = [(2, "/v1/jobs/a/disable")].into_iter().chain(pause);

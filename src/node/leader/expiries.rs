@@ -6,8 +6,8 @@
 use bellwether_api::ChangeRequest;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
-use bellwether_core::job::Spec;
 use bellwether_core::store::{Facts, Job, JobPut, Operation, Record};
+use bellwether_job::Spec;
 
 use super::changes::{keep_decided_due_times, may_unpause, replaces_expired_pause};
 use super::{Context, Leader};
@@ -115,9 +115,9 @@ fn enabling(job: &Job, until: Second) -> Option<Record> {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_core::job::Catchup;
     use bellwether_core::store::{Member, SCHEMA};
     use bellwether_http::Method;
+    use bellwether_job::Catchup;
 
     use super::*;
     use crate::testing::{ask, at, every_second, node_after, records_of, sync};

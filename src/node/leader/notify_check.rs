@@ -6,8 +6,8 @@ use std::time::Duration;
 use bellwether_api::{NotificationTest, NotificationTestResult};
 use bellwether_base::ident::{NotificationId, RequestId, RunId};
 use bellwether_base::time::Mono;
-use bellwether_core::job::NotificationKind;
 use bellwether_core::store::Notification;
+use bellwether_job::NotificationKind;
 use bellwether_notification as notification;
 use bellwether_notification::{Caveat, Recipient};
 

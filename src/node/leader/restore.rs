@@ -531,8 +531,8 @@ mod tests {
 
     use bellwether_api::{Caller, CallerOrigin, Role, Scope};
     use bellwether_base::ident::NodeId;
-    use bellwether_core::job::{Catchup, Spec};
     use bellwether_http::{Body, Method, Request};
+    use bellwether_job::{Catchup, Spec};
 
     use super::*;
     use crate::testing::{ask, at, every_second, get, node_after, records_of, sync, sync_one};

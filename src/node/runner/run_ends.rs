@@ -11,14 +11,14 @@ use bellwether_api::{Cause, is_failed_start};
 use bellwether_base::exec::order::{LauncherCommand, SpawnOrder};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::RunId;
-use bellwether_core::job::Spec;
-use bellwether_core::job::fields::exit_codes::{ExitCodes, ExitMeanings};
-use bellwether_core::job::fields::http;
 use bellwether_core::run::judge::judge_exit;
 use bellwether_core::run::launch::{SKIP_CODES, SUCCESS_CODES, claimed_spec, execution_id};
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::run::table::WorkerTask;
 use bellwether_core::store::{Ending, FinalState};
+use bellwether_job::Spec;
+use bellwether_job::fields::exit_codes::{ExitCodes, ExitMeanings};
+use bellwether_job::fields::http;
 
 use crate::effect::{Effect, Effects, Level, LogRecord};
 use crate::health::Health;

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil;
+use bellwether_cron::civil;
 
 /// The body of a request with a random job, whose dates are close to `wall`.
 pub(super) fn random_job(rng: &mut Rng, name: &str, wall: i64) -> String {

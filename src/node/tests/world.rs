@@ -13,10 +13,10 @@ use bellwether_base::ident::{ClusterId, Epoch, Index, NodeId, RequestId, StoreId
 use bellwether_base::rng::{Rng, stable_hash};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::cron::{Zone, Zones};
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::settings::Settings;
 use bellwether_core::store::{FireTrigger, Record, SCHEMA, Servers};
+use bellwether_cron::{Zone, Zones};
 use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
 
 use super::disk::{self, Disk, Work};

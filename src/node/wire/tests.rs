@@ -16,10 +16,6 @@ use bellwether_base::time::{Mono, Wall};
 use bellwether_consensus::cluster::Message;
 use bellwether_consensus::journal::LogPosition;
 use bellwether_core::audit::{Excerpt, Gap, LogName};
-use bellwether_core::job::DefinitionError;
-use bellwether_core::job::node_files::{
-    FileFault, FileReceipt, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, NodeFile, NodeFiles,
-};
 use bellwether_core::problems::HostReport;
 use bellwether_core::run::session::{Order, RunReport, SessionBody};
 use bellwether_core::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
@@ -28,6 +24,10 @@ use bellwether_core::store::{
     ProblemSubject, Reason,
 };
 use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
+use bellwether_job::DefinitionError;
+use bellwether_job::node_files::{
+    FileFault, FileReceipt, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, NodeFile, NodeFiles,
+};
 
 use super::requests::sent_caller;
 use super::*;
@@ -859,10 +859,7 @@ fn the_largest_job_fits_in_all_messages() {
     let chunks = leader.state().snapshot();
     let chunk = chunks.iter().map(Vec::len).max().unwrap();
     let spec = leader.state().job_named(&"x".repeat(128)).unwrap().spec.len();
-    assert!(
-        spec > bellwether_core::job::spec::SPEC_MAX_BYTES - 100,
-        "{spec} bytes are not the most"
-    );
+    assert!(spec > bellwether_job::spec::SPEC_MAX_BYTES - 100, "{spec} bytes are not the most");
     for answer in stored.answers.iter().chain(&ran.answers) {
         let Body::Bytes(body) = &answer.body else { panic!("{answer:?}") };
         assert!(answer.status < 300 && body.len() > spec, "{}", answer.status);

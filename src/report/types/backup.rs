@@ -3,9 +3,9 @@
 use serde_json::Value;
 
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil;
-use bellwether_core::json::object::json_struct;
-use bellwether_core::json::rfc3339;
+use bellwether_cron::civil;
+use bellwether_json::object::json_struct;
+use bellwether_json::rfc3339;
 
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};

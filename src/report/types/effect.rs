@@ -1,7 +1,7 @@
 //! What a change would do, for the person who is to confirm it.
 
 use bellwether_core::audit::KeyChange;
-use bellwether_core::json::object::json_struct;
+use bellwether_json::object::json_struct;
 
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};

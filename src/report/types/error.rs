@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use bellwether_core::json::object::{JsonSchema, is_default, json_struct};
+use bellwether_json::object::{JsonSchema, is_default, json_struct};
 
 use super::JsonStr;
 

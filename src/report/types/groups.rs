@@ -1,6 +1,6 @@
 //! The responses about groups: the jobs from the same section of the same file on several nodes.
 
-use bellwether_core::json::object::{is_default, json_struct};
+use bellwether_json::object::{is_default, json_struct};
 
 use super::{JobProblems, JsonStr};
 

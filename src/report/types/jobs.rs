@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
-use bellwether_core::cron::duration;
-use bellwether_core::job::{RunTotals, Status};
-use bellwether_core::json::object::json_struct;
-use bellwether_core::json::rfc3339;
+use bellwether_cron::duration;
+use bellwether_job::{RunTotals, Status};
+use bellwether_json::object::json_struct;
+use bellwether_json::rfc3339;
 
 use super::{DueTimeOutcome, JobGroup, JobState, JsonStr, Keyword, StandingProblemItem};
 use crate::NAMED_MAX;
 
 json_struct! {
     /// The job object, as far as a client reads it by key. The server does not build this: it
-    /// copies the stored definition and appends the totals, see [`bellwether_core::job::render`].
+    /// copies the stored definition and appends the totals, see [`bellwether_job::render`].
     pub struct Job {
         #[serde(flatten)]
         /// The values that the cluster sets.

@@ -5,9 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-use bellwether_core::job::fields::value::Word;
-use bellwether_core::json::object::JsonSchema;
-use bellwether_core::json::string::JsonStr;
+use bellwether_job::fields::value::Word;
+use bellwether_json::object::JsonSchema;
+use bellwether_json::string::JsonStr;
 
 /// A value of the enum `T`, or one that only another version knows.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,11 +29,11 @@ macro_rules! keywords {
             $(#[doc = $help] $variant,)+
         }
 
-        impl bellwether_core::job::fields::value::Word for $name {
+        impl bellwether_job::fields::value::Word for $name {
             const WORDS: &'static [(Self, &'static str)] = &[$((Self::$variant, $word)),+];
         }
 
-        impl bellwether_core::json::object::JsonSchema for $name {
+        impl bellwether_json::object::JsonSchema for $name {
             fn schema() -> serde_json::Value {
                 serde_json::json!({ "type": "string" })
             }

@@ -1,6 +1,6 @@
 //! The responses about the processes that ended runs have left.
 
-use bellwether_core::json::object::json_struct;
+use bellwether_json::object::json_struct;
 
 use super::JsonStr;
 

@@ -49,7 +49,7 @@ pub use status::{
     MetadataValue, NextJob, RunSpan, Stats, Summary, Timeline, TimelineStep, UpcomingJob,
 };
 
-pub use bellwether_core::json::string::JsonStr;
+pub use bellwether_json::string::JsonStr;
 
 #[cfg(test)]
 mod tests;

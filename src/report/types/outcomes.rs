@@ -1,8 +1,8 @@
 //! The conclusions about a job: the outcome of each due time, and its present state.
 
 use bellwether_base::time::Wall;
-use bellwether_core::json::object::{is_default, json_struct};
-use bellwether_core::json::rfc3339;
+use bellwether_json::object::{is_default, json_struct};
+use bellwether_json::rfc3339;
 
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};

@@ -1,8 +1,8 @@
 //! The response that says what a rerun would do.
 
 use bellwether_base::time::Wall;
-use bellwether_core::json::object::json_struct;
-use bellwether_core::json::rfc3339;
+use bellwether_json::object::json_struct;
+use bellwether_json::rfc3339;
 
 use super::{JsonStr, RerunPlan};
 

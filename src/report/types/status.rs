@@ -1,9 +1,9 @@
 //! The responses about all jobs at once.
 
 use bellwether_base::time::Wall;
-use bellwether_core::job::UndeliveredNotification;
-use bellwether_core::json::object::{is_default, json_struct};
-use bellwether_core::json::rfc3339;
+use bellwether_job::UndeliveredNotification;
+use bellwether_json::object::{is_default, json_struct};
+use bellwether_json::rfc3339;
 
 use super::{
     BriefExecutions, ExecutionState, JobGroup, JobProblems, JsonStr, Keyword, Offsets, PauseState,

@@ -2,8 +2,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use bellwether_base::time::Wall;
-use bellwether_core::job::{RunTotals, Spec, job_schema, render};
-use bellwether_core::json::object::ToJson;
+use bellwether_job::{RunTotals, Spec, job_schema, render};
+use bellwether_json::object::ToJson;
 
 use super::*;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil::format_utc;
+use bellwether_cron::civil::format_utc;
 
 use super::key;
 use super::pem::{CertificateBlock, Contents};

@@ -15,7 +15,7 @@ use rustls::{CertificateError, Error, OtherError, RootCertStore};
 
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil::format_utc;
+use bellwether_cron::civil::format_utc;
 
 use super::algorithms::unsupported_signature;
 use super::pem::Contents;

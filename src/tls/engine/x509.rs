@@ -4,7 +4,7 @@ use rustls::pki_types::CertificateDer;
 
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil::parse_rfc3339;
+use bellwether_cron::civil::parse_rfc3339;
 
 use super::algorithms::{KeyKind, VERIFIED_KEYS};
 use super::der::{self, BIT_STRING, BOOLEAN, CONTEXT, INTEGER, OCTET_STRING, OID, SEQUENCE, SET};
@@ -198,7 +198,7 @@ fn time(input: &mut &[u8]) -> Option<Wall> {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_core::cron::civil::format_utc;
+    use bellwether_cron::civil::format_utc;
 
     use super::der::wrapped;
     use super::*;

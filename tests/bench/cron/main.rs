@@ -8,7 +8,7 @@
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark reports to a person")]
 
 use bellwether_base::time::Second;
-use bellwether_core::cron::{JobTraits, Schedule, Zone, parse};
+use bellwether_cron::{JobTraits, Schedule, Zone, parse};
 use chrono::{DateTime, Utc};
 use chrono_tz::Tz;
 use std::hint::black_box;

@@ -95,7 +95,7 @@ fn batch(index: u64, epoch: u64) -> Batch {
     let put = JobPut {
         name: "a".into(),
         spec: vec![b'x'; SPEC_BYTES],
-        timing: bellwether_core::schedule::timing(&bellwether_core::job::Spec::default()),
+        timing: bellwether_core::schedule::timing(&bellwether_job::Spec::default()),
         facts: Facts { per_node: true, keep: 1, ..Facts::default() },
         mark: None,
         anchor: None,

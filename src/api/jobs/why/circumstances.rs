@@ -1,11 +1,11 @@
 //! What holds for a job as a whole, beside the account of one time; and which remedy comes first.
 
 use bellwether_base::ident::RunId;
-use bellwether_core::job::Feature;
 use bellwether_core::run::blocked::{Blockage, advice_if_lost};
 use bellwether_core::run::launch::node_name;
 use bellwether_core::schedule::replaced_in_a_row;
 use bellwether_core::store::{DueTime, FinalState, Impairment, Silence};
+use bellwether_job::Feature;
 
 use super::WhyQuestion;
 use super::explanation::{

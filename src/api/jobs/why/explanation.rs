@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::job::fields::params::ParamValues;
-use bellwether_core::job::node_files::Source;
 use bellwether_core::store::{Ending, FinalState, Hindrance, Paused, Reason, Silence, SkipReason};
+use bellwether_job::fields::params::ParamValues;
+use bellwether_job::node_files::Source;
 
 use crate::runs::activity::{Activity, OpenRun};
 use crate::types::{DueTimeOutcome, ExecutionState};

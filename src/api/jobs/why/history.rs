@@ -5,9 +5,6 @@ use std::ops::RangeBounds;
 use std::time::Duration;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::job::Catchup;
-use bellwether_core::job::fields::params::ParamValues;
-use bellwether_core::job::{Lock, Spec, Status, ValidJob};
 use bellwether_core::run::blocked::advice;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{AwaitedCatchup, awaited_catchup, is_node_of};
@@ -15,6 +12,9 @@ use bellwether_core::store::{
     DueTime, Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, Overlap, Reason,
     Role, RunState, Skip, SkipReason, State,
 };
+use bellwether_job::Catchup;
+use bellwether_job::fields::params::ParamValues;
+use bellwether_job::{Lock, Spec, Status, ValidJob};
 
 use super::WhyQuestion;
 use super::explanation::{

@@ -1,9 +1,9 @@
 //! The job, the time and the schedule that a question is about.
 
 use bellwether_base::time::Second;
-use bellwether_core::cron::moment::{self, Direction, Form, Moment};
-use bellwether_core::cron::{JobTraits, Schedule, Zone, civil};
 use bellwether_core::store::{Job, JobTiming};
+use bellwether_cron::moment::{self, Direction, Form, Moment};
+use bellwether_cron::{JobTraits, Schedule, Zone, civil};
 
 use crate::router::params::AT;
 use crate::runs::render::HistoryEntry;

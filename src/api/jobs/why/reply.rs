@@ -2,8 +2,8 @@
 //! wait until the output of a run is read.
 
 use bellwether_base::time::Wall;
-use bellwether_core::json::object::ToJson;
 use bellwether_core::run::last_line::last_line;
+use bellwether_json::object::ToJson;
 
 use super::explanation::Explained;
 use super::words::{self, Wording};

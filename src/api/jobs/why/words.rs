@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bellwether_base::english::counted;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::civil::{format_local, format_utc};
-use bellwether_core::cron::{Zone, duration};
-use bellwether_core::job::node_files::Source;
 use bellwether_core::store::{FinalState, Paused, Silence, SkipReason};
+use bellwether_cron::civil::{format_local, format_utc};
+use bellwether_cron::{Zone, duration};
+use bellwether_job::node_files::Source;
 
 use super::explanation::{
     Account, Act, CatchupLimit, Circumstance, End, Ended, Event, Explained, Holder, Note, Outage,

@@ -22,7 +22,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::audit::{
     Bound, KeyChange, LogEntry, LogName, Position, Positions, PositionsKind,
 };
-use bellwether_core::cron::civil;
+use bellwether_cron::civil;
 use bellwether_sys::user;
 use feed::Page;
 

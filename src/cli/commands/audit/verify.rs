@@ -12,7 +12,7 @@ use bellwether_base::text::{escape_control, other_format, quoted};
 use bellwether_core::audit::{
     Bound, Finding, LogEntry, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier,
 };
-use bellwether_core::cron::civil;
+use bellwether_cron::civil;
 
 use super::{PAGE_ENTRIES, feed, read_positions};
 use crate::client::failure::Failure;

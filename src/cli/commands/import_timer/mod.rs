@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use bellwether_base::ident::check_name;
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_core::cron::{Zone, Zones};
+use bellwether_cron::{Zone, Zones};
 
 use crate::client::failure::Failure;
 use crate::context::Context;

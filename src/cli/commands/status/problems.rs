@@ -7,9 +7,9 @@ use bellwether_api::types::{
     StandingProblemItem, Summary,
 };
 use bellwether_base::english::counted;
-use bellwether_core::job::UndeliveredNotification;
-use bellwether_core::job::fields::value::Word;
 use bellwether_core::store::ProblemCause;
+use bellwether_job::UndeliveredNotification;
+use bellwether_job::fields::value::Word;
 
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;

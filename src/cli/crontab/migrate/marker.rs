@@ -15,7 +15,7 @@ use bellwether_base::exec::crontab::{
 };
 use bellwether_base::ident::check_job_name;
 use bellwether_base::time::Wall;
-use bellwether_core::cron::civil;
+use bellwether_cron::civil;
 
 /// A line that was moved.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -10,13 +10,13 @@ use bellwether_base::rng::Rng;
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_consensus::journal::Storage;
 use bellwether_consensus::journal::sim::{DiskFault, SimStorage, Survival};
+use bellwether_job::{MaskRules, Spec};
+use bellwether_json::object::ToJson;
 
 use super::files::{WAITING_MAX_BYTES, lines, parse};
 use super::refusals::{CALLERS_MAX, REQUESTS_MAX, WINDOW};
 use super::verify::FINDINGS_MAX;
 use super::*;
-use crate::job::{MaskRules, Spec};
-use crate::json::object::ToJson;
 use crate::store::{AuditAction, AuditCounts, AuditDetails, AuditEntry};
 
 const DAY_MS: i64 = 86_400_000;

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Boot, JobId, NodeId, RunId};
 use bellwether_base::time::{Now, Second};
+use bellwether_job::Spec;
+use bellwether_job::node_files::Source;
 
 use super::{Dispatch, RunContact};
-use crate::job::Spec;
-use crate::job::node_files::Source;
 use crate::run::launch;
 use crate::store::{DueTime, Feature, FinalState, Job, Member, Record, State};
 

@@ -28,11 +28,11 @@ use bellwether_base::exec::order::StartStage;
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_base::timer::TimerQueue;
+use bellwether_job::Spec;
 
 use super::launch;
 use super::rules::{self, LOST_GRACE};
 use super::session::{Order, RunReport, SessionBody};
-use crate::job::Spec;
 use crate::schedule::Scheduler;
 use crate::store::{
     Condition, Ending, Feature, FinalState, Finished, Reason, Record, Restored, State, StateChange,

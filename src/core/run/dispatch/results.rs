@@ -2,9 +2,9 @@
 
 use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::ident::{JobId, RunId};
+use bellwether_job::{Feature, Processors, Spec};
 
 use super::{Dispatch, DispatchTask};
-use crate::job::{Feature, Processors, Spec};
 use crate::run::judge::judge;
 use crate::run::launch::{execution_id, schema_of};
 use crate::run::session::SessionBody;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::{Mono, Now};
+use bellwether_job::SpecReader;
 
 use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked};
-use crate::job::SpecReader;
 use crate::run::session::{Order, SessionBody};
 use crate::run::{launch, rules};
 use crate::schedule::Scheduler;

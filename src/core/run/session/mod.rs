@@ -15,8 +15,8 @@ use bellwether_base::exec::order::SpawnOrder;
 use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::ident::{Epoch, RunId};
 use bellwether_base::time::{Mono, Wall};
+use bellwether_job::node_files::{FileReceipt, NodeFiles};
 
-use crate::job::node_files::{FileReceipt, NodeFiles};
 use crate::problems::HostReport;
 use crate::store::{Ending, Impairment, Member};
 

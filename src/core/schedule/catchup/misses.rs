@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::{Catchup, Spec};
 
-use crate::job::{Catchup, Spec};
 use crate::schedule::PastTimes;
 use crate::store::{
     DueRun, DueTime, Execution, FinalState, FireTrigger, Hindrance, Job, OWED_WAITING_MAX, Reason,

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Second, Wall};
+use bellwether_job::{Feature, Spec};
 
 use super::targets::{NODE_TAG, NodeReach, has_node, is_node_of};
 use super::{
     Budget, PastTimes, RERUNS_MAX, Repeated, Rerun, Scheduler, earliest, rerun_inputs, rules,
 };
-use crate::job::{Feature, Spec};
 use crate::store::{
     Claim, DueTime, FireTrigger, InterruptionCause, Job, MemberState, Record, State, StateChange,
     Unapplied,

@@ -8,11 +8,11 @@ mod waits;
 use bellwether_base::ident::{Boot, Epoch, NodeId, StoreId};
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Mono;
+use bellwether_cron::Zone;
+use bellwether_job::Concurrency;
 
 use super::owed::newest_up_to;
 use super::*;
-use crate::cron::Zone;
-use crate::job::Concurrency;
 use crate::store::{
     Claim, Entry, Facts, FireTrigger, Inputs, JobPut, Member, MemberState, Operation, Overlap,
     SetBack, StateChange,
@@ -337,7 +337,7 @@ fn a_due_time_in_an_outage_runs_if_its_offset_is_ahead() {
         let mut leader = Office::new();
         leader.put(&spec, 0);
         let node = &leader.state.members().next().unwrap().name;
-        let offset = crate::job::Spread(spread).offset(&spec.name, node).as_secs() as i64;
+        let offset = bellwether_job::Spread(spread).offset(&spec.name, node).as_secs() as i64;
         assert!(offset > 100);
         let now = 86_400 + offset + late;
         leader.lead(now);

@@ -2,9 +2,9 @@
 
 use bellwether_base::ident::RunId;
 use bellwether_base::ident::comparisons::counted;
+use bellwether_job::RunOn;
 
 use super::*;
-use crate::job::RunOn;
 use crate::store::{Claim, Ending, FinalState, Finished, Inputs, Reason};
 
 fn node(number: u32) -> NodeId {

@@ -9,9 +9,9 @@ use std::rc::Rc;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
 
 use super::entry::{AuditAction, AuditDetails, Audited, Overridden};
-use crate::job::Feature;
 use crate::store::State;
 use crate::store::record::{Claim, FireTrigger, Member, MemberState, Operation, Reason, Record};
 

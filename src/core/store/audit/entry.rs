@@ -5,8 +5,7 @@ use std::rc::Rc;
 use bellwether_base::codec::{fields, variants};
 use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
-
-use crate::job::fields::value::Texts;
+use bellwether_job::fields::value::Texts;
 
 /// One change in the audit trail.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -40,7 +39,7 @@ pub struct AuditEvent {
     /// The other values of the request.
     pub details: AuditDetails,
     /// The newest masks that all servers had.
-    pub masks: crate::job::MaskRules,
+    pub masks: bellwether_job::MaskRules,
 }
 
 /// The values of a request that only the audit log has.

@@ -13,10 +13,10 @@ use std::rc::Rc;
 
 use super::jobs::Job;
 use super::{State, StateChange};
-use crate::job::{Feature, MaskRules};
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::{Feature, MaskRules};
 use entry::{AuditAction, AuditEntry, AuditEvent, Audited};
 
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.

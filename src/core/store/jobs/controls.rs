@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::Feature;
+use bellwether_job::format::canonical::disabled_until;
 
 use super::silences::{Silence, Silences};
 use super::{Job, RecordedSkip, SKIPS_MAX};
-use crate::job::Feature;
-use crate::job::format::canonical::disabled_until;
 use crate::store::record::Skip;
 use crate::store::record::added::Added;
 use crate::store::{State, StateChange};

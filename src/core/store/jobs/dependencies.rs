@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
 
 use super::Job;
 use super::origins::{FollowUp, Origin, SettledDueTime};
-use crate::job::Feature;
 use crate::store::State;
 use crate::store::record::change::{ChainError, StateChange};
 use crate::store::record::hindrance::Hindrance;

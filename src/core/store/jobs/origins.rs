@@ -7,9 +7,9 @@
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::{Feature, RunOn, SpecReader};
 
 use super::{Job, RecordedSkip};
-use crate::job::{Feature, RunOn, SpecReader};
 use crate::store::State;
 use crate::store::record::hindrance::Hindrance;
 use crate::store::record::inputs::{Inputs, Original};

@@ -13,11 +13,11 @@ use std::rc::Rc;
 
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
+use bellwether_job::Counts;
 
 use super::dependencies::check_chain;
 use super::facts::JobTiming;
 use super::{Definition, Job, JobPast, Timings};
-use crate::job::Counts;
 use crate::store::record::change::{ChainError, Restored, StateChange};
 use crate::store::record::{JobPut, RestoreCommit, RestorePart};
 use crate::store::{JOBS_MAX, RequestKey, State};

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
+use bellwether_job::node_files::Source;
+use bellwether_job::{Feature, SpecReader};
 
 use super::Job;
-use crate::job::node_files::Source;
-use crate::job::{Feature, SpecReader};
 use crate::store::record::hindrance::Hindrance;
 use crate::store::record::{DueRange, JobReturn, Member, MemberState, Skip, SkipReason};
 use crate::store::{State, StateChange};

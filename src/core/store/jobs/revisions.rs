@@ -7,14 +7,14 @@ use std::rc::Rc;
 
 use super::facts::JobTiming;
 use super::{Job, Revision};
-use crate::job::{Feature, SpecReader};
 use crate::store::State;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
+use bellwether_job::{Feature, SpecReader};
 
-use crate::job::format::canonical::disabled_reason;
+use bellwether_job::format::canonical::disabled_reason;
 
 /// Maximum number of deleted jobs that are kept. Beyond it, the one that was deleted first is
 /// forgotten when its runs have ended.

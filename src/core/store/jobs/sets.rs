@@ -6,10 +6,10 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::stable_hash;
+use bellwether_job::SpecReader;
+use bellwether_job::node_files::{SET_KEY, Source};
 
 use super::Job;
-use crate::job::SpecReader;
-use crate::job::node_files::{SET_KEY, Source};
 use crate::store::State;
 
 /// The set of the definition with the canonical form `spec`.

@@ -9,9 +9,9 @@ use std::rc::Rc;
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
 
 use super::Job;
-use crate::job::Feature;
 use crate::store::{State, StateChange};
 
 /// Maximum number of former versions of one job. Beyond it, the oldest is forgotten.

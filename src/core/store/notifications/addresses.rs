@@ -10,12 +10,12 @@ use bellwether_base::codec::{fields, variants};
 use bellwether_base::ident::{JobId, NotificationId, RecipientId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
+use bellwether_job::NotificationRule;
+use bellwether_job::fields::recipient::{Recipient, node_rules, recipients, rules};
 
 use super::{
     AlertKey, NOTIFIED_MAX, Notifications, SettledNotifications, WAITING_MAX, is_about_cluster,
 };
-use crate::job::NotificationRule;
-use crate::job::fields::recipient::{Recipient, node_rules, recipients, rules};
 use crate::store::State;
 
 /// Most subscriptions. Further alerts end only while a rule names their recipient.

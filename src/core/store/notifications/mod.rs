@@ -14,11 +14,11 @@ use bellwether_base::codec::{
 };
 use bellwether_base::ident::{Index, JobId, NodeId, NotificationId, RecipientId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::{Feature, NotificationKind};
 
 use super::State;
 use super::record::problem::ProblemId;
 use super::record::report::RunReport;
-use crate::job::{Feature, NotificationKind};
 pub use addresses::{AddressChange, SUBSCRIPTIONS_MAX, Subscriber, Subscription};
 use addresses::{DEFERRED_MAX, GIVEN_UP_MAX, GivenUp, deferred_id};
 
@@ -521,22 +521,6 @@ variants!(NotificationEntry "notification entry" {
     Subscription = 5 (key, subscription, end),
     Deferred = 6 (addresses, id, notification as "notice"),
     GivenUp = 7 (recipient, given_up),
-});
-
-variants!(NotificationKind "kind of notification" {
-    Failure = 0 "failure",
-    Recovery = 1 "recovery",
-    Missed = 2 "missed",
-    Late = 3 "late",
-    Long = 4 "long",
-    Start = 5 "start",
-    Success = 6 "success",
-    Reminder = 7 "reminder",
-    Unstable = 8 "unstable",
-    Test = 9 "test",
-    Output = 10 "output",
-    Resolved = 11 "resolved",
-    Silent = 12 "silent",
 });
 
 /// The run is an optional id, or this byte and a report.

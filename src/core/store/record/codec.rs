@@ -17,6 +17,8 @@ use bellwether_base::codec::{
 };
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
+use bellwether_job::format::canonical;
 
 use super::added::Added;
 use super::inputs::IfAny;
@@ -26,8 +28,6 @@ use super::{
     RestoreCommit, RestorePart, Retry, Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason,
     TARGETS_MAX,
 };
-use crate::job::format::canonical;
-use crate::job::{Counts, Feature, Status};
 use crate::store::interruptions::PauseNote;
 use crate::store::jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 use crate::store::jobs::{Job, JobPast};
@@ -487,9 +487,6 @@ fields!(Job {
     past
 });
 fields!(JobPast { counts, judged, lost, ..Self::default() });
-fields!(Counts { success_count, error_count, missed_count, last_success, last_error, status });
-
-variants!(Status "status" { Untriggered = 0, Success = 1, PartiallyFailed = 2, Failed = 3 });
 
 fields!(Lost { summary, killed });
 fields!(StoredResponse { key, wall, job, name, claimed });

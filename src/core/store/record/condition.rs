@@ -3,9 +3,8 @@
 use bellwether_base::codec::{fields, variants};
 use bellwether_base::english::counted;
 use bellwether_base::time::Wall;
-
-use crate::job::fields::value::Word;
-use crate::json::object::JsonSchema;
+use bellwether_job::fields::value::Word;
+use bellwether_json::object::JsonSchema;
 
 /// What is wrong with a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,10 +7,10 @@ use bellwether_base::codec::{
 };
 use bellwether_base::ident::Index;
 use bellwether_base::time::Wall;
+use bellwether_job::fields::params::{NAME_MAX_BYTES, PARAMS_MAX, VALUES_MAX_BYTES};
+use bellwether_job::fields::value::Texts;
 
 use super::added::Added;
-use crate::job::fields::params::{NAME_MAX_BYTES, PARAMS_MAX, VALUES_MAX_BYTES};
-use crate::job::fields::value::Texts;
 
 /// The inputs of a fire. Its retries and reruns have the same ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -20,12 +20,12 @@ use bellwether_base::ident::{
     Boot, ClusterId, Digest, Epoch, Index, JobId, NodeId, RunId, StoreId,
 };
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::Counts;
 
 use super::idempotency::RequestKey;
 use super::interruptions::Interruption;
 use super::jobs::facts::{Facts, JobTiming};
 use super::notifications::NotificationChanges;
-use crate::job::Counts;
 use condition::{Condition, Impairment};
 use failure::ProcessFailure;
 use hindrance::Hindrance;

@@ -5,8 +5,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::Wall;
-
-use crate::job::fields::value::Word;
+use bellwether_job::fields::value::Word;
 
 /// Longest message of a finding, in bytes.
 const MESSAGE_MAX_BYTES: usize = 1_000;

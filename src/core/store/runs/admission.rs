@@ -14,11 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::node_files::Source;
+use bellwether_job::{Feature, Lock, SpecReader};
 
 use super::fires::{Fire, FireKind, Killed, Place, Queue, RunState};
 use super::locks::RequestState;
-use crate::job::node_files::Source;
-use crate::job::{Feature, Lock, SpecReader};
 use crate::store::jobs::Job;
 use crate::store::jobs::facts::{Facts, Overlap};
 use crate::store::record::hindrance::Hindrance;

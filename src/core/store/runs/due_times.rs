@@ -13,9 +13,9 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::Status;
 
 use super::fires::{Execution, verdict_of};
-use crate::job::Status;
 use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::inputs::Original;
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};

@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::Status;
 
-use crate::job::Status;
 use crate::store::record::report::RunReport;
 use crate::store::record::{Ending, FinalState, FireTrigger, Reason, SkipReason};
 

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Second;
+use bellwether_job::Feature;
 
 use super::due_times::{DueTime, FireRuns, Role};
 use super::fires::Execution;
-use crate::job::Feature;
 use crate::store::State;
 use crate::store::jobs::Job;
 use crate::store::record::{FinalState, FireTrigger};

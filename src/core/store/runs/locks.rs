@@ -11,9 +11,9 @@ use std::rc::Rc;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::{Lock, LockScope};
 
 use super::fires::{Place, Queue, RunState};
-use crate::job::{Lock, LockScope};
 use crate::store::jobs::Job;
 use crate::store::{State, rules};
 

@@ -7,10 +7,10 @@
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
 
 use super::fires::{Execution, Killed, Run, RunState};
 use super::summary::Summary;
-use crate::job::Feature;
 use crate::store::record::{Ending, FinalState, Finished, Reason};
 use crate::store::{State, StateChange};
 

@@ -32,9 +32,9 @@ use super::record::hindrance::Hindrance;
 use super::record::inputs::Original;
 use super::record::{Claim, Ending, FinalState, Finished, FireTrigger, Reason, Retry};
 use super::{State, StateChange, rules};
-use crate::job::{Feature, Lock, Status};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::{Feature, Lock, Status};
 use fires::{Fire, FireKind, Run, RunState};
 
 impl State {

@@ -6,9 +6,9 @@
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::{Feature, Spread};
 
 use super::fires::{Queue, Run, RunState};
-use crate::job::{Feature, Spread};
 use crate::store::record::{Claim, Ending, FinalState, Finished, Reason};
 use crate::store::{Job, State, StateChange};
 

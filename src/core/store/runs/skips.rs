@@ -5,10 +5,10 @@
 
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::Wall;
+use bellwether_job::node_files::NODE_TAG;
+use bellwether_job::{Feature, SpecReader};
 
 use super::fires::{Fire, FireKind, RunState};
-use crate::job::node_files::NODE_TAG;
-use crate::job::{Feature, SpecReader};
 use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::{Claim, FinalState, FireTrigger, Reason, Skip, SkipReason};
 use crate::store::{SkippedTimes, State, StateChange};

@@ -8,10 +8,10 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, NodeId};
+use bellwether_job::Status;
+use bellwether_job::fields::value::Texts;
 
 use super::due_times::DueTime;
-use crate::job::Status;
-use crate::job::fields::value::Texts;
 use crate::store::jobs::Job;
 use crate::store::record::{Ending, FinalState, FireTrigger};
 

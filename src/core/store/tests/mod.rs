@@ -30,10 +30,10 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use super::*;
-use crate::job::{LockScope, NotificationKind, RunOn};
 use bellwether_base::ident::{Boot, ClusterId, NotificationId, RecipientId, StoreId};
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Wall;
+use bellwether_job::{LockScope, NotificationKind, RunOn};
 use encoding::decode;
 use idempotency::with_key;
 use random_histories::apply_random;
@@ -72,7 +72,7 @@ fn line_bytes(words: &[&str]) -> Vec<u8> {
     if ["lock", "spread", "on"].into_iter().all(|key| value(key).is_none()) {
         return words.join(" ").into_bytes();
     }
-    let spec = crate::job::Spec {
+    let spec = bellwether_job::Spec {
         name: "a".into(),
         parent_job: value("after").unwrap_or_default().into(),
         run_on: value("on").map_or(RunOn::All, |_| RunOn::Parent),

@@ -1,7 +1,8 @@
 //! Runs that wait for the offset of their node, and what a child learns about its parent.
 
+use bellwether_job::Spread;
+
 use super::*;
-use crate::job::Spread;
 
 #[test]
 fn an_offset_never_changes_and_the_offsets_of_a_fleet_are_even() {

@@ -1,7 +1,8 @@
 //! What is skipped, what is missed and what waits, with and without an older server.
 
+use bellwether_job::Feature;
+
 use super::*;
-use crate::job::Feature;
 
 /// Applies `lines`, which `;` separates, to a cluster of two nodes, and answers the last of them.
 /// The first record has the index 4.

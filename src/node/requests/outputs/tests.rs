@@ -1,11 +1,11 @@
 use bellwether_api::{Caller, CallerOrigin, Role};
 use bellwether_base::ident::{Boot, Index, RunId, StoreId};
 use bellwether_base::time::{Now, Wall};
-use bellwether_core::job::Spec;
 use bellwether_core::store::{
     Claim, Ending, FinalState, Finished, FireTrigger, Inputs, Member, Record, SCHEMA,
 };
 use bellwether_http::{Headers, Method, Request};
+use bellwether_job::Spec;
 
 use super::*;
 use crate::testing::{at, every_second, node_after, node_id, records_of, sync, wired};

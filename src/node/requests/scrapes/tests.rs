@@ -2,13 +2,13 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, JobId, RunId, StreamId};
 use bellwether_base::time::Wall;
-use bellwether_core::job::Spec;
 use bellwether_core::metrics::SystemMeasures;
 use bellwether_core::store::{
     Claim, Ending, FinalState, Finished, FireTrigger, Inputs, JobPut, Reason, Record, Skip,
     SkipReason,
 };
 use bellwether_http::{Body, Method, Response};
+use bellwether_job::Spec;
 
 use super::SCRAPES_MAX;
 use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync};

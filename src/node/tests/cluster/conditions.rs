@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::ident::RunId;
 use bellwether_base::rng::Rng;
-use bellwether_core::cron::civil::format_utc;
-use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::store::{FinalState, Impairment, Reason, SkipReason};
+use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
+use bellwether_job::{NotificationKind, NotificationRule};
 
 use super::health::told;
 use super::injected_faults::is_detection;

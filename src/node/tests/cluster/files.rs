@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 use bellwether_base::rng::Rng;
-use bellwether_core::job::Spec;
-use bellwether_core::job::format::file;
-use bellwether_core::job::node_files::{NODE_JOBS_MAX, NodeFile, NodeFiles};
 use bellwether_core::store::{Job, State};
 use bellwether_http::Method;
+use bellwether_job::Spec;
+use bellwether_job::format::file;
+use bellwether_job::node_files::{NODE_JOBS_MAX, NodeFile, NodeFiles};
 
 use super::machine::{MS, SECOND};
 use super::plan::Fault;

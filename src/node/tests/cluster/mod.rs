@@ -36,7 +36,7 @@ mod world;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use bellwether_base::fault::Injection;
-use bellwether_core::job::NotificationRule;
+use bellwether_job::NotificationRule;
 use world::World;
 
 /// Number of simulations in an ordinary test run.

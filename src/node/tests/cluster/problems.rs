@@ -10,14 +10,14 @@ use bellwether_base::exec::crontab::moved_line;
 use bellwether_base::exec::policy::{PolicyStatus, UserState};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::Rng;
-use bellwether_core::cron::Zone;
-use bellwether_core::cron::civil::format_utc;
-use bellwether_core::job::NotificationKind::{self, Failure, Recovery};
 use bellwether_core::problems::{HostFacts, HostReport, NODE_FINDINGS_MAX, PROBLEMS_MAX};
 use bellwether_core::store::{
     Finding, PROBLEMS_KEPT_MAX, ProblemCause, ProblemSubject, Record, subject_problem,
 };
+use bellwether_cron::Zone;
+use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
+use bellwether_job::NotificationKind::{self, Failure, Recovery};
 
 use super::super::disk::decode;
 use super::conditions::{WORKER, add, request, set_drained, with_two_workers};

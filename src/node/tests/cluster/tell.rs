@@ -3,9 +3,9 @@
 //! consensus.
 
 use bellwether_consensus::transcript;
-use bellwether_core::cron::civil;
 use bellwether_core::run::session::{RunReport, SessionBody};
 use bellwether_core::store::{Entry, MemberState, Record, SetBack};
+use bellwether_cron::civil;
 
 use super::machine::SECOND;
 use super::plan::Fault;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_core::job::spec::RETRY_WAIT_MAX;
-use bellwether_core::job::{Feature, Spec};
 use bellwether_core::store::{
     CHAINED_MAX, Claim, Ending, FinalState, FireKind, FireTrigger, Job, Reason, Retry, StateChange,
 };
+use bellwether_job::spec::RETRY_WAIT_MAX;
+use bellwether_job::{Feature, Spec};
 
 use super::Oracle;
 use crate::tests::turns::Turn;

@@ -18,11 +18,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::cron::Schedule;
-use bellwether_core::job::Spec;
 use bellwether_core::store::{
     Ending, Entry, FinalState, Job, Member, Operation, Reason, Record, State, StateChange,
 };
+use bellwether_cron::Schedule;
+use bellwether_job::Spec;
 
 use self::starts::Starts;
 use super::launcher::Launchers;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use bellwether_base::exec::order::{Program, SpawnOrder};
 use bellwether_base::ident::{Boot, NodeId, StoreId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::{Concurrency, Executor, Processors, Shell, Spec};
 
 use super::*;
-use crate::job::{Concurrency, Executor, Processors, Shell, Spec};
 use crate::run::rules::LOST_AFTER;
 use crate::store::{
     Claim, EndRules, Entry, Facts, FireTrigger, Inputs, JobPut, Member, MemberState, Operation,
@@ -306,7 +306,7 @@ fn a_committed_end_is_settled_and_causes_no_other_message() {
 fn a_new_leader_asks_about_runs_and_orders_them_within_the_remaining_time() {
     let window =
         |seconds: u64| Spec { catchup_window: Some(Duration::from_secs(seconds)), ..spec() };
-    let skip = Spec { catchup: crate::job::Catchup::Skip, ..window(600) };
+    let skip = Spec { catchup: bellwether_job::Catchup::Skip, ..window(600) };
     // The run was due and claimed at second 10. Each row: the definition, the second at which the
     // node reports that the run never started, and the action of the leader.
     for (spec, second, says) in [
@@ -602,10 +602,10 @@ fn an_older_node_sends_a_request_with_plain_curl_if_that_can_do() {
 
 #[test]
 fn a_node_that_knows_no_secrets_gets_no_order_for_a_job_that_has_one() {
-    use crate::job::fields::secrets::{SecretUse, Secrets};
+    use bellwether_job::fields::secrets::{SecretUse, Secrets};
     for (schema, is_ordered) in [(6, false), (7, true)] {
         let spec = Spec { secrets: Secrets([("a".into(), SecretUse::File)].into()), ..spec() };
-        assert_eq!(crate::job::format::canonical::schema(&spec.to_bytes()), 7);
+        assert_eq!(bellwether_job::format::canonical::schema(&spec.to_bytes()), 7);
         let Leader { mut state, job, run, .. } = leader(&spec);
         let mut member = state.member(run.node).unwrap().clone();
         member.schema = schema;
@@ -619,7 +619,7 @@ fn a_node_that_knows_no_secrets_gets_no_order_for_a_job_that_has_one() {
 fn a_node_that_would_keep_leftovers_gets_no_order_for_a_job_that_kills_them() {
     for (schema, is_ordered) in [(8, false), (9, true)] {
         let spec = Spec { kill_leftovers: true, ..spec() };
-        assert_eq!(crate::job::format::canonical::schema(&spec.to_bytes()), 9);
+        assert_eq!(bellwether_job::format::canonical::schema(&spec.to_bytes()), 9);
         let Leader { mut state, job, run, .. } = leader(&spec);
         let mut member = state.member(run.node).unwrap().clone();
         member.schema = schema;

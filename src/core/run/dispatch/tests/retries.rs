@@ -22,7 +22,7 @@ fn finish(state: &mut State, run: RunId, end: FinalState, second: i64) {
 
 fn often() -> Spec {
     let retry_backoff = Duration::from_secs(100);
-    Spec { retries: 2, retry_backoff, catchup: crate::job::Catchup::Skip, ..spec() }
+    Spec { retries: 2, retry_backoff, catchup: bellwether_job::Catchup::Skip, ..spec() }
 }
 
 /// The first second from `from` on in which the leader has tasks, and these tasks.
@@ -123,7 +123,7 @@ fn a_new_leader_continues_the_retries() {
 
 #[test]
 fn a_retry_moves_to_another_node_if_its_node_is_unreachable_and_the_job_allows_it() {
-    let any = Spec { run_on: crate::job::RunOn::Any, ..often() };
+    let any = Spec { run_on: bellwether_job::RunOn::Any, ..often() };
     for (spec, away, waits, node) in [
         (any.clone(), false, false, 1),
         (any.clone(), true, false, 2),
@@ -158,7 +158,7 @@ fn a_retry_moves_to_another_node_if_its_node_is_unreachable_and_the_job_allows_i
 
 #[test]
 fn a_retry_leaves_a_drained_node_if_the_job_allows_it() {
-    let any = Spec { run_on: crate::job::RunOn::Any, ..often() };
+    let any = Spec { run_on: bellwether_job::RunOn::Any, ..often() };
     for (spec, node) in [(any, 2), (often(), 1)] {
         let mut leader = failed(&spec, FinalState::Failed);
         let first = leader.run.node;
@@ -272,7 +272,7 @@ impl Leader {
 /// Thousands of runs may be open, fail or be lost together. Each one cost a look at all others.
 #[test]
 fn the_work_for_a_run_does_not_depend_on_the_number_of_others() {
-    let any = Spec { run_on: crate::job::RunOn::Any, ..often() };
+    let any = Spec { run_on: bellwether_job::RunOn::Any, ..often() };
     let third = NodeId::new(3).unwrap();
     type Step<'a> = &'a dyn Fn(&mut Leader);
     let retry: Step<'_> = &|leader| {

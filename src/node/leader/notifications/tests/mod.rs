@@ -7,14 +7,14 @@ use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, LauncherEvent, Li
 use bellwether_base::ident::{Instance, NodeId};
 use bellwether_base::time::Wall;
 use bellwether_consensus::journal::PAYLOAD_MAX_BYTES;
-use bellwether_core::job::fields::notify::RULES_MAX;
-use bellwether_core::job::{NotificationKind, NotificationRule, Spec};
 use bellwether_core::run::session::RunReport;
 use bellwether_core::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Inputs, JobPut, Member,
     Operation, Reason, SCHEMA, Skip, SkipReason,
 };
 use bellwether_http::Method;
+use bellwether_job::fields::notify::RULES_MAX;
+use bellwether_job::{NotificationKind, NotificationRule, Spec};
 
 use super::*;
 use crate::testing::{answered, ask, at, every_second, node_after, node_id, records_of};

@@ -2,7 +2,7 @@
 
 use super::*;
 use FinalState::{Failed, Killed, Lost, Succeeded};
-use bellwether_core::job::NotificationKind::{Failure, Missed, Recovery};
+use bellwether_job::NotificationKind::{Failure, Missed, Recovery};
 
 impl Office {
     /// Begins a run of the job `a` with this value.

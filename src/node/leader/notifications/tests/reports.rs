@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::*;
 use FinalState::{Failed, Succeeded};
-use bellwether_core::job::NotificationKind::{Failure, Output, Recovery, Start, Success};
 use bellwether_core::store::{RUNS_WAITING_MAX, Retry};
+use bellwether_job::NotificationKind::{Failure, Output, Recovery, Start, Success};
 use bellwether_notification::WebhookFormat;
 
 const PRE: &str = "http://pre/";

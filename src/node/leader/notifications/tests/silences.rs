@@ -2,7 +2,7 @@
 
 use super::*;
 use FinalState::{Failed, Succeeded};
-use bellwether_core::job::NotificationKind::{Failure, Recovery, Success};
+use bellwether_job::NotificationKind::{Failure, Recovery, Success};
 
 impl Office {
     pub(super) fn silence(&mut self, seconds: i64) {

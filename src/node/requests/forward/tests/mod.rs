@@ -7,9 +7,9 @@ use bellwether_consensus::cluster::wire::FRAME_MAX_BYTES;
 use bellwether_consensus::cluster::{Append, Envelope, Message};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_core::audit::{Actor, Principal};
-use bellwether_core::job::Spec;
 use bellwether_core::store::{Member, Record, Servers};
 use bellwether_http::{BodyPiece, Headers, Method};
+use bellwether_job::Spec;
 
 use super::*;
 use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync, wired};

@@ -3,7 +3,7 @@
 //! Each seed has only some of the features and events, so that a rare pair is dense in some seeds.
 
 use bellwether_base::rng::Rng;
-use bellwether_core::cron::civil;
+use bellwether_cron::civil;
 use serde_json::{Value, json};
 
 use super::super::world::Crew;

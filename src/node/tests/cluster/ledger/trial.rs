@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::RunId;
 use bellwether_base::rng::{Rng, mix};
-use bellwether_core::job::NotificationRule;
 use bellwether_http::Method;
+use bellwether_job::NotificationRule;
 use serde_json::Value;
 
 use super::super::machine::MS;

@@ -1,8 +1,8 @@
 //! The course of a simulation, and what its users do.
 
-use bellwether_core::cron::civil;
-use bellwether_core::job::node_files::{NodeFile, NodeFiles};
+use bellwether_cron::civil;
 use bellwether_http::Method;
+use bellwether_job::node_files::{NodeFile, NodeFiles};
 use serde_json::{Value, json};
 
 use super::super::machine::Machine;

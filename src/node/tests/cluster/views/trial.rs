@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use bellwether_base::rng::{Rng, mix};
-use bellwether_core::cron::civil;
-use bellwether_core::job::NotificationRule;
+use bellwether_cron::civil;
 use bellwether_http::Method;
+use bellwether_job::NotificationRule;
 use serde_json::Value;
 
 use super::super::machine::{MS, SECOND};

@@ -1,0 +1,622 @@
+//! `"executor": "http"`: a job that sends an HTTP request, with Dkron's keys in `executor_config`.
+//!
+//! Its process is curl(1). It reads all its options from its standard input, so that neither the
+//! list of processes nor a shell ever has a text of the user. After the body of the response, it
+//! prints the status. The leader compares both with what the job expects, see [`judge`].
+//! For some requests, another process runs curl, see [`request`](super::request).
+
+use std::ops::Range;
+
+use super::config::{HEADERS, URL};
+use super::expression;
+use super::process::Executor;
+use super::url::{Url, is_url};
+use super::value;
+use crate::error::DefinitionError;
+use crate::spec::Spec;
+use crate::spec::reader::SpecReader;
+
+pub use bellwether_base::exec::CURL;
+
+/// The exit code of curl for a body that it cannot decode.
+const BAD_ENCODING: i32 = 61;
+const UNKNOWN_ENCODING: &str = "the response has an unknown Content-Encoding; with the header \
+                                \"Accept-Encoding: identity\", it is taken as it is";
+
+/// Most bytes of options for curl.
+pub const OPTIONS_MAX_BYTES: usize = 64 * 1024;
+/// How long a request may take if the job has no `timeout`, in seconds. Dkron has the same limit.
+const SECONDS_MAX: &str = "30";
+/// Like Dkron, curl follows so many redirections.
+pub const REDIRECTIONS_MAX: u32 = 10;
+/// The exit code of a run with an unexpected response. With its option `--fail`, curl has the same.
+pub const UNEXPECTED: i32 = 22;
+/// The exit code of curl when nobody reads its output.
+pub const WRITE_FAILED: i32 = 23;
+/// The exit code of a run whose body nobody has searched. curl has it for a missing feature.
+const NOT_SEARCHED: i32 = 4;
+const OLD_LAUNCHER: &str = "the response is too long for a search for expectBody without the \
+                            current launcher; upgrade or restart the launcher of the node";
+const OTHER_BODY: &str = "expectBody does not match the response";
+/// The option with `expectBody`, which is a comment to curl.
+pub(super) const EXPECT_BODY: &str = "#expect-body";
+/// The line after the status if the node has found `expectBody` in the body.
+pub const BODY_MATCHES: &str = "expectBody matches\n";
+/// The line after the status if the node has searched the body in vain.
+pub const BODY_DIFFERS: &str = "expectBody does not match\n";
+
+/// What curl prints after the body of the response, before its status.
+pub const STATUS: &str = "\nHTTP status ";
+/// What it then prints with `debug`. Nothing of this has an unlimited length.
+const DETAILS: &str = " over HTTP %{http_version} from %{remote_ip} port %{remote_port}: \
+                       %{size_download} bytes in %{time_total} seconds, %{num_redirects} \
+                       redirections";
+
+/// The options for curl, as its configuration file has them.
+///
+/// # Errors
+/// If a value is invalid.
+pub fn options(spec: &Spec) -> Result<String, DefinitionError> {
+    let text = config(request(spec)?.into_iter().chain(response(spec)?));
+    match text.len() {
+        ..=OPTIONS_MAX_BYTES => Ok(text),
+        length => Err(DefinitionError::new(
+            "executor_config",
+            format!("the request has {length} bytes, at most {OPTIONS_MAX_BYTES} are allowed"),
+        )),
+    }
+}
+
+/// Whether curl alone would not treat the response as Dkron does.
+pub fn needs_more_than_curl(spec: &Spec) -> bool {
+    !get(spec, "expectBody").is_empty()
+        || request(spec).is_ok_and(|options| options.iter().any(|(name, _)| *name == "request"))
+}
+
+/// Whether the leader can judge the end of the response in place of the node.
+pub fn works_with_curl(spec: &Spec) -> bool {
+    expression::small(get(spec, "expectBody")).is_some()
+}
+
+/// An option of curl without its dashes, and its value. An option without a value is a flag.
+pub type CurlOption = (&'static str, Option<String>);
+
+/// `options` as the configuration file of curl has them.
+pub fn config<'a>(options: impl IntoIterator<Item = (&'a str, Option<String>)>) -> String {
+    let mut text = String::new();
+    for (name, value) in options {
+        text.push_str(name);
+        if let Some(value) = value {
+            text.push_str(" = \"");
+            for c in value.chars() {
+                match c {
+                    '\\' | '"' => text.extend(['\\', c]),
+                    '\n' => text.push_str("\\n"),
+                    '\r' => text.push_str("\\r"),
+                    _ => text.push(c),
+                }
+            }
+            text.push('"');
+        }
+        text.push('\n');
+    }
+    text
+}
+
+/// The value of `key` in `executor_config`; empty if there is none.
+pub(crate) fn get<'s>(spec: &'s Spec, key: &str) -> &'s str {
+    spec.executor_config.get(key).map_or("", String::as_str)
+}
+
+/// An error in the value that `executor_config` has under `key`.
+fn invalid(key: &str, detail: impl Into<String>) -> DefinitionError {
+    DefinitionError::new(format!("executor_config.{key}"), detail)
+}
+
+/// The options that say what to send.
+fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
+    let url = get(spec, URL).trim();
+    if !is_url(url) || url.contains(char::is_control) {
+        let example = "give one such as \"https://example.com/path\"";
+        return Err(match url {
+            "" => invalid(URL, format!("is missing; {example}")),
+            // The text may hold a secret, and the errors of files go to the log.
+            _ => invalid(URL, format!("is not an HTTP URL; {example}")),
+        });
+    }
+    // Released versions have stored invalid URLs, which are left to curl.
+    let url = Url::parse(url).map_or_else(|_| url.replace(' ', "%20"), |url| url.for_curl());
+    let mut options =
+        vec![("url", Some(url)), ("globoff", None), ("proto", Some("=http,https".into()))];
+    let method = get(spec, "method").trim().to_ascii_uppercase();
+    if !method.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'-') {
+        return Err(invalid("method", "is not an HTTP method"));
+    }
+    // The standard input is free, because curl gets its options there.
+    let body = Some(get(spec, "body")).filter(|body| !body.is_empty()).unwrap_or(&spec.payload);
+    let has_body = !body.is_empty() || matches!(&*method, "POST" | "PUT" | "PATCH");
+    match &*method {
+        "HEAD" if has_body => {
+            return Err(invalid("body", "a request with the method HEAD has no body"));
+        }
+        "HEAD" => options.push(("head", None)),
+        "" | "GET" if !has_body => {}
+        "POST" => {}
+        "" => options.push(("request", Some("GET".into()))),
+        _ => options.push(("request", Some(method.clone()))),
+    }
+    // After a redirection, curl would repeat a method that it was told, even where HTTP wants GET.
+    if options.iter().all(|(name, _)| *name != "request") {
+        options.extend([("location", None), ("max-redirs", Some(REDIRECTIONS_MAX.to_string()))]);
+    }
+    let headers = headers(get(spec, HEADERS))?;
+    let has = |name: &str| {
+        let mut names = headers.iter().filter_map(|header| header.split([':', ';']).next());
+        names.any(|known| known.eq_ignore_ascii_case(name))
+    };
+    // Like Go, leave the encoding alone if the job cares about it.
+    if method != "HEAD" && !has("accept-encoding") && !has("range") {
+        options.extend([("compressed", None), ("header", Some("Accept-Encoding: gzip".into()))]);
+    }
+    if has_body {
+        options.push(("data-raw", Some(body.to_owned())));
+        // Without these, curl adds a type that the body probably does not have, and may wait.
+        let unwanted = ["Content-Type:", "Expect:"];
+        let unwanted = unwanted.into_iter().skip(usize::from(has("content-type")));
+        options.extend(unwanted.map(|header| ("header", Some(header.to_owned()))));
+    }
+    options.extend(headers.into_iter().map(|header| ("header", Some(header))));
+    Ok(options)
+}
+
+/// The headers in a JSON array, as curl wants them.
+fn headers(json: &str) -> Result<Vec<String>, DefinitionError> {
+    if json.trim().is_empty() {
+        return Ok(Vec::new());
+    }
+    let refused = |why: &str| Err(invalid(HEADERS, why));
+    let Ok(lines) = serde_json::from_str::<Vec<String>>(json) else {
+        return refused(
+            "must be a JSON array of strings, such as \"[\\\"Accept: text/plain\\\"]\"",
+        );
+    };
+    let lines = lines.iter().filter(|line| !line.is_empty());
+    // The text may be a secret.
+    let why = "each string must be the name of a header, a colon and a value in one line";
+    lines.map(|line| header(line)).collect::<Option<_>>().ok_or(()).or_else(|()| refused(why))
+}
+
+/// A header such as `Accept: text/plain`, as curl wants it; `None` if the text is none.
+pub fn header(line: &str) -> Option<String> {
+    let is_sign = |byte| b"!#$%&'*+-.^_`|~".contains(&byte);
+    let is_name = |name: &str| {
+        !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || is_sign(byte))
+    };
+    let (name, value) = line.split_once(':')?;
+    let value = value.trim();
+    if !is_name(name) || value.contains(char::is_control) {
+        return None;
+    }
+    Some(match value {
+        // With a colon, curl would leave the header out.
+        "" => format!("{name};"),
+        _ => format!("{name}: {value}"),
+    })
+}
+
+/// The options that say what to do with the response.
+fn response(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
+    let mut options = vec![("silent", None), ("show-error", None), ("no-buffer", None)];
+    if spec.timeout.is_none() {
+        options.push(("max-time", Some(SECONDS_MAX.into())));
+    }
+    if is_on(spec, "tlsNoVerifyPeer")? {
+        options.push(("insecure", None));
+    }
+    for (key, name) in [
+        ("tlsCertificateFile", "cert"),
+        ("tlsCertificateKeyFile", "key"),
+        ("tlsRootCAsFile", "cacert"),
+    ] {
+        let path = get(spec, key);
+        if !path.is_empty() && !path.starts_with('/') {
+            return Err(invalid(key, "is not an absolute path; begin it with \"/\""));
+        }
+        let path = match name {
+            // A password may follow after a colon.
+            "cert" => path.replace('\\', "\\\\").replace(':', "\\:"),
+            _ => path.to_owned(),
+        };
+        if !path.is_empty() {
+            options.push((name, Some(path)));
+        }
+    }
+    let details = if has_debug(spec) { DETAILS } else { "" };
+    options.push(("write-out", Some(format!("{STATUS}%{{http_code}}{details}\n"))));
+    let expected = get(spec, "expectBody");
+    if !expected.is_empty() {
+        options.push((EXPECT_BODY, Some(expected.to_owned())));
+    }
+    Ok(options)
+}
+
+fn is_on(spec: &Spec, key: &str) -> Result<bool, DefinitionError> {
+    let mut flag = false;
+    let text = get(spec, key);
+    if !text.is_empty() {
+        value::read(&mut flag, &format!("executor_config.{key}"), &text.into(), &())?;
+    }
+    Ok(flag)
+}
+
+/// Dkron takes every text for yes.
+fn has_debug(spec: &Spec) -> bool {
+    is_on(spec, "debug").unwrap_or(true)
+}
+
+/// Checks the values in `executor_config`.
+///
+/// # Errors
+/// If a value is invalid.
+pub(crate) fn check(spec: &Spec) -> Result<(), DefinitionError> {
+    options(spec)?;
+    expected_status(spec)?;
+    match get(spec, "expectBody") {
+        "" => Ok(()),
+        text => expression::compile(text).map(drop).map_err(|error| {
+            invalid("expectBody", format!("is not a valid regular expression: {error}"))
+        }),
+    }
+}
+
+/// The status codes that the job expects; empty if it names none.
+fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
+    let text = get(spec, "expectCode");
+    let codes = text.split(',').map(str::trim).filter(|code| !code.is_empty());
+    let codes = codes.map(|code| code.parse().ok().filter(|code| (100..1_000).contains(code)));
+    let error = || invalid("expectCode", "must be status codes, such as \"200,204\"");
+    codes.collect::<Option<_>>().ok_or_else(error)
+}
+
+/// `output` without the line that says whether the body matches, and what that line says.
+fn split_verdict(output: &[u8]) -> (&[u8], Option<bool>) {
+    if has_status(output) {
+        for (line, matches) in [(BODY_MATCHES, true), (BODY_DIFFERS, false)] {
+            if let Some(rest) = output.strip_suffix(line.as_bytes()) {
+                return (rest, Some(matches));
+            }
+        }
+    }
+    (output, None)
+}
+
+/// The exit code of a run whose curl has exited with `code` and printed `output`, and how many
+/// bytes of that output to show. The status is shown only if it matters.
+pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
+    let (output, matches) = split_verdict(output);
+    // The server has done the work, and Go would pass such a body on.
+    let needs_body = !get(spec, "expectBody").is_empty();
+    let code = if !needs_body && has_unknown_encoding(code, output) { 0 } else { code };
+    let verdict = match code {
+        0 if unexpected_status(spec, output).is_some() => Some(UNEXPECTED),
+        0 => match matches.or_else(|| end_matches(spec, output)) {
+            Some(true) => None,
+            Some(false) => Some(UNEXPECTED),
+            None => Some(NOT_SEARCHED),
+        },
+        _ => None,
+    };
+    match status(output) {
+        Some((body, _)) if verdict.is_none() && !has_debug(spec) => (code, body.len()),
+        Some(_) | None => (verdict.unwrap_or(code), output.len()),
+    }
+}
+
+/// Whether curl has given up the body because of its `Content-Encoding`, and not for damage.
+fn has_unknown_encoding(code: i32, output: &[u8]) -> bool {
+    code == BAD_ENCODING
+        && String::from_utf8_lossy(output).contains("curl: (61) Unrecognized content encoding")
+}
+
+/// Whether curl has printed the status of the response, which it does at the end.
+pub fn has_status(output: &[u8]) -> bool {
+    status(output).is_some()
+}
+
+/// Whether the definition with the canonical form `stored` sends a request.
+pub fn is_request(stored: &[u8]) -> bool {
+    SpecReader::new(stored).executor().try_get() == Some(Executor::Http)
+}
+
+/// Why a request failed whose run exited with `code`, as a clause. `stored` is the canonical form
+/// of the definition that ran. Without it, returns `None` unless `output` is that of curl.
+pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String> {
+    if has_unknown_encoding(code, output) {
+        return Some(UNKNOWN_ENCODING.to_owned());
+    }
+    if code != UNEXPECTED {
+        let is_unsearched = code == NOT_SEARCHED && has_status(output);
+        let output = String::from_utf8_lossy(output);
+        if let Some(line) = curl_error(&output, code) {
+            return Some(output[line].to_owned());
+        }
+        if is_unsearched {
+            return Some(OLD_LAUNCHER.to_owned());
+        }
+        return stored.map(|_| format!("curl failed with error {code}"));
+    }
+    let Some((_, status)) = status(output) else {
+        return stored.map(|_| "the response was not as expected".into());
+    };
+    Some(match stored.and_then(|stored| Spec::from_bytes(stored).ok()) {
+        // The search in the body takes too long for a list of runs.
+        Some(spec) => unexpected_status(&spec, output).unwrap_or_else(|| OTHER_BODY.into()),
+        None => format!("the response, with the status {status}, was not as expected"),
+    })
+}
+
+/// The position of the message with which curl explains its exit code `code`. The message may begin
+/// within a line of the body, and lines of advice may follow it.
+pub fn curl_error(output: &str, code: i32) -> Option<Range<usize>> {
+    let start = output.rfind(&format!("curl: ({code}) "))?;
+    Some(start..start + output[start..].lines().next()?.len())
+}
+
+/// The body of the response, or its end, and the status.
+pub fn status(output: &[u8]) -> Option<(&[u8], u16)> {
+    let at = output.windows(STATUS.len()).rposition(|bytes| bytes == STATUS.as_bytes())?;
+    let code = output.get(at + STATUS.len()..)?.get(..3)?;
+    Some((&output[..at], std::str::from_utf8(code).ok()?.parse().ok()?))
+}
+
+/// Whether `expectBody` is in the end of the body, for a run whose process was plain curl. `None`
+/// if that is not known.
+fn end_matches(spec: &Spec, output: &[u8]) -> Option<bool> {
+    let body = status(output).map(|(body, _)| String::from_utf8_lossy(body)).unwrap_or_default();
+    let text = get(spec, "expectBody");
+    if text.is_empty() { Some(true) } else { expression::search_briefly(text, &body) }
+}
+
+/// Says which other status the job expects, as a clause; `None` if it expects this one.
+fn unexpected_status(spec: &Spec, output: &[u8]) -> Option<String> {
+    let Some((_, status)) = status(output) else {
+        return Some("the status of the response is not known".into());
+    };
+    let wanted = match &expected_status(spec).unwrap_or_default()[..] {
+        [] if (200..300).contains(&status) => return None,
+        codes if codes.contains(&status) => return None,
+        [] => "200-299",
+        _ => get(spec, "expectCode"),
+    };
+    Some(format!("the response has the status {status}, not {wanted}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Feature;
+    use crate::spec::VALUE_MAX_BYTES;
+
+    fn spec(config: &[(&str, &str)]) -> Spec {
+        let config = config.iter().map(|(key, value)| ((*key).into(), (*value).into()));
+        let executor = Executor::Http;
+        let executor_config = config.collect();
+        Spec { name: "a".into(), executor, executor_config, ..Spec::default() }
+    }
+
+    /// A request to `http://a/` with one more key, or two.
+    fn with(more: &[(&str, &str)]) -> Spec {
+        spec(&[&[("url", "http://a/")], more].concat())
+    }
+
+    /// What every request has. The first three options follow the URL.
+    const ALWAYS: [&str; 7] = [
+        "globoff",
+        "proto = \"=http,https\"",
+        "silent",
+        "show-error",
+        "no-buffer",
+        "max-time = \"30\"",
+        "write-out = \"\\nHTTP status %{http_code}\\n\"",
+    ];
+    const ENCODED: &str = "curl: (61) Unrecognized content encoding type.";
+    const GZIP: [&str; 2] = ["compressed", "header = \"Accept-Encoding: gzip\""];
+    const FOLLOWS: &str = "location|max-redirs = \"10\"";
+    const UNWANTED: &str = "header = \"Content-Type:\"|header = \"Expect:\"";
+
+    #[test]
+    fn each_key_of_dkron_becomes_an_option_of_curl() {
+        for (config, wanted) in [
+            (&[][..], FOLLOWS.to_owned()),
+            (&[("method", "get")], FOLLOWS.into()),
+            (&[("method", "POST")], format!("{FOLLOWS}|data-raw = \"\"|{UNWANTED}")),
+            (
+                &[("method", "POST"), ("body", "@/etc/passwd")],
+                format!("{FOLLOWS}|data-raw = \"@/etc/passwd\"|{UNWANTED}"),
+            ),
+            (
+                &[("method", "GET"), ("body", "-K \"x\"\\\r\nurl = y")],
+                format!(
+                    "request = \"GET\"|data-raw = \"-K \\\"x\\\"\\\\\\r\\nurl = y\"|{UNWANTED}"
+                ),
+            ),
+            (&[("method", "PUT")], format!("request = \"PUT\"|data-raw = \"\"|{UNWANTED}")),
+            (&[("method", "DELETE")], "request = \"DELETE\"".into()),
+            (&[("method", "HEAD")], format!("head|{FOLLOWS}")),
+            (
+                &[("headers", r#"["Authorization: Basic x:y","","X-Empty:"]"#)],
+                format!("{FOLLOWS}|header = \"Authorization: Basic x:y\"|header = \"X-Empty;\""),
+            ),
+            (
+                &[("method", "POST"), ("headers", r#"["content-type:text/plain"]"#)],
+                format!(
+                    "{FOLLOWS}|data-raw = \"\"|header = \"Expect:\"|header = \"content-type: \
+                     text/plain\""
+                ),
+            ),
+            (&[("tlsNoVerifyPeer", "true")], format!("{FOLLOWS}|insecure")),
+            (&[("tlsNoVerifyPeer", "false"), ("debug", "0")], FOLLOWS.into()),
+            (
+                &[("tlsCertificateFile", "/a:b\\c"), ("tlsCertificateKeyFile", "/k:")],
+                format!("{FOLLOWS}|cert = \"/a\\\\:b\\\\\\\\c\"|key = \"/k:\""),
+            ),
+            (&[("tlsRootCAsFile", "/ca")], format!("{FOLLOWS}|cacert = \"/ca\"")),
+        ] {
+            let text = options(&with(config)).unwrap();
+            let lines: Vec<&str> = text.lines().collect();
+            assert_eq!(lines[0], "url = \"http://a/\"");
+            let is_own = |line: &&str| !ALWAYS.contains(line) && !GZIP.contains(line);
+            assert!(ALWAYS.iter().all(|line| lines.contains(line)), "{text}");
+            let own: Vec<&str> = lines[1..].iter().copied().filter(is_own).collect();
+            assert_eq!(own.join("|"), wanted, "{config:?}");
+        }
+    }
+
+    #[test]
+    fn a_response_is_unpacked_unless_the_job_cares_about_its_encoding() {
+        for (config, is_unpacked) in [
+            (("method", "PUT"), true),
+            (("method", "HEAD"), false),
+            (("headers", r#"["accept-encoding: br"]"#), false),
+            (("headers", r#"["Range: bytes=0-9"]"#), false),
+        ] {
+            let text = options(&with(&[config])).unwrap();
+            assert_eq!(GZIP.map(|line| text.contains(line)), [is_unpacked; 2], "{text}");
+        }
+    }
+
+    #[test]
+    fn only_what_older_nodes_cannot_do_needs_newer_ones() {
+        let longest = "x".repeat(VALUE_MAX_BYTES);
+        let long = "x".repeat(VALUE_MAX_BYTES + 1);
+        for (config, needed, is_more, works) in [
+            (("body", &*longest), 3, true, true),
+            (("body", &long), Feature::Request.schema(), true, true),
+            (("method", "POST"), 3, false, true),
+            (("method", "DELETE"), 3, true, true),
+            (("expectBody", "ok"), 3, true, true),
+            (("expectBody", "{\"a\""), Feature::Request.schema(), true, false),
+            (("expectBody", ".{1,100}"), Feature::Request.schema(), true, false),
+        ] {
+            let spec = with(&[config]);
+            let schema = crate::format::canonical::schema(&spec.to_bytes());
+            let found = (schema, needs_more_than_curl(&spec), works_with_curl(&spec));
+            assert_eq!(found, (needed, is_more, works), "{config:?}");
+        }
+    }
+
+    #[test]
+    fn a_url_is_the_value_of_one_option() {
+        for (url, wanted) in [
+            ("http://a/", "http://a/"),
+            (" HTTPS://a/b c?{x}[1-9]#\"\n", "HTTPS://a/b%20c?{x}[1-9]#\\\""),
+        ] {
+            let text = options(&spec(&[("url", url)])).unwrap();
+            assert!(text.starts_with(&format!("url = \"{wanted}\"\n")), "{text}");
+        }
+        for url in [
+            "file:///etc/passwd",
+            "-K/etc/passwd",
+            "a.example",
+            "u:secret@a",
+            "http://a/\nb",
+            "://",
+        ] {
+            let why = check(&spec(&[("url", url)])).unwrap_err();
+            let message = r#"is not an HTTP URL; give one such as "https://example.com/path""#;
+            assert_eq!(why.to_string(), format!("executor_config.url: {message}"));
+        }
+    }
+
+    #[test]
+    fn values_that_curl_cannot_use_are_refused() {
+        let header = "executor_config.headers: each string must be ";
+        let long = "x".repeat(9_000);
+        for (key, value, message) in [
+            ("url", "", "executor_config.url: is missing; give one such as "),
+            ("method", "GET /x", "executor_config.method: is not an HTTP method"),
+            (
+                "headers",
+                "A: b",
+                "executor_config.headers: must be a JSON array of strings, such as ",
+            ),
+            ("headers", r#"["@/etc/passwd"]"#, header),
+            ("headers", r#"["@/etc/passwd: x"]"#, header),
+            ("headers", r#"["A: b\r\nC: d"]"#, header),
+            ("headers", r#"[": b"]"#, header),
+            (
+                "expectCode",
+                "2xx",
+                "executor_config.expectCode: must be status codes, such as \"200,204\"",
+            ),
+            ("expectBody", "(", "executor_config.expectBody: is not a valid regular "),
+            ("expectBody", "(a{99}){99}", "executor_config.expectBody: is not a valid "),
+            ("tlsNoVerifyPeer", "x", "executor_config.tlsNoVerifyPeer: must be true or false"),
+            ("tlsRootCAsFile", "ca", "executor_config.tlsRootCAsFile: is not an absolute "),
+            ("body", &"\"".repeat(40_000), "executor_config: the request has 80"),
+        ] {
+            let why = check(&with(&[(key, value)])).unwrap_err();
+            assert!(why.to_string().starts_with(message), "{why}");
+        }
+        let why = check(&with(&[("method", "HEAD"), ("body", &long)])).unwrap_err();
+        assert_eq!(
+            why.to_string(),
+            "executor_config.body: a request with the method HEAD has no body"
+        );
+        assert_eq!(
+            check(&with(&[("expectBody", "\"status\":\\s*\"(ok|success)\""), ("body", &long)])),
+            Ok(())
+        );
+    }
+
+    #[test]
+    fn a_run_succeeds_if_the_response_is_as_expected() {
+        let good = "ok\nHTTP status 200\n";
+        let bad = "no\n\nHTTP status 500\n";
+        let not = |status: u16, wanted: &str| {
+            format!("the response has the status {status}, not {wanted}")
+        };
+        let other_body = OTHER_BODY.to_owned();
+        let long = "x".repeat(8_000) + good;
+        for (config, code, output, shown, wanted) in [
+            (&[][..], 0, good, "ok", Ok(())),
+            (&[], 0, bad, bad, Err(not(500, "200-299"))),
+            (&[], 0, "\nHTTP status 204\n", "", Ok(())),
+            (&[("expectCode", "200, 500,")], 0, bad, "no\n", Ok(())),
+            (&[("expectCode", "201")], 0, good, good, Err(not(200, "201"))),
+            (&[("expectBody", "^[a-o]k$")], 0, good, "ok", Ok(())),
+            (&[("expectBody", r"^{?\p{L}{2}$")], 0, good, "ok", Ok(())),
+            (&[("expectBody", ".{3,500}")], 0, good, good, Err(other_body.clone())),
+            (&[("expectBody", ".{3,500}")], 0, &long, &long, Err(OLD_LAUNCHER.into())),
+            (&[("expectBody", "HTTP")], 0, good, good, Err(other_body.clone())),
+            (&[("expectBody", "x")], 0, &format!("{good}{BODY_MATCHES}"), "ok", Ok(())),
+            (&[("expectBody", "ok")], 0, &format!("{good}{BODY_DIFFERS}"), good, Err(other_body)),
+            (&[("debug", "yes")], 0, good, good, Ok(())),
+            (&[], 61, &format!("{ENCODED}\nHTTP status 200\n"), ENCODED, Ok(())),
+            (&[], 61, &format!("{ENCODED}\nHTTP status 500\n"), "", Err(not(500, "200-299"))),
+            (&[("expectBody", "x")], 61, ENCODED, "", Err(UNKNOWN_ENCODING.into())),
+            (&[], 61, "curl: (61) damaged", "", Err("curl: (61) damaged".into())),
+            // The body can't say another status than curl.
+            (&[], 0, "\nHTTP status 200\n\nHTTP status 404\n", "", Err(not(404, "200-299"))),
+            (&[], 0, "ok", "ok", Err("the response was not as expected".into())),
+            (
+                &[],
+                7,
+                "curl: (7) why\n\nHTTP status 000\n",
+                "curl: (7) why\n",
+                Err("curl: (7) why".into()),
+            ),
+        ] {
+            let spec = with(config);
+            let (judged, length) = judge(&spec, code, output.as_bytes());
+            let shown = if shown.is_empty() && wanted.is_err() { output } else { shown };
+            assert_eq!(&output[..length], shown, "{config:?}");
+            assert_eq!(judged == 0, wanted.is_ok(), "{config:?} {output}");
+            if let Err(why) = wanted {
+                let found = failure(Some(&spec.to_bytes()), judged, shown.as_bytes());
+                assert_eq!(found, Some(why), "{config:?} {output}");
+                assert_eq!(failure(None, judged, b""), None);
+            }
+        }
+    }
+}

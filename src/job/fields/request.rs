@@ -1,0 +1,264 @@
+//! An HTTP request for which curl alone is not enough.
+//!
+//! After a redirect, curl repeats a method such as `DELETE` even where HTTP wants `GET`. And the
+//! leader gets only the end of a response, in which `expectBody` may not be. The process of such a
+//! job is therefore this program, which runs curl once for each URL and searches the whole body.
+//! Its input is the options of curl, so that plain curl can replace it on an older node.
+//! It also puts secrets into headers; no older node gets such a job.
+
+use std::time::Duration;
+
+use super::http::{self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header};
+use super::secrets::Secrets;
+use super::url::Url;
+use crate::error::DefinitionError;
+use crate::spec::Spec;
+
+/// What curl prints before the URL of a redirect.
+const LOCATION: &str = "\nHTTP location ";
+/// The option that names a secret, its variable, and the text of its header before the value.
+const SECRET_HEADER: &str = "#secret-header";
+/// Stands for the number of redirects that curl has followed itself.
+const REDIRECTS: &str = "%{num_redirects}";
+/// The headers that only the server in the job's URL gets.
+const PRIVATE_HEADERS: [&str; 3] = ["authorization", "cookie", "host"];
+/// The headers that describe a body.
+const BODY_HEADERS: [&str; 4] =
+    ["content-type", "content-length", "content-encoding", "transfer-encoding"];
+
+/// A request, as the options of curl.
+pub struct HttpRequest {
+    options: Vec<(String, Option<String>)>,
+    /// The headers with secrets. Only the server in the job's URL gets them.
+    secret_headers: Vec<String>,
+    redirects: u32,
+}
+
+/// What curl has printed on its standard error after the head of a response.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CurlReport<'a> {
+    /// Its error message; may be empty.
+    pub error: &'a str,
+    /// The URL in the header `Location`, made absolute; may be empty.
+    pub location: &'a str,
+    /// What the job's own `write-out` has made.
+    pub status_line: &'a str,
+}
+
+impl HttpRequest {
+    /// Reads what [`options`](super::http::options) has written.
+    pub fn read(text: &str) -> Self {
+        let option = |line: &str| match line.split_once(" = \"") {
+            Some((name, value)) => (name.to_owned(), value.strip_suffix('"').map(unescaped)),
+            None => (line.to_owned(), None),
+        };
+        Self {
+            options: text.lines().map(option).collect(),
+            secret_headers: Vec::new(),
+            redirects: 0,
+        }
+    }
+
+    /// Adds the headers with secrets. `variable` returns the value of a variable of this process.
+    ///
+    /// # Errors
+    /// A message that names a secret that no header can hold.
+    pub fn add_secrets(&mut self, variable: &dyn Fn(&str) -> Option<String>) -> Result<(), String> {
+        for (_, text) in self.options.extract_if(.., |(name, _)| name == SECRET_HEADER) {
+            let text = text.unwrap_or_default();
+            let mut words = text.splitn(3, ' ');
+            let name = words.next().unwrap_or_default();
+            let key = words.next().unwrap_or_default();
+            let start = words.next().unwrap_or_default();
+            let line = variable(key).and_then(|value| header(&format!("{start} {}", value.trim())));
+            let why = || format!("secrets.{name}: a header needs one line of UTF-8 text");
+            self.secret_headers.push(line.ok_or_else(why)?);
+        }
+        if !self.secret_headers.is_empty() {
+            // curl would send them to any server that it is redirected to.
+            self.options.retain(|(name, _)| name != "location");
+        }
+        Ok(())
+    }
+
+    /// The expression that the body must match.
+    pub fn expected_body(&self) -> Option<&str> {
+        self.get(EXPECT_BODY)
+    }
+
+    /// Whether the caller must follow redirects. curl then prints each head on its standard error.
+    pub fn needs_heads(&self) -> bool {
+        self.options.iter().all(|(name, _)| name != "location")
+    }
+
+    /// Whether the caller must follow a response with this status, if it has a location.
+    pub fn is_redirect(&self, status: u16) -> bool {
+        self.needs_heads() && matches!(status, 301..=303 | 307 | 308)
+    }
+
+    /// The input of curl, after earlier requests have taken the time `spent`.
+    pub fn config(&self, spent: Duration) -> String {
+        let options = self.options.iter().map(|(name, value)| match (&**name, value) {
+            ("write-out", Some(text)) => {
+                let own = if self.needs_heads() { &self.redirects.to_string() } else { REDIRECTS };
+                let text = text.replace(REDIRECTS, own);
+                (&**name, Some(format!("%{{stderr}}{LOCATION}%{{redirect_url}}{text}")))
+            }
+            ("max-time", Some(seconds)) => {
+                let seconds: u64 = seconds.parse().unwrap_or_default();
+                // For curl, 0 is no limit.
+                (&**name, Some(seconds.saturating_sub(spent.as_secs()).max(1).to_string()))
+            }
+            (name, value) => (name, value.clone()),
+        });
+        let mut heads = Vec::new();
+        if self.needs_heads() {
+            heads.push(("dump-header", Some("/dev/stderr".into())));
+            heads.push(("suppress-connect-headers", None));
+        }
+        let secrets = self.secret_headers.iter().map(|line| ("header", Some(line.clone())));
+        config(options.chain(secrets).chain(heads))
+    }
+
+    /// Becomes the request that follows a redirect, as in Go's package `net/http`. Returns false if
+    /// there were too many.
+    pub fn follow(&mut self, status: u16, location: &str) -> bool {
+        let server = self.get("url").and_then(origin);
+        let is_same_server = server.is_some() && server == origin(location);
+        let keeps_body = matches!(status, 307 | 308);
+        self.options.retain(|(name, value)| match (&**name, value) {
+            ("url", _) => false,
+            ("request" | "data-raw", _) => keeps_body,
+            ("header", Some(header)) => {
+                let name = header.split([':', ';']).next().unwrap_or_default().to_ascii_lowercase();
+                (is_same_server || !PRIVATE_HEADERS.contains(&&*name))
+                    && (keeps_body || !BODY_HEADERS.contains(&&*name))
+            }
+            _ => true,
+        });
+        self.secret_headers.retain(|_| is_same_server);
+        self.options.push(("url".into(), Some(location.into())));
+        self.redirects += 1;
+        self.redirects <= REDIRECTIONS_MAX
+    }
+
+    fn get(&self, name: &str) -> Option<&str> {
+        self.options.iter().find(|(known, _)| known == name)?.1.as_deref()
+    }
+}
+
+impl<'a> CurlReport<'a> {
+    /// Finds the parts in `text`, which may begin with the trailers of the response.
+    pub fn read(text: &'a str) -> Self {
+        let (before, status_line) = text.split_at(text.rfind(STATUS).unwrap_or(text.len()));
+        let (messages, location) = before.rsplit_once(LOCATION).unwrap_or((before, ""));
+        let error = messages.find("curl: ").map_or("", |at| &messages[at..]);
+        Self { error, location, status_line }
+    }
+}
+
+/// The options that [`HttpRequest::add_secrets`] replaces by headers; empty if there are none.
+pub fn secret_options(secrets: &Secrets) -> String {
+    let option = |(name, key, start)| (SECRET_HEADER, Some(format!("{name} {key} {start}")));
+    config(secrets.headers().map(option))
+}
+
+/// Checks the headers with secrets of an HTTP job.
+///
+/// # Errors
+/// If one is invalid, or they make the request too large.
+pub(crate) fn check_secrets(spec: &Spec) -> Result<(), DefinitionError> {
+    if let Some((name, ..)) = spec.secrets.headers().find(|(.., start)| header(start).is_none()) {
+        let why = "is no header; write \"header:X-Key\" or \"header:Authorization: Bearer\"";
+        return Err(DefinitionError::new(format!("secrets.{name}"), why));
+    }
+    if http::options(spec)?.len() + secret_options(&spec.secrets).len() > OPTIONS_MAX_BYTES {
+        let why = format!("with these headers, the request has over {OPTIONS_MAX_BYTES} bytes");
+        return Err(DefinitionError::new("secrets", why));
+    }
+    Ok(())
+}
+
+/// The scheme, the host and the port of `url`; `None` if it is invalid.
+fn origin(url: &str) -> Option<String> {
+    Some(Url::parse(url).ok()?.origin().to_ascii_lowercase())
+}
+
+/// The value that [`config`] has written as `text`.
+fn unescaped(text: &str) -> String {
+    let mut chars = text.chars();
+    let next = || match chars.next()? {
+        '\\' => match chars.next()? {
+            'n' => Some('\n'),
+            'r' => Some('\r'),
+            c => Some(c),
+        },
+        c => Some(c),
+    };
+    std::iter::from_fn(next).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn put() -> HttpRequest {
+        let options = [
+            ("url", "http://ann:x@A:1/a"),
+            ("request", "PUT"),
+            ("data-raw", "a = \"\\n\"\r\n"),
+            ("header", "Content-Type: a/b"),
+            ("header", "authorization: c"),
+            ("header", "X: d"),
+            ("max-time", "30"),
+        ];
+        HttpRequest::read(&config(options.map(|(name, value)| (name, Some(value.into())))))
+    }
+
+    #[test]
+    fn only_307_and_308_keep_the_body_and_only_the_same_server_gets_credentials() {
+        let body = "PUT|a = \"\\n\"\r\n|Content-Type: a/b|";
+        for (status, location, wanted) in [
+            (308, "http://a:1/b", format!("{body}authorization: c|X: d")),
+            (307, "http://a:2/b", format!("{body}X: d")),
+            (303, "http://a:1?b", "authorization: c|X: d".into()),
+            (302, "http://a:1@b/", "X: d".into()),
+            (301, "https://a:1/", "X: d".into()),
+        ] {
+            let mut request = put();
+            assert!(request.is_redirect(status) && request.follow(status, location));
+            let values: Vec<_> = request.options.into_iter().filter_map(|(_, it)| it).collect();
+            assert_eq!(values.join("|"), format!("{wanted}|30|{location}"));
+        }
+    }
+
+    #[test]
+    fn a_secret_needs_a_valid_header_and_room_in_the_request() {
+        use crate::fields::secrets::SecretUse;
+        let config = [("url".to_owned(), "http://a/".to_owned())].into();
+        let spec = Spec { executor_config: config, payload: "x".into(), ..Spec::default() };
+        let room = OPTIONS_MAX_BYTES - http::options(&spec).unwrap().len();
+        for (start, body_bytes, is_valid) in [
+            ("X-Key", 1, true),
+            ("Authorization: Bearer", 1, true),
+            ("Authorization Bearer", 1, false),
+            ("A: b\nC:", 1, false),
+            ("X-Key", room, false),
+        ] {
+            let secrets = Secrets([("a".into(), SecretUse::Header(start.into()))].into());
+            let spec = Spec { secrets, payload: "x".repeat(body_bytes), ..spec.clone() };
+            assert_eq!(check_secrets(&spec).is_ok(), is_valid, "{start} {body_bytes}");
+        }
+    }
+
+    #[test]
+    fn redirects_are_limited_in_number_and_share_one_time_limit() {
+        let mut request = put();
+        let followed = (0..).take_while(|_| request.follow(307, "http://a/")).count();
+        assert_eq!(followed, REDIRECTIONS_MAX as usize);
+        for (spent, left) in [(0, 30), (12, 18), (31, 1)] {
+            let text = request.config(Duration::from_secs(spent));
+            assert!(text.contains(&format!("max-time = \"{left}\"\n")), "{text}");
+        }
+    }
+}

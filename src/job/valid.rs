@@ -1,0 +1,208 @@
+//! A definition that may be stored. Only this module can make one, so that no change of a job can
+//! skip validation.
+
+use serde_json::{Map, Value};
+
+use bellwether_base::time::Wall;
+
+use super::dkron::as_sent::SentValues;
+use super::error::DefinitionError;
+use super::fields::processors::Processors;
+use super::spec::reader::SpecReader;
+use super::spec::{FIELDS, SPEC_MAX_BYTES, Spec};
+use crate::Feature;
+
+/// The keys that enabling and disabling a job changes. No other key
+/// depends on them, and they do not count towards [`SPEC_MAX_BYTES`]. So every job can be disabled.
+const ANNOTATIONS: [&str; 4] = ["disabled", "note", "disabled_reason", "disabled_until"];
+
+/// A valid definition, with the remarks for the response.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ValidJob {
+    pub(super) spec: Spec,
+    pub(super) canonical: Vec<u8>,
+    /// Whether `limits.total_memory` was given as Dkron's `mem_limit`.
+    pub(super) has_mem_limit: bool,
+    /// At most [`IGNORED_MAX`](super::format::request::IGNORED_MAX) unknown keys, for a response
+    /// header. They have only visible ASCII characters and no commas.
+    pub ignored: Vec<String>,
+    /// Warnings for the user, including those about the command that
+    /// [`lasting`](super::warnings::lasting) also gives.
+    pub warnings: Vec<String>,
+}
+
+impl ValidJob {
+    /// The last step of validation, for a `spec` whose values are checked. `stored` is the job that
+    /// it replaces.
+    ///
+    /// # Errors
+    /// If the definition is too large.
+    pub(super) fn new(mut spec: Spec, stored: Option<&Spec>) -> Result<Self, DefinitionError> {
+        let warnings = clear_disabling(&mut spec, stored);
+        let mut canonical = spec.to_bytes();
+        if excess_size(&canonical).is_some() && !spec.sent.is_empty() {
+            spec.sent = SentValues::default();
+            canonical = spec.to_bytes();
+        }
+        match excess_size(&canonical) {
+            None => {
+                Ok(Self { spec, canonical, has_mem_limit: false, ignored: Vec::new(), warnings })
+            }
+            Some(size) => Err(DefinitionError::of_whole(format!(
+                "the job is {size} bytes long as it is stored, at most {SPEC_MAX_BYTES} are allowed"
+            ))),
+        }
+    }
+
+    /// The `stored` job with the values that `keys` has for `disabled`, `note` and
+    /// `disabled_reason`, and with `until` as its `disabled_until`. Null keeps a value. The other
+    /// keys of the job are not checked again: it must be possible to disable a job that would be
+    /// refused today.
+    ///
+    /// # Errors
+    /// If one of these values is invalid.
+    pub fn annotated(
+        stored: &Spec,
+        keys: &Map<String, Value>,
+        until: Option<Wall>,
+    ) -> Result<Self, DefinitionError> {
+        let mut spec = stored.clone();
+        for field in FIELDS.iter().filter(|field| ANNOTATIONS.contains(&field.key)) {
+            if let Some(value) = keys.get(field.key).filter(|value| !value.is_null()) {
+                (field.read)(&mut spec, field.key, value)?;
+            }
+        }
+        spec.set_disabled_until(until);
+        let warnings = clear_disabling(&mut spec, Some(stored));
+        Ok(Self {
+            canonical: spec.to_bytes(),
+            spec,
+            has_mem_limit: false,
+            ignored: Vec::new(),
+            warnings,
+        })
+    }
+
+    /// The earlier definition `spec`, to replace `stored` at `now`. It is not checked again. An
+    /// existing job stays enabled or disabled as it is; a deleted one is enabled if its
+    /// `disabled_until` has passed.
+    pub fn rolled_back(mut spec: Spec, stored: Option<&Spec>, now: Wall) -> Self {
+        if let Some(stored) = stored {
+            spec.disabled = stored.disabled;
+            spec.set_disabled_until(stored.disabled_until);
+            spec.disabled_reason.clone_from(&stored.disabled_reason);
+        } else if spec.disabled_until.is_some_and(|until| until <= now) {
+            spec.disabled = false;
+            clear_disabling(&mut spec, None);
+        }
+        let mut warnings = Vec::new();
+        if spec.disabled {
+            warnings.push("disabled: the job stays disabled".into());
+        }
+        Self {
+            canonical: spec.to_bytes(),
+            spec,
+            has_mem_limit: false,
+            ignored: Vec::new(),
+            warnings,
+        }
+    }
+
+    /// The same job for the account `uid` of its user.
+    pub fn of_account(&self, uid: u32) -> Self {
+        let mut job = self.clone();
+        job.spec.run_as_uid = Some(uid);
+        job.spec.sent.0.remove("run_as_uid");
+        job.canonical = job.spec.to_bytes();
+        job
+    }
+
+    /// The definition.
+    pub fn spec(&self) -> &Spec {
+        &self.spec
+    }
+
+    /// The canonical form of the definition.
+    pub fn canonical(&self) -> &[u8] {
+        &self.canonical
+    }
+
+    /// The canonical form to store while the oldest server reads records of `schema`. What is not
+    /// essential is left out if that server could not read it: the reason for disabling, the effect
+    /// of processors, the ID of the user, and values as the client sent them. `mem_limit` keeps the
+    /// meaning that it has for that server.
+    pub fn canonical_for(&self, schema: u16) -> Vec<u8> {
+        let loses_reason =
+            !Feature::DisabledReason.is_in(schema) && !self.spec.disabled_reason.is_empty();
+        let has_old_limit = !Feature::RunLimits.is_in(schema) && self.has_mem_limit;
+        let loses_uid = !Feature::Accounts.is_in(schema) && self.spec.run_as_uid.is_some();
+        if schema > 2 && !loses_reason && !has_old_limit && !loses_uid {
+            return self.canonical.clone();
+        }
+        let mut older = self.spec.clone();
+        if loses_reason {
+            older.disabled_reason.clear();
+        }
+        if loses_uid {
+            older.run_as_uid = None;
+            older.sent.0.remove("run_as_uid");
+        }
+        if has_old_limit {
+            older.limits.process.memory = older.limits.mem_limit();
+            older.limits.run.memory = None;
+        }
+        if schema < 3 {
+            older.processors = Processors::default();
+        }
+        if schema < 2 {
+            older.sent = SentValues::default();
+        }
+        older.to_bytes()
+    }
+}
+
+impl Spec {
+    /// Sets the end of the suspension. The spelling in which a client sent another one is dropped.
+    pub fn set_disabled_until(&mut self, until: Option<Wall>) {
+        if self.disabled_until != until {
+            self.sent.0.remove("disabled_until");
+        }
+        self.disabled_until = until;
+    }
+}
+
+/// Removes the reason for disabling and its end from an enabled job. Returns a warning for each of
+/// them that is new.
+fn clear_disabling(spec: &mut Spec, stored: Option<&Spec>) -> Vec<String> {
+    if spec.disabled {
+        return Vec::new();
+    }
+    let reason = std::mem::take(&mut spec.disabled_reason);
+    let until = spec.disabled_until;
+    spec.set_disabled_until(None);
+    let has_reason = !reason.is_empty() && stored.is_none_or(|old| old.disabled_reason != reason);
+    let has_end = until.is_some() && stored.is_none_or(|old| old.disabled_until != until);
+    let mut warnings = Vec::new();
+    for (key, is_new) in [("disabled_reason", has_reason), ("disabled_until", has_end)] {
+        if is_new {
+            warnings.push(format!("{key}: is not stored, because the job is enabled"));
+        }
+    }
+    warnings
+}
+
+/// The size of a definition without its [`ANNOTATIONS`], if that exceeds [`SPEC_MAX_BYTES`].
+fn excess_size(canonical: &[u8]) -> Option<usize> {
+    if canonical.len() <= SPEC_MAX_BYTES {
+        return None;
+    }
+    let mut size = canonical.len();
+    let mut reader = SpecReader::new(canonical);
+    for (at, field) in FIELDS.iter().enumerate() {
+        let value = reader.json_at(at);
+        if ANNOTATIONS.contains(&field.key) && value != field.stored_default.as_bytes() {
+            size -= ",".len() + field.label.len() + value.len();
+        }
+    }
+    (size > SPEC_MAX_BYTES).then_some(size)
+}

@@ -1,0 +1,488 @@
+//! Warnings about valid definitions that probably don't do what their author wants.
+//!
+//! Some are about a request, such as an unknown key. The others hold as long as the definition
+//! stays as it is. Responses compute those from the stored bytes, so they are never stored.
+
+use serde_json::{Map, Value};
+
+use bellwether_base::english::counted;
+use bellwether_base::exec::RunLimits;
+use bellwether_base::exec::SHELL_COMMANDS;
+use bellwether_base::exec::secret::DIRECTORY_VARIABLE;
+use bellwether_base::text::{character, nearest, quoted, shown_name};
+
+use super::fields::config::REQUEST_KEYS;
+use super::fields::mailbox::mailboxes;
+use super::fields::part_names::shown_part;
+use super::fields::policy::{Catchup, Concurrency, RunOn};
+use super::fields::process::{Executor, RUN_VARIABLES};
+use super::fields::value::{MASK, Texts};
+use super::shell_words::command_words;
+use super::spec::reader::SpecReader;
+use super::spec::{FIELDS, NEW_JOB, Spec};
+
+/// Most warnings about one job. The last one then gives the number of the others.
+pub const WARNINGS_MAX: usize = 32;
+/// Longest warning, in characters.
+pub const WARNING_MAX_CHARS: usize = 400;
+
+/// What other schedulers call a key, in lower case and without signs, and the key of a job.
+const OTHER_KEYS: [(&[&str], &str); 13] = [
+    (&["active", "enabled", "suspend"], "disabled"),
+    (&["args", "cmd", "exec", "run", "script"], "command"),
+    (&["concurrencypolicy", "overlap"], "concurrency"),
+    (&["credentials", "loadcredential"], "secrets"),
+    (&["cron", "crontab", "interval"], "schedule"),
+    (&["description"], "note"),
+    (&["dir", "directory", "workdir", "workingdir", "workingdirectory"], "cwd"),
+    (&["environment"], "env"),
+    (&["labels"], "metadata"),
+    (&["flock", "mutex", "pool", "semaphore"], "lock"),
+    (&["maxretries", "retry"], "retries"),
+    (&["tz"], "timezone"),
+    (&["user", "username"], "run_as_user"),
+];
+
+/// Variables that each process has.
+const STANDARD_VARIABLES: [&str; 7] = ["HOME", "LANG", "LOGNAME", "PATH", "PWD", "SHELL", "USER"];
+
+/// A function that returns whether a registered node can run jobs with these tags, which have their
+/// stored form.
+pub type TagLookup<'a> = &'a dyn Fn(&[u8]) -> bool;
+
+/// Limits the number and the length of `warnings`, and removes repeated ones.
+pub fn limited(warnings: impl IntoIterator<Item = String>) -> Vec<String> {
+    let mut kept = Vec::<String>::new();
+    let mut more = 0;
+    for mut warning in warnings {
+        if let Some((end, _)) = warning.char_indices().nth(WARNING_MAX_CHARS) {
+            warning.truncate(end);
+        }
+        if kept.contains(&warning) {
+            continue;
+        }
+        if kept.len() < WARNINGS_MAX {
+            kept.push(warning);
+        } else {
+            more += 1;
+        }
+    }
+    if more > 0 {
+        kept[WARNINGS_MAX - 1] = format!("there are {} more warnings", more + 1);
+    }
+    kept
+}
+
+/// The warnings that hold as long as the definition with the canonical form `stored` does.
+///
+/// Lists call this for every job, so it parses only values that may need a warning.
+pub fn lasting(stored: &[u8], has_node: TagLookup<'_>) -> Vec<String> {
+    let mut spec = SpecReader::new(stored);
+    let command = spec.command();
+    let has_shell = !spec.shell().is_default();
+    let tags = spec.tags();
+    let mut warnings = Vec::new();
+    if may_need_warning(command.json())
+        && spec.executor().try_get() == Some(Executor::Shell)
+        && let Some(command) = command.try_get()
+    {
+        warnings.extend(about_command(&command, has_shell));
+    }
+    if !tags.is_default() && !has_node(tags.json()) {
+        warnings.push(about_tags(&tags.get()));
+    }
+    warnings
+}
+
+/// The bytes that a shell may treat in another way than the author of a command expects. Lists look
+/// at each byte of every command, and a table is the fastest way.
+const IS_SIGN: [bool; 256] = {
+    let signs = b"|><;&$*~`\\#=\n\r";
+    let mut table = [false; 256];
+    let mut byte = 0;
+    while byte < 256 {
+        table[byte] = byte >= 128;
+        byte += 1;
+    }
+    let mut at = 0;
+    while at < signs.len() {
+        table[signs[at] as usize] = true;
+        at += 1;
+    }
+    table
+};
+
+/// Whether the command, which may be in JSON, has anything that [`about_command`] warns of.
+fn may_need_warning(command: &[u8]) -> bool {
+    let has_sign = |byte: &u8| IS_SIGN[usize::from(*byte)];
+    let mut words = command.split(|byte| b"\" ".contains(byte)).filter(|word| !word.is_empty());
+    let first = words.next().unwrap_or_default();
+    SHELL_COMMANDS.iter().any(|name| name.as_bytes() == first) || command.iter().any(has_sign)
+}
+
+/// The warnings about a command, which a shell reads if `shell` is true.
+pub(super) fn about_command(command: &str, shell: bool) -> Vec<String> {
+    if !may_need_warning(command.as_bytes()) {
+        return Vec::new();
+    }
+    let Ok(words) = command_words(command) else { return Vec::new() };
+    // The warnings of a file go to the log, which does not have the command.
+    let deceptive = words.deceptive().map(|(c, _)| {
+        let c = character(c);
+        format!("command: it has {c}; write a plain character instead, or put the word in quotes")
+    });
+    let mut warnings = Vec::new();
+    if shell {
+        if command.contains("\r\n") || command.ends_with('\r') {
+            let warning = "command: its lines end in carriage returns, which the shell takes for a \
+                           part of the words; use Unix line ends";
+            warnings.push(warning.to_owned());
+        }
+        warnings.extend(deceptive);
+        return warnings;
+    }
+    if let Some((at, word)) = words.shell_syntax() {
+        let what = if at == 0 { "the name" } else { "an argument" };
+        let is_operator = !word.contains(char::is_alphanumeric);
+        let word = if is_operator { quoted(word) } else { format!("its word {}", at + 1) };
+        warnings.push(format!(
+            "command: no shell reads it, so that {word} is {what} of the program; set \"shell\": \
+             true if a shell is meant"
+        ));
+    }
+    if !words.redirections().is_empty() {
+        let warning = "command: no shell reads it, so that its redirection is left out; set \
+                       \"shell\": true if a shell is meant";
+        warnings.push(warning.to_owned());
+    }
+    warnings.extend(deceptive);
+    warnings
+}
+
+fn about_tags(tags: &Texts) -> String {
+    let tags: Vec<String> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let tags = quoted(&tags.join(" "));
+    format!("tags: the job can't run, because no registered node that runs jobs has {tags}")
+}
+
+/// The warnings about values that a request sets and that have no effect. `unknown` are the keys of
+/// the request that no job has.
+pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<String> {
+    let known = FIELDS.iter().map(|field| field.key);
+    let dkron = FIELDS.iter().filter_map(|field| field.dkron);
+    let suggestion = |key: &str, known: &mut dyn Iterator<Item = &'static str>| {
+        let suggestion = nearest(key, known).or_else(|| same_meaning(key));
+        suggestion.map_or(String::new(), |suggestion| format!("; do you mean {suggestion}?"))
+    };
+    let mut warnings: Vec<String> = Vec::new();
+    for key in unknown.keys() {
+        let suggestion = suggestion(key, &mut known.clone());
+        let key = shown_name(key);
+        warnings.push(format!("{key}: is ignored, because no job has this key{suggestion}"));
+    }
+    let request: &[&str] = if spec.executor == Executor::Http { &REQUEST_KEYS } else { &[] };
+    let is_unused =
+        |(key, value): &(&String, &String)| !value.is_empty() && !request.contains(&key.as_str());
+    for (key, value) in spec.executor_config.iter().filter(is_unused) {
+        let mut known = dkron.clone().chain(request.iter().copied());
+        let suggestion = suggestion(key, &mut known);
+        let key = shown_name(shown_part("executor_config", key, value));
+        warnings.push(format!("executor_config.{key}: is kept, but has no effect{suggestion}"));
+    }
+    let unusable = mailboxes(&spec.owner_email).filter_map(Result::err);
+    warnings.extend(unusable.map(|why| format!("owner_email: {why}")));
+    warnings
+}
+
+/// The warnings about valid values that do nothing, or something else than they seem to. `nodes` is
+/// the number of nodes that run jobs.
+pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
+    let has_backoff = spec.retry_backoff != NEW_JOB.retry_backoff;
+    let has_max = spec.catchup_max != NEW_JOB.catchup_max;
+    let has_command = spec.executor == Executor::Http && !spec.command.is_empty();
+    let mut warnings = Vec::new();
+    for (key, is_unused, needed) in [
+        ("command", has_command, "\"executor\": \"shell\""),
+        ("catchup_max", has_max && spec.catchup != Catchup::All, "\"catchup\": \"all\""),
+        (
+            "catchup_window",
+            spec.catchup_window.is_some() && spec.catchup == Catchup::Skip,
+            "another value of catchup",
+        ),
+        (
+            "queue_max",
+            spec.queue_max > 1 && spec.concurrency != Concurrency::Queue,
+            "\"concurrency\": \"queue\"",
+        ),
+        ("retry_backoff", has_backoff && spec.retries == 0, "retries"),
+    ] {
+        if is_unused {
+            warnings.push(format!("{key}: has no effect without {needed}"));
+        }
+    }
+    for (key, is_unused) in spec.unused_lock_keys(&NEW_JOB) {
+        if is_unused {
+            warnings.push(format!("{key}: has no effect without lock"));
+        }
+    }
+    for (name, value) in &spec.env {
+        if RUN_VARIABLES.contains(&name.as_str()) {
+            warnings.push(format!("env.{name}: has no effect, because the agent sets it"));
+        }
+        if name.contains(':') || name.contains(char::is_whitespace) {
+            warnings.push(format!("env.{MASK}: the name has \":\" or a blank; is \"=\" meant?"));
+        }
+        let name = shown_name(shown_part("env", name, value));
+        warnings.extend(unexpanded(value, spec).map(|what| format!("env.{name}: {what}")));
+    }
+    warnings.extend(unexpanded(&spec.cwd, spec).map(|what| format!("cwd: {what}")));
+    if !spec.secrets.0.is_empty() && !spec.processors.files.is_empty() {
+        let why =
+            "secrets are not masked in these files, so only the user of the job may read them";
+        warnings.push(format!("processors.files: {why}"));
+    }
+    if spec.limits.run != RunLimits::default() && opens_login(&spec.command) {
+        let why = "su and runuser -l may move the command out of the cgroup of the run, and so \
+                   out of total_memory, cpu_percent and tasks; use run_as_user instead";
+        warnings.push(format!("limits: {why}"));
+    }
+    if let RunOn::Count(count) = spec.run_on {
+        let is_more = nodes > 0 && usize::try_from(count).is_ok_and(|count| count > nodes);
+        if is_more {
+            let nodes = counted(nodes, "node");
+            warnings.push(format!("run_on: is {count}, but the job can run on at most {nodes}"));
+        }
+    }
+    warnings
+}
+
+/// Whether `command` may open a login session, to which `pam_systemd` gives a cgroup.
+fn opens_login(command: &str) -> bool {
+    let words: Vec<&str> = command.split([' ', '\t', '\n', ';', '&', '|', '(']).collect();
+    let has = |names: &[&str]| {
+        words.iter().any(|word| names.contains(&word.rsplit('/').next().unwrap_or(word)))
+    };
+    has(&["su"]) || has(&["runuser"]) && has(&["-", "-l", "--login"])
+}
+
+/// Warns of a variable in `text` that only a shell would replace by its value, as in
+/// `$PATH:/opt/bin`. Other words after a `$` may be part of a password.
+fn unexpanded(text: &str, spec: &Spec) -> Option<String> {
+    let is_known = |name: &str| {
+        STANDARD_VARIABLES.contains(&name)
+            || name == DIRECTORY_VARIABLE
+            || spec.env.contains_key(name)
+            || spec.secrets.has_variable(name)
+    };
+    let variable = text.split('$').skip(1).find_map(|rest| {
+        let rest = rest.strip_prefix('{').unwrap_or(rest);
+        let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        let name = &rest[..end.unwrap_or(rest.len())];
+        is_known(name).then(|| format!("${name}"))
+    });
+    let what = match variable {
+        // Its value differs from run to run.
+        Some(variable) if variable[1..] == *DIRECTORY_VARIABLE => {
+            let remedy = "use it in command instead, with \"shell\": true";
+            return Some(format!("\"{variable}\" is not expanded; {remedy}"));
+        }
+        Some(variable) => variable,
+        None if text == "~" || text.starts_with("~/") => "~".to_owned(),
+        None => return None,
+    };
+    Some(format!("\"{what}\" is not expanded; write the whole value"))
+}
+
+/// The key of a job for what other schedulers call `key`.
+pub(super) fn same_meaning(key: &str) -> Option<&'static str> {
+    let mut key = key.to_ascii_lowercase();
+    key.retain(|c| c.is_ascii_alphanumeric());
+    OTHER_KEYS.iter().find(|(others, _)| others.contains(&&*key)).map(|(_, own)| *own)
+}
+
+/// Warns that a new job sets neither `run_on` nor `tags`, if that makes a difference.
+pub(super) fn about_nodes(default: RunOn, nodes: usize) -> Option<String> {
+    let (runs, other) = match default {
+        RunOn::All => ("each of the", "\"run_on\": \"any\" runs it on one"),
+        RunOn::Any | RunOn::Count(_) | RunOn::Parent => {
+            ("one of the", "\"run_on\": \"all\" runs it on each")
+        }
+    };
+    if nodes <= 1 {
+        return None;
+    }
+    Some(format!("run_on: is not set, so the job runs on {runs} {nodes} nodes; {other}"))
+}
+
+/// The warning about a schedule in the format of AWS: minute, hour, day, month, weekday and year.
+/// Here, the first of six fields is the second. Such a schedule has a `?` for the day or the
+/// weekday, which is then in the place of the hour or the month.
+pub(super) fn about_schedule(schedule: &str) -> Option<String> {
+    let is_zone = |field: &&str| field.starts_with("TZ=") || field.starts_with("CRON_TZ=");
+    let fields: Vec<&str> = schedule.split_whitespace().skip_while(is_zone).collect();
+    let [minute, hour, day, month, weekday, _] = fields[..] else { return None };
+    if day != "?" && weekday != "?" {
+        return None;
+    }
+    let meant = quoted(&[minute, hour, day, month, weekday].join(" "));
+    let has_number = weekday.contains(|c: char| c.is_ascii_digit());
+    let names = if has_number { ", with names for the weekdays" } else { "" };
+    Some(format!(
+        "schedule: the first of six fields is the second, not the minute as in AWS; if that is \
+         meant, use {meant}{names}"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Shell;
+
+    #[test]
+    fn commands_that_need_a_shell_get_warnings() {
+        let needs = |word: &str, what: &str| {
+            format!(
+                "command: no shell reads it, so that {word} is {what} of the program; set \
+                 \"shell\": true if a shell is meant"
+            )
+        };
+        let deceptive = |what: &str| {
+            let end = "write a plain character instead, or put the word in quotes";
+            vec![format!("command: it has {what}; {end}")]
+        };
+        let argument = |word: &str| vec![needs(word, "an argument")];
+        let name = |word: &str| vec![needs(word, "the name")];
+        for (command, wanted) in [
+            ("echo 'a; b' \"c | d\" e\\;f {} (x)", vec![]),
+            ("curl http://a/#top -d a=1", vec![]),
+            ("echo a; echo b", argument("its word 2")),
+            ("echo a | cat", argument("\"|\"")),
+            ("ls|wc", name("its word 1")),
+            ("sort <in out", argument("its word 2")),
+            ("sleep 5 &", argument("\"&\"")),
+            ("test -d /tmp && ls", argument("\"&&\"")),
+            ("cd /tmp && ls", name("its word 1")),
+            ("source /etc/profile", name("its word 1")),
+            ("cdrecord cd", vec![]),
+            ("ls \u{2013}l", deceptive("a dash (U+2013)")),
+            ("echo \u{201c}a b\u{201d}", deceptive("a curly quote (U+201C)")),
+            ("ls\u{a0}-l", deceptive("a no-break space (U+00A0)")),
+            ("echo été 日本 \u{2014} it\u{2019}s '\u{2013}l'", vec![]),
+            ("a\r\n", vec![]),
+            ("echo $HOME", argument("its word 2")),
+            ("echo \"in ${HOME}\"", argument("its word 2")),
+            ("echo `date`", argument("its word 2")),
+            ("rm *.log", argument("its word 2")),
+            ("ls ~/x", argument("its word 2")),
+            ("~/bin/x", name("its word 1")),
+            ("echo a\necho b", argument("its word 3")),
+            ("echo a\n", vec![]),
+            ("echo a \\\n  b", vec![]),
+            ("backup # at night", argument("\"#\"")),
+            ("LANG=C sort x", name("its word 1")),
+        ] {
+            assert_eq!(about_command(command, false), wanted, "{command:?}");
+        }
+        let returns = "command: its lines end in carriage returns, which the shell takes for a \
+                       part of the words; use Unix line ends";
+        for (command, wanted) in [
+            ("cd /tmp && ls $HOME > x", vec![]),
+            ("a\r\nb\r\n", vec![returns.to_owned()]),
+            ("ls | wc \u{2013}l", deceptive("a dash (U+2013)")),
+        ] {
+            assert_eq!(about_command(command, true), wanted, "{command:?}");
+        }
+    }
+
+    #[test]
+    fn redirections_at_the_end_of_a_command_are_left_out() {
+        for (command, argv, left_out) in [
+            ("ls / > /dev/null 2>&1", "ls /", "> /dev/null 2>&1"),
+            ("a >/dev/null 2>/dev/null", "a", ">/dev/null 2>/dev/null"),
+            ("a &> x", "a", "&> x"),
+            ("a >> x 2>&1 < /dev/null", "a", ">> x 2>&1 < /dev/null"),
+            ("a >| 'x y'", "a", ">| x y"),
+            ("a > x b", "a > x b", ""),
+            ("a > x 2>&1 &", "a > x 2>&1 &", ""),
+            ("a > x; b", "a > x; b", ""),
+            ("a > x | b > y", "a > x | b", "> y"),
+            ("a >", "a >", ""),
+            ("a > > x", "a >", "> x"),
+            ("a '>' x", "a > x", ""),
+            ("a \\> x", "a > x", ""),
+            ("a b>c", "a b>c", ""),
+            ("a <(b)", "a <(b)", ""),
+            ("a << EOF", "a << EOF", ""),
+            ("> x", "> x", ""),
+            ("2>&1", "2>&1", ""),
+        ] {
+            let words = command_words(command).unwrap();
+            assert_eq!(words.redirections().join(" "), left_out, "{command:?}");
+            let words = words.into_argv();
+            assert_eq!(words.join(" "), argv, "{command:?}");
+            let spec = Spec { command: command.into(), ..Spec::default() };
+            assert_eq!(spec.argv().unwrap(), words, "{command:?}");
+            let message = "so that its redirection is left out; set \"shell\": true";
+            let warns =
+                about_command(command, false).iter().any(|warning| warning.contains(message));
+            assert_eq!(warns, !left_out.is_empty(), "{command:?}");
+        }
+    }
+
+    #[test]
+    fn lasting_warnings_are_computed_from_the_stored_bytes() {
+        let spec = |command: &str, shell, tag: &str| {
+            let tags = tag.split_once('=').map(|(key, value)| (key.into(), value.into()));
+            let name = "a".into();
+            let command = command.into();
+            let shell = if shell { Shell::Standard } else { Shell::None };
+            Spec { name, command, shell, tags: tags.into_iter().collect(), ..Spec::default() }
+        };
+        let has_node = |tags: &[u8]| tags == br#"{"dc":"north"}"#;
+        for (spec, wanted) in [
+            (spec("true", false, ""), ""),
+            (spec("a | b", true, "dc=north"), ""),
+            (spec("a\r\nb", true, ""), "command"),
+            (spec("cd /tmp", false, ""), "command"),
+            (spec("a | b", false, ""), "command"),
+            (spec("a\nb", false, "dc=north"), "command"),
+            (spec("true", false, "dc=south"), "tags"),
+            (spec("a 2>&1", false, "role=web:2"), "command tags"),
+        ] {
+            let warnings = lasting(&spec.to_bytes(), &has_node);
+            let keys: Vec<&str> =
+                warnings.iter().filter_map(|w| Some(w.split_once(':')?.0)).collect();
+            assert_eq!(keys.join(" "), wanted, "{warnings:?}");
+        }
+        assert!(lasting(b"no object", &|_| true).is_empty());
+    }
+
+    #[test]
+    fn schedules_in_the_format_of_aws_get_a_warning() {
+        for (schedule, meant) in [
+            ("0 12 * * ? *", "0 12 * * ?"),
+            ("CRON_TZ=UTC 0 12 ? * 2 *", "0 12 ? * 2"),
+            ("0 12 * * *", ""),
+            ("0 0 12 * * ?", ""),
+            ("0 0 12 ? * *", ""),
+            ("@daily", ""),
+        ] {
+            let warning = about_schedule(schedule);
+            let has_text = |warning: &String| warning.contains(&quoted(meant));
+            assert_eq!(warning.as_ref().is_some_and(has_text), !meant.is_empty(), "{schedule}");
+            assert_eq!(warning.is_some(), !meant.is_empty(), "{schedule}");
+        }
+    }
+
+    #[test]
+    fn the_number_and_the_length_of_warnings_are_limited() {
+        let warnings = |count: usize| (0..count).map(|number| format!("number {number}"));
+        assert_eq!(limited(warnings(WARNINGS_MAX)).len(), WARNINGS_MAX);
+        let most = limited(warnings(WARNINGS_MAX + 1));
+        assert_eq!(most.len(), WARNINGS_MAX);
+        assert_eq!(most[WARNINGS_MAX - 1], "there are 2 more warnings");
+        assert_eq!(limited(["a".to_owned(), "a".to_owned()]), ["a"]);
+        let long = limited(["é".repeat(WARNING_MAX_CHARS + 1)]);
+        assert_eq!(long, ["é".repeat(WARNING_MAX_CHARS)]);
+    }
+}
