@@ -149,12 +149,11 @@ impl Caller {
         self.active_grant().map(|grant| grant.role)
     }
 
-    /// The scope of the active grant. This is no check of rights: a caller without any gets all
-    /// jobs here. It reaches only the routes that need no role, which must ask [`Caller::role`].
+    /// The scope of the active grant. For a caller without rights, it contains no job.
     pub fn scope(&self) -> &Scope {
         match self.active_grant() {
             Some(grant) => &grant.scope,
-            None => &Scope::ALL_JOBS,
+            None => Scope::no_jobs(),
         }
     }
 

@@ -53,6 +53,10 @@ impl RequestLine {
         if response.status != 404 || !scope.is_limited() {
             return None;
         }
+        // Without rights, 404 can only mean that there is no such route.
+        if scope == Scope::no_jobs() {
+            return None;
+        }
         let name = self.job.as_deref()?;
         let job = match state.job_named(name) {
             Some(job) => job,

@@ -5,7 +5,7 @@
 //! accept a caller with a scope at all.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::{check_job_name, check_name};
@@ -20,6 +20,8 @@ use bellwether_job::{Spec, SpecReader};
 const PATTERNS_MAX: usize = 16;
 /// Longest name of a user, in bytes. With a number and an address it must fit into the journal.
 const USER_MAX_BYTES: usize = 64;
+/// A pattern that matches no job, because a name is never empty.
+const NO_NAME: &str = "";
 
 /// A set of jobs: those that meet all of its limits. The default has no limit.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -41,6 +43,14 @@ struct Limits {
 impl Scope {
     /// The scope without a limit.
     pub const ALL_JOBS: Self = Self(None);
+
+    /// The scope of a caller without rights.
+    pub(crate) fn no_jobs() -> &'static Self {
+        static NO_JOBS: LazyLock<Scope> = LazyLock::new(|| {
+            Scope::limited_to(Limits { patterns: vec![NO_NAME.into()], ..Limits::default() })
+        });
+        &NO_JOBS
+    }
 
     /// Limits the scope to names that match one of `patterns`, which are separated by commas. `*`
     /// stands for any characters.
@@ -94,8 +104,7 @@ impl Scope {
     pub(crate) fn of_user(&self, user: &str) -> Result<Self, String> {
         let mut limits = self.clone().with_user(user)?.into_limits();
         if self.user().is_some_and(|own| own != user) {
-            // No job has an empty name.
-            limits.patterns = vec![String::new()];
+            limits.patterns = vec![NO_NAME.into()];
         }
         Ok(Self::limited_to(limits))
     }

@@ -187,6 +187,15 @@ fn nodes_and_ephemeral_jobs_have_entries_once_all_servers_know_them() {
 }
 
 #[test]
+fn the_scope_of_a_caller_without_rights_contains_no_job() {
+    let world = world();
+    let job = world.state.job_named("a").unwrap();
+    for (role, wanted) in [(None, false), (Some(Role::Read), true)] {
+        assert_eq!(peer(role).scope().contains(job), wanted, "{role:?}");
+    }
+}
+
+#[test]
 fn a_refusal_names_the_job_and_the_reason() {
     let as_root = r#"{"name":"b","schedule":"@manually","command":"x","run_as_user":"root"}"#;
     let outside = "the job is not among the jobs named b*";
@@ -194,6 +203,7 @@ fn a_refusal_names_the_job_and_the_reason() {
     let none = (0, "", "");
     for (role, jobs, text, (status, job, reason)) in [
         (None, "", "GET /v1/jobs", (401, "", "send a token")),
+        (None, "", "GET /v1/jobs/a/no-such-route", none),
         (Some(Role::Read), "", "DELETE /v1/jobs/caf%C3%A9", (403, "café", "needs the role write")),
         (Some(Role::Read), "", &long, (403, &"x".repeat(128), "needs the role write")),
         (Some(Role::Write), "", &format!("POST /v1/jobs\n\n{as_root}"), (403, "b", "root")),
