@@ -10,6 +10,8 @@ pub mod fault;
 pub mod ident;
 pub mod key_value;
 pub mod rng;
+#[doc(hidden)]
+pub mod sort;
 pub mod text;
 pub mod time;
 pub mod timer;

@@ -9,6 +9,8 @@ use std::slice;
 
 use getopts::{Fail, HasArg, Matches, Occur, Options};
 
+use bellwether_base::sort::StableSort;
+
 use super::command::{HELP, Kind, Opt, VERBOSE};
 
 pub(super) enum Token<'a> {
@@ -154,7 +156,7 @@ impl Lexer {
     /// The options that getopts has found in `word`, in the order of their letters.
     fn tokens(&self, word: &str, matches: &Matches) -> Vec<Token<'static>> {
         let mut names: Vec<&String> = self.options.keys().collect();
-        names.sort_by_key(|name| word.find(name.as_str()));
+        names.stable_sort_by_key(|name| word.find(name.as_str()));
         let mut tokens = Vec::new();
         for name in names {
             for _ in 0..matches.opt_count(name) {

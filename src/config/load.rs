@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bellwether_api::{HostRule, Role};
 use bellwether_base::english::did_you_mean;
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_base::{ident, key_value};
 use bellwether_core::settings;
@@ -277,7 +278,7 @@ impl Sum {
         let Findings { warnings, mut errors } = self.found;
         if !errors.is_empty() {
             // The sort is stable: errors of one source stay in the order in which they were found.
-            errors.sort_by(|a, b| a.place.cmp(&b.place));
+            errors.stable_sort_by(|a, b| a.place.cmp(&b.place));
             return Err(errors.into_iter().map(|error| error.text).collect());
         }
         let node_name = values.text("node-name").unwrap_or_else(|| clean_name(&world.hostname));

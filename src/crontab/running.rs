@@ -3,6 +3,7 @@
 use std::fs::{self, File, Metadata};
 use std::path::{Path, PathBuf};
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
 use bellwether_core::problems::{CRON_LINES_MAX, cron_line};
 use bellwether_sys::file::read_limited;
@@ -33,7 +34,7 @@ pub fn running_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, String)> {
         ImportRules { is_system: true, takes_all: true, session_env, ..ImportRules::new(dialect) };
     let entries = fs::read_dir(root.join("etc/cron.d")).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> = entries.take(FILES_MAX).map(|entry| entry.path()).collect();
-    paths.sort();
+    paths.stable_sort();
     paths.push(root.join("etc/crontab"));
     for path in paths.iter().filter(|path| is_read_by_cron(path, dialect)) {
         if lines.len() >= CRON_LINES_MAX {

@@ -15,6 +15,7 @@ use rustix::fs::OFlags;
 
 use bellwether_base::ident::check_job_name;
 use bellwether_base::rng::stable_hash;
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
 use bellwether_core::settings::Settings;
 use bellwether_core::store::JOBS_MAX;
@@ -325,7 +326,7 @@ fn entries(dir: &Path, max: usize) -> io::Result<Vec<PathBuf>> {
         }
         paths.push(entry?.path());
     }
-    paths.sort();
+    paths.stable_sort();
     Ok(paths)
 }
 

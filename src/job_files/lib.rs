@@ -11,6 +11,7 @@ mod misnamed;
 mod tests;
 pub mod watch;
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_core::problems::missing_shell;
 use bellwether_cron::Zones;
@@ -128,11 +129,11 @@ pub fn check(
     for (at, error) in check_together(&specs, kind != FileKind::Applied) {
         checked.errors.push(located(&checked.jobs[at].0, &error));
     }
-    checked.errors.sort();
+    checked.errors.stable_sort();
     checked.errors.dedup();
     checked.warnings.retain(|(line, _)| checked.traps.iter().all(|trap| trap.error.0 != *line));
-    checked.warnings.sort();
-    checked.traps.sort_by_key(|trap| trap.error.0);
+    checked.warnings.stable_sort();
+    checked.traps.stable_sort_by_key(|trap| trap.error.0);
     checked
 }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::english;
 use bellwether_base::ident::{Index, JobId, NotificationId};
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, percent_encoded};
 use bellwether_core::store::{Execution, Notification, State, subject_node};
 use bellwether_job::NotificationKind;
@@ -90,7 +91,7 @@ pub(super) fn relevant(
             relevant.push((id, notification));
         }
     }
-    relevant.sort_by_key(|(_, notification)| match notification.kind {
+    relevant.stable_sort_by_key(|(_, notification)| match notification.kind {
         // The loss of a node may be the cause of all other alerts.
         NotificationKind::Failure if subject_node(notification.job).is_some() => -1,
         NotificationKind::Failure | NotificationKind::Reminder | NotificationKind::Unstable => 0,

@@ -19,7 +19,7 @@ type Complaint = String;
 
 type Rule = fn(&Source) -> Vec<Complaint>;
 
-const RULES_OF_SRC: [Rule; 11] = [
+const RULES_OF_SRC: [Rule; 12] = [
     dependencies::directions,
     dependencies::crates,
     dependencies::nouns,
@@ -29,6 +29,7 @@ const RULES_OF_SRC: [Rule; 11] = [
     shape::leftovers,
     shape::one_voter,
     shape::sleeps,
+    shape::sorts,
     shape::streams,
     |file| one_path_per_module(file),
 ];

@@ -122,6 +122,29 @@ fn output_that_bypasses_the_stream_is_seen() {
     crate::check(streams, "src/cli/x.rs", "Stream::stderr().write(b);\ncurl.stdout(pipe);", 0);
 }
 
+/// No call adds a copy of the stable sort to the program.
+pub(crate) fn sorts(source: &Source) -> Vec<Complaint> {
+    let mut complaints = Vec::new();
+    if source.path == "src/base/sort.rs" {
+        return complaints;
+    }
+    for call in tokens(&source.product).windows(3) {
+        let name = call[1].text;
+        let is_stable = matches!(name, "sort" | "sort_by" | "sort_by_key" | "sort_by_cached_key");
+        if is_stable && call[0].text == "." && call[2].text == "(" {
+            let what = format!("{name} is compiled for each call: use stable_{name}");
+            complaints.push(complain(source, call[1].line, what));
+        }
+    }
+    complaints
+}
+
+#[test]
+fn a_further_copy_of_the_stable_sort_is_seen() {
+    crate::check(sorts, "src/api/x.rs", "a.sort();\nb.sort_by_key(f);", 2);
+    crate::check(sorts, "src/api/x.rs", "a.stable_sort();\nb.sort_unstable();\nc.sort = 1;", 0);
+}
+
 /// A cluster of one is no special case.
 pub(crate) fn one_voter(source: &Source) -> Vec<Complaint> {
     let mut complaints = Vec::new();

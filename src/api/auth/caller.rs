@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_core::audit::Actor;
 
@@ -113,7 +114,7 @@ impl Caller {
     /// The client of a Unix socket that has all these grants, in the order of preference: those for
     /// all jobs before those with a scope, and of each kind the highest role first.
     pub(super) fn with_grants(who: Actor, mut grants: Vec<Grant>) -> Self {
-        grants.sort_by_key(|grant| (grant.scope.is_limited(), Reverse(grant.role.rank())));
+        grants.stable_sort_by_key(|grant| (grant.scope.is_limited(), Reverse(grant.role.rank())));
         let mut caller = Self::new(None, who, CallerOrigin::UnixSocket);
         for grant in grants {
             // A grant with a scope is always kept, and `whoami` lists it.

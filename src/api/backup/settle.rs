@@ -6,6 +6,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
+use bellwether_base::sort::StableSort;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{ChainError, Job, check_chain};
 use bellwether_job::SpecReader;
@@ -182,7 +183,7 @@ fn stays(job: &Job, links: &Links, deleted: &BTreeSet<&str>) -> bool {
 
 /// Sorts `jobs`, which have these `names`, so that each comes after its child jobs.
 fn sort_children_first(view: &ApiView<'_>, jobs: &mut [&Job], names: &BTreeSet<&str>) {
-    jobs.sort_by_cached_key(|job| std::cmp::Reverse(depth(view, job, names)));
+    jobs.stable_sort_by_cached_key(|job| std::cmp::Reverse(depth(view, job, names)));
 }
 
 /// The length of the chain from `job` up through its parents, as far as they have these `names`.

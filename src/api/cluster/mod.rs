@@ -11,6 +11,7 @@ pub(super) mod voters;
 use std::collections::BTreeMap;
 
 use bellwether_base::ident::NodeId;
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_core::run::tracking;
 use bellwether_core::schedule::clock_behind;
@@ -137,8 +138,8 @@ pub(super) fn members(call: &Call<'_>) -> Handled {
     let page = Page::of(call, false)?;
     let mut members: Vec<&Member> = call.view.state.members().collect();
     match call.word(&MEMBER_SORT)? {
-        Some("Name") => members.sort_by_key(|member| &member.name),
-        Some("Status") => members.sort_by_key(|member| status_of(call.view, member).code()),
+        Some("Name") => members.stable_sort_by_key(|member| &member.name),
+        Some("Status") => members.stable_sort_by_key(|member| status_of(call.view, member).code()),
         _ => {}
     }
     if page.descending {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_base::ident::Index;
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Mono;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, JobCursor};
@@ -162,7 +163,7 @@ impl MetadataCounter {
     fn summary(&self) -> MetadataSummary {
         let used = self.keys.iter().filter(|(_, values)| !values.counts.is_empty());
         let mut keys: Vec<_> = used.map(|(key, values)| values.object(key)).collect();
-        keys.sort_by_key(|key| key.key != SET.key);
+        keys.stable_sort_by_key(|key| key.key != SET.key);
         MetadataSummary { keys, more_keys: self.has_more_keys }
     }
 }
@@ -170,7 +171,7 @@ impl MetadataCounter {
 impl Values {
     fn object(&self, key: &str) -> MetadataKey {
         let mut sorted: Vec<_> = self.counts.iter().collect();
-        sorted.sort_by_key(|(_, counts)| Reverse((counts.failing, counts.jobs)));
+        sorted.stable_sort_by_key(|(_, counts)| Reverse((counts.failing, counts.jobs)));
         let object = |(value, counts): (&String, &Counts)| {
             let Counts { failing, missed, disabled, jobs } = *counts;
             MetadataValue { value: value.clone().into(), jobs, failing, missed, disabled }

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::JobId;
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::quoted;
 use bellwether_core::audit::Actor;
 use bellwether_core::schedule::fits;
@@ -327,7 +328,7 @@ fn definitions(
         let is_new = !stored.contains_key(name.as_str());
         ordered.push((job, if is_new { former_job(view, job, &removed) } else { None }));
     }
-    ordered.sort_by_cached_key(|(job, former)| {
+    ordered.stable_sort_by_cached_key(|(job, former)| {
         (wanted_ancestors(job, &wanted), Reverse(former.map(|it| it.likeness)))
     });
     // A suspension passes only to the most similar of several new lines.
@@ -397,7 +398,7 @@ fn former_job<'a>(
 
 /// The changes that delete the jobs in `removed`, each after its child jobs.
 fn deletions(view: &ApiView<'_>, mut removed: Vec<&StoredJob<'_>>) -> Deletions {
-    removed.sort_by_cached_key(|old| Reverse(stored_ancestors(view, old.job)));
+    removed.stable_sort_by_cached_key(|old| Reverse(stored_ancestors(view, old.job)));
     let mut deleted = BTreeSet::new();
     let mut first = Vec::new();
     let mut last = Vec::new();

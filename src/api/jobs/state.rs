@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::run::launch::execution_id;
@@ -78,10 +79,10 @@ pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
         states.push(JobState { since: Some(since.wall()), reason, ..shown });
     }
     states.extend(suspended(view, job));
-    states.sort_by_key(|it| it.state.known());
+    states.stable_sort_by_key(|it| it.state.known());
     if let Some(since) = health.late_from {
         states.push(late(view, job, since, &states));
-        states.sort_by_key(|it| it.state.known());
+        states.stable_sort_by_key(|it| it.state.known());
     }
     states.extend(silenced(view, job));
     states

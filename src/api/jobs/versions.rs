@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use bellwether_base::sort::StableSort;
 use bellwether_core::audit::changes;
 use bellwether_core::store::{DELETED_MAX, Job, Operation, Revision, VERSIONS_MAX, Version};
 use bellwether_http::Response;
@@ -78,7 +79,7 @@ pub(crate) fn list_deleted(call: &Call<'_>) -> Handled {
         }
     }
     let mut found: Vec<_> = by_name.into_values().collect();
-    found.sort_by_key(|(_, deletion)| Reverse(deletion.index));
+    found.stable_sort_by_key(|(_, deletion)| Reverse(deletion.index));
     let shown = page.cut(&found).into_iter().map(|(job, deletion)| DeletedJob {
         name: job.name.to_string().into(),
         deleted_at: deletion.until,

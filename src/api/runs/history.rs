@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use bellwether_base::sort::StableSort;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::store::{Execution, FinalState, Job};
 
@@ -20,7 +21,9 @@ pub(crate) fn newest_first(job: &Job) -> impl Iterator<Item = HistoryEntry<'_>> 
         if fire.is_empty() {
             let group = runs.peek()?.group;
             fire.extend(std::iter::from_fn(|| runs.next_if(|run| run.group == group)));
-            fire.sort_by_key(|execution| (execution.run.attempt, Reverse(execution.run.node)));
+            fire.stable_sort_by_key(|execution| {
+                (execution.run.attempt, Reverse(execution.run.node))
+            });
         }
         fire.pop()
     });
@@ -49,7 +52,7 @@ pub(crate) fn outcomes(job: &Job) -> String {
     let mut ends = Vec::new();
     for due in job.ended_due_times() {
         let mut results: Vec<_> = due.results().collect();
-        results.sort_by_key(|(execution, _)| Reverse(execution.run.attempt));
+        results.stable_sort_by_key(|(execution, _)| Reverse(execution.run.attempt));
         if results.is_empty() {
             ends.extend(due.outcome());
         }

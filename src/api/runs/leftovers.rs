@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use bellwether_base::exec::leftover::Leftover;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId, check_job_name};
+use bellwether_base::sort::StableSort;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::store::{Job, MemberState, Operation, State};
 use bellwether_http::Response;
@@ -150,7 +151,7 @@ impl LeftoverQuery {
             }
         }
         found.retain(|leftover| self.shows(state, leftover));
-        found.sort_by_key(|leftover| leftover.run);
+        found.stable_sort_by_key(|leftover| leftover.run);
         let runs = found.into_iter().map(|leftover| object(state, leftover)).collect();
         self.finish(Response::json(200, LeftoverList { runs, unknown }.to_json()))
     }

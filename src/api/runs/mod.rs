@@ -33,6 +33,7 @@ use super::router::params::{OPEN_RUN_SORT, OUTPUT_MAX, RUN_SORT};
 use super::types;
 use super::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::ident::{Index, JobId, RunId};
+use bellwether_base::sort::StableSort;
 use bellwether_core::store::{Execution, Job, Member};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::{Body, Response};
@@ -57,12 +58,12 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
     found.reverse();
     let view = call.view;
     match call.word(&RUN_SORT)? {
-        Some("started_at") => found.sort_by_key(|item| item.started_at(view)),
-        Some("finished_at") => found.sort_by_key(HistoryEntry::finished_at),
-        Some("attempt") => found.sort_by_key(HistoryEntry::attempt),
-        Some("state") => found.sort_by_key(|item| item.state(view).name()),
+        Some("started_at") => found.stable_sort_by_key(|item| item.started_at(view)),
+        Some("finished_at") => found.stable_sort_by_key(HistoryEntry::finished_at),
+        Some("attempt") => found.stable_sort_by_key(HistoryEntry::attempt),
+        Some("state") => found.stable_sort_by_key(|item| item.state(view).name()),
         _ => {
-            found.sort_by_key(|item| (item.group(), item.attempt()));
+            found.stable_sort_by_key(|item| (item.group(), item.attempt()));
         }
     }
     if page.descending {

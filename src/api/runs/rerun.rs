@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{
@@ -227,7 +228,7 @@ fn candidates<'a>(
             all.push(due);
         }
     }
-    all.sort_by_key(identity);
+    all.stable_sort_by_key(identity);
     all
 }
 

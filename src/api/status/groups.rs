@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
+use bellwether_base::sort::StableSort;
 use bellwether_core::run::last_line::gist;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{FinalState, GroupName, Job, Reason, State};
@@ -186,7 +187,7 @@ impl GroupTally {
 
     fn finish(&mut self) -> JobGroup {
         let mut parts = std::mem::take(&mut self.parts);
-        parts.sort_by_key(|part| {
+        parts.stable_sort_by_key(|part| {
             let PartKey { condition, is_silenced, .. } = part.key;
             (condition, is_silenced, std::cmp::Reverse(part.nodes.len()))
         });

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::JobId;
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, SKIPS_MAX};
@@ -96,7 +97,7 @@ fn needing_attention(view: &ApiView<'_>) -> Result<Snapshot, Pending> {
 fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> Lane {
     let mut spans: Vec<_> = period.runs(view, job, budget).collect();
     budget.spend(spans.len());
-    spans.sort_by_key(|run| (run.start, run.shown.group(), run.shown.attempt()));
+    spans.stable_sort_by_key(|run| (run.start, run.shown.group(), run.shown.attempt()));
     let has_bad_run = spans.iter().any(|run| run.severity() >= Severity::Missed);
     let mut runs: Vec<RunSpan> = spans.iter().map(|run| run.object(view)).collect();
     if runs.len() > SPANS_MAX {
@@ -120,10 +121,10 @@ fn add_to_group(group: &mut Lane, job: Lane, period: Period) {
     group.disabled &= job.disabled;
     group.complete_since = group.complete_since.max(job.complete_since);
     group.runs.extend(job.runs);
-    group.runs.sort_by_key(|run| run.start);
+    group.runs.stable_sort_by_key(|run| run.start);
     merge_runs(&mut group.runs, period);
     group.due.extend(job.due);
-    group.due.sort_by_key(|times| times.start);
+    group.due.stable_sort_by_key(|times| times.start);
     group.due.dedup_by(|later, times| {
         let is_same_slot = period.is_same_slot(times.start, later.start);
         if is_same_slot {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
+use bellwether_base::sort::StableSort;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::GroupName;
 
@@ -122,7 +123,7 @@ impl ProblemList {
             }
         }
         let Problems { mut jobs, groups, .. } = std::mem::take(&mut self.found);
-        jobs.sort_by_key(rank);
+        jobs.stable_sort_by_key(rank);
         let unexamined = self.progress.values().map(|it| it.unexamined).max().unwrap_or(0);
         let count = groups.iter().map(JobGroup::problem_jobs).sum::<usize>() + unexamined;
         Ok(Problems { jobs, groups: ordered(groups), count })
@@ -182,7 +183,7 @@ fn ordered(mut groups: Vec<JobGroup>) -> Vec<JobGroup> {
         let name = if group.jobs == 1 { String::new() } else { group.name.to_string() };
         (kind_of(group), Reverse(group.problem_jobs()), name)
     };
-    groups.sort_by_cached_key(order_of);
+    groups.stable_sort_by_cached_key(order_of);
     let mut leading = Vec::new();
     let mut others = VecDeque::new();
     for group in groups {
@@ -195,7 +196,7 @@ fn ordered(mut groups: Vec<JobGroup>) -> Vec<JobGroup> {
     }
     let room = LEADING.saturating_sub(leading.len()).min(others.len());
     leading.extend(others.drain(..room));
-    leading.sort_by_cached_key(order_of);
+    leading.stable_sort_by_cached_key(order_of);
     leading.extend(others);
     leading
 }

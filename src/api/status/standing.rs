@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_base::sort::StableSort;
 use bellwether_core::problems::{problems_of, subjects_of, warning};
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{Feature, Finding, Job, ProblemSubject, State};
@@ -26,7 +27,7 @@ pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
             problems.push((id, problem));
         }
     }
-    problems.sort_by_key(|(_, problem)| &problem.finding);
+    problems.stable_sort_by_key(|(_, problem)| &problem.finding);
     let mut items = Vec::new();
     for (id, problem) in problems {
         // Whether other jobs have it is outside of a scope.

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use bellwether_base::english::counted;
 use bellwether_base::ident::check_name;
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::quoted;
 use bellwether_job::format::file::{self, FileJob};
 use bellwether_job::node_files::{FileFault, Source, check_together, first_beyond_limits};
@@ -143,7 +144,7 @@ impl<'a> Checker<'a> {
             self.jobs.extend(checked.jobs.into_iter().map(|(job, spec)| (path.into(), job, spec)));
         }
         checked.errors.extend(checked.traps.into_iter().map(|trap| trap.error));
-        checked.errors.sort();
+        checked.errors.stable_sort();
         self.errors.extend(checked.errors.into_iter().map(|error| FileProblem::at(path, error)));
     }
 

@@ -13,6 +13,7 @@ use serde_json::json;
 use bellwether_api::ErrorCode;
 use bellwether_api::types::ExecutionState::{self, Ended};
 use bellwether_api::types::{self, ConsequenceKind, DryRunKeys, Job, JobStateName};
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_job::Feature;
@@ -276,7 +277,7 @@ fn last_attempts(runs: &[Execution]) -> Vec<&Execution> {
         }
         open.extend(new());
     }
-    open.sort_by_key(|run| &run.node_name);
+    open.stable_sort_by_key(|run| &run.node_name);
     open
 }
 
@@ -360,7 +361,7 @@ pub(super) fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Ex
         all => all?,
     };
     runs.retain(|run| run.group == group);
-    runs.sort_by_key(|run| run.attempt);
+    runs.stable_sort_by_key(|run| run.attempt);
     Ok(runs)
 }
 

@@ -6,6 +6,7 @@ use bellwether_api::types::{
     ATTENTION, DeletedJob, Execution, ExecutionState, Job, JobGroup, JobState, JobStateName,
     Member, SkippedCount,
 };
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::run::last_line::SEARCHED_BYTES;
 use bellwether_cron::{self as cron, Zones};
@@ -298,7 +299,7 @@ impl StateCounts {
 
     /// Such as `12 jobs: 10 fine, 1 missed, 1 disabled`.
     fn in_words(mut self) -> String {
-        self.by_state.sort_by_key(|(word, _)| {
+        self.by_state.stable_sort_by_key(|(word, _)| {
             (word != FINE, JobStateName::from_word(word).unwrap_or(JobStateName::Idle))
         });
         let counts = self.by_state.iter().map(|(word, count)| format!("{count} {word}"));

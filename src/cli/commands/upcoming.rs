@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use bellwether_api::types::{Offsets, PauseState, UpcomingJob};
 use bellwether_base::english::counted;
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::parse_rfc3339;
 
@@ -44,7 +45,7 @@ pub(crate) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// A row for each job.
 fn list_jobs(cx: &Context<'_>, mut jobs: Vec<UpcomingJob<'_>>) -> Result<(), Failure> {
-    jobs.sort_by_key(|job| job.count > OFTEN);
+    jobs.stable_sort_by_key(|job| job.count > OFTEN);
     let has_offsets = jobs.iter().any(|job| job.offsets.is_some());
     let headers = &["NEXT", "JOB", "TIMES", "OFFSETS"][..if has_offsets { 4 } else { 3 }];
     let mut rows = Rows::new(cx, headers, NOTHING);
@@ -83,7 +84,7 @@ fn list_due_times(cx: &Context<'_>, target: &str) -> Result<(), Failure> {
         }
     }
     due_times.retain(|(at, _)| end.is_none_or(|end| *at <= end));
-    due_times.sort_by_key(|(at, _)| *at);
+    due_times.stable_sort_by_key(|(at, _)| *at);
     let mut rows = Rows::new(cx, &["DUE", "JOB"], NOTHING);
     for (at, job) in due_times {
         rows.push_with_remark([cx.time(at), job.job_name.to_string()], remark(cx, at, job))?;

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use bellwether_api::Quorum;
 use bellwether_api::types::{JsonStr, Member, MemberRole, MemberStatus, NodeCondition, VoterList};
+use bellwether_base::sort::StableSort;
 use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_core::store::Impairment;
 use bellwether_sys::clock;
@@ -121,7 +122,7 @@ pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let voters = list.voters.iter().map(|node| (Member::from(node.clone()), true));
     let learners = list.learners.iter().map(|node| (Member::from(node.clone()), false));
     let mut nodes: Vec<_> = voters.chain(learners).collect();
-    nodes.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name));
+    nodes.stable_sort_by(|(a, _), (b, _)| a.name.cmp(&b.name));
     for (node, votes) in &nodes {
         let name = label(node, &nodes);
         if format == Format::Name {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::path::Path;
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::{abridged, quoted};
 use bellwether_sys::clock;
 use bellwether_sys::user::{self, User};
@@ -55,7 +56,7 @@ pub(super) fn check_on_host(
         }
         crontab.jobs.push(job);
     }
-    crontab.remarks.sort_by_key(|remark| remark.line);
+    crontab.remarks.stable_sort_by_key(|remark| remark.line);
 }
 
 struct Host<'a> {

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::quoted;
 
 use bellwether_crontab::files::{
@@ -60,7 +61,7 @@ pub(super) fn sources(path: &Path, is_system: bool) -> Result<Vec<Source>, Strin
     };
     let entries = fs::read_dir(&path).map_err(failed)?.map(|entry| Ok(entry?.path()));
     let mut files = entries.collect::<io::Result<Vec<_>>>().map_err(failed)?;
-    files.sort();
+    files.stable_sort();
     let is_installed = is_of_root(&dir);
     Ok(files.into_iter().map(|path| Source { path, kind: Some(kind), is_installed }).collect())
 }

@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use log::{info, warn};
 
 use bellwether_base::ident::{Index, NodeId};
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
 use bellwether_consensus::journal::{Hard, LogPosition};
 use bellwether_consensus::mesh::successor;
@@ -152,7 +153,7 @@ impl Plan {
 fn other_nodes(state: &State, me: NodeId) -> String {
     let others = state.members().filter(|member| member.id != me);
     let mut others: Vec<_> = others.filter(|other| other.state != MemberState::Left).collect();
-    others.sort_by_key(|member| (!member.server, &member.name));
+    others.stable_sort_by_key(|member| (!member.server, &member.name));
     let names: Vec<&str> = others.iter().map(|member| &*member.name).collect();
     if names.is_empty() { "none is registered".to_owned() } else { abridged(&names, NAMED_MAX) }
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NodeId};
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::quoted;
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_job::Spec;
@@ -290,7 +291,7 @@ impl ProblemTracker {
             }
         }
         let mut groups: Vec<Vec<NodeId>> = groups.into_values().collect();
-        groups.sort_by_key(Vec::len);
+        groups.stable_sort_by_key(Vec::len);
         groups.pop();
         groups.concat()
     }
@@ -363,7 +364,7 @@ fn differences(state: &State, wanted: BTreeMap<ProblemId, Wanted>, now: Wall) ->
             gone.push(problem);
         }
     }
-    gone.sort_by_key(|problem| problem.ended.unwrap_or(now));
+    gone.stable_sort_by_key(|problem| problem.ended.unwrap_or(now));
     let excess = (gone.len() + wanted.len()).saturating_sub(PROBLEMS_KEPT_MAX);
     for (at, problem) in gone.into_iter().enumerate() {
         if at < excess || problem.ended.is_some_and(|ended| ended + ENDED_KEPT <= now) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
 use bellwether_job::Feature;
 
@@ -86,7 +87,7 @@ impl<'a> PastTimes<'a> {
             job.due_times().filter(|due| due.trigger() != FireTrigger::Manual || due.reruns() > 0);
         let mut single: Vec<_> =
             all.filter(|due| due.range().is_none() && range.contains(&due.at)).collect();
-        single.sort_by_cached_key(|due| {
+        single.stable_sort_by_cached_key(|due| {
             let Unsuccessful { lacking, doubtful } = Unsuccessful::of(job, due);
             let was_due = due.trigger() != FireTrigger::Manual;
             (due.is_open(), !lacking.is_empty(), was_due, !doubtful.is_empty())
@@ -97,7 +98,7 @@ impl<'a> PastTimes<'a> {
         }
         // Not by the count of a range: that also shrinks by a backfill between its due times.
         let mut skips: Vec<_> = job.skips().collect();
-        skips.sort_by_key(|entry| (entry.skip.clock_era, entry.skip.until));
+        skips.stable_sort_by_key(|entry| (entry.skip.clock_era, entry.skip.until));
         for entry in skips.into_iter().rev() {
             let times = self.not_rerun(job, entry, range).filter(|at| !found.contains_key(at));
             for at in times.take(max).collect::<Vec<_>>() {

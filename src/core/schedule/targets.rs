@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::{JobId, NodeId};
 use bellwether_base::rng::stable_hash;
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
 use bellwether_job::fields::value::Texts;
 pub use bellwether_job::node_files::NODE_TAG;
@@ -67,7 +68,7 @@ pub fn choose(
     let count = wanted_nodes(spec);
     let missing = count.min(candidates).saturating_sub(targets.len());
     if targets.len() > count {
-        targets.sort_by_cached_key(|&node| preference(state, job, salt, node));
+        targets.stable_sort_by_cached_key(|&node| preference(state, job, salt, node));
         targets.truncate(count);
         targets.sort_unstable();
     }

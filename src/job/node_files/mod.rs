@@ -11,6 +11,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 
 use super::dkron::as_sent::SentValues;
@@ -211,7 +212,7 @@ pub fn check_together(jobs: &[&Spec], is_complete: bool) -> Vec<(usize, Definiti
         };
         errors.push((at, DefinitionError::new("parent_job", why)));
     }
-    errors.sort_by_key(|(at, _)| *at);
+    errors.stable_sort_by_key(|(at, _)| *at);
     errors
 }
 

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use bellwether_api::types::Member;
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, other_format, quoted};
 use bellwether_core::audit::{
     Bound, Finding, LogEntry, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier,
@@ -50,7 +51,7 @@ pub(crate) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             problems.extend(check_log(cx, *log, &mut verifier)?);
         }
         head.landmarks.extend(verifier.landmarks());
-        head.landmarks.sort_by_key(|landmark| landmark.log);
+        head.landmarks.stable_sort_by_key(|landmark| landmark.log);
     }
     let seen = report_seen(&logs, &verifier);
     if has_files && seen.is_empty() {

@@ -2,6 +2,7 @@
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{JsonStr, PauseState, Suspension, SuspensionKind};
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
 use bellwether_base::time::Wall;
 
@@ -35,7 +36,7 @@ pub(super) fn paused(cx: &Context<'_>) -> Result<String, Failure> {
 /// an end come first, because they are easily forgotten.
 pub(super) fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
     let (mut list, count) = read_suspensions(cx)?;
-    list.sort_by_key(|one| one.until.is_some());
+    list.stable_sort_by_key(|one| one.until.is_some());
     let mut alike: Vec<Vec<&Suspension<'_>>> = Vec::new();
     for one in &list {
         match alike.iter_mut().find(|known| is_alike(known[0], one)) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::exec::crontab::{fingerprint, outdated_checksums};
+use bellwether_base::sort::StableSort;
 use bellwether_core::problems::essence;
 
 use super::marker;
@@ -128,7 +129,7 @@ pub(super) fn compare(
             note(None, &job.name, MismatchKind::Removed);
         }
     }
-    found.sort();
+    found.stable_sort();
     found
 }
 

@@ -28,6 +28,7 @@ use crate::format::table::each;
 use bellwether_agent::FileZones;
 use bellwether_api::ErrorCode;
 use bellwether_base::english::counted;
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Second;
 use bellwether_cron::civil::format_in;
@@ -505,7 +506,7 @@ impl<'a, 'b> Planner<'a, 'b> {
             }
         }
         plan.remarks.extend(remarks);
-        plan.remarks.sort();
+        plan.remarks.stable_sort();
         plan
     }
 

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
 
 use crate::datadir::shown;
@@ -188,6 +189,6 @@ fn files_in(dir: &Path) -> Result<Vec<PathBuf>, String> {
     };
     let is_hidden = |name: &std::ffi::OsStr| name.as_encoded_bytes().starts_with(b".");
     files.retain(|path| path.is_file() && !path.file_name().is_some_and(is_hidden));
-    files.sort();
+    files.stable_sort();
     Ok(files)
 }

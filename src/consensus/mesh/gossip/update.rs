@@ -2,6 +2,7 @@
 
 use bellwether_base::codec::{Codec, Decoded, Decoder, Encoder};
 use bellwether_base::ident::{Boot, NodeId};
+use bellwether_base::sort::StableSort;
 use std::cmp::{Ordering, Reverse};
 
 /// Length of an [`Update`] on the wire.
@@ -137,7 +138,7 @@ impl PendingUpdates {
         self.0.retain(|(sent, _)| *sent < enough);
         // The sort is stable, so among updates that were sent equally often, the newest one is sent
         // first.
-        self.0.sort_by_key(|(sent, _)| Reverse(*sent));
+        self.0.stable_sort_by_key(|(sent, _)| Reverse(*sent));
         updates
     }
 

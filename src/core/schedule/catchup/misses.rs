@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::{Catchup, Spec};
 
@@ -153,7 +154,7 @@ fn newest_first<'a>(
         all.iter().filter_map(|due| Some((due.skip?.index, due.at))).collect();
     let mut room_by_place = BTreeMap::<Place, usize>::new();
     let mut entries: Vec<_> = job.skips().filter(|it| is_node_skip(it.skip.reason)).collect();
-    entries.sort_by_key(|entry| Reverse(entry.skip.until));
+    entries.stable_sort_by_key(|entry| Reverse(entry.skip.until));
     for entry in entries {
         let skip = &entry.skip;
         let room = room_by_place.entry(skip.node).or_insert(max);
@@ -170,7 +171,7 @@ fn newest_first<'a>(
     // A later one was decided by a wrong clock.
     all.retain(|due| due.at <= now);
     all.retain(|due| !job.is_other_work(due));
-    all.sort_by_key(|due| Reverse((due.at, job.parent_due_of(due), job.original_of(due))));
+    all.stable_sort_by_key(|due| Reverse((due.at, job.parent_due_of(due), job.original_of(due))));
     all
 }
 

@@ -12,6 +12,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::Status;
 
@@ -290,7 +291,7 @@ impl<'a> DueTime<'a> {
                 replaceable.push(earlier);
             }
         }
-        replaceable.sort_by_key(|earlier| Reverse(severity_of_run(earlier)));
+        replaceable.stable_sort_by_key(|earlier| Reverse(severity_of_run(earlier)));
         for earlier in replaceable.into_iter().take(unmatched_nodes.len()) {
             earlier.role = Role::Superseded;
         }

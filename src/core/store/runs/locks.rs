@@ -10,6 +10,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_job::{Lock, LockScope};
 
@@ -243,7 +244,7 @@ impl Locks {
             // Waiters of the other scope need the whole lock, and the oldest one gets it.
             let is_whole = freed.is_none() || used.holders.is_empty();
             let mut places = if is_whole { used.places().collect() } else { vec![freed] };
-            places.sort_by_key(|&place| used.first_waiter(place).map(|waiter| waiter.run));
+            places.stable_sort_by_key(|&place| used.first_waiter(place).map(|waiter| waiter.run));
             for place in places {
                 while let Some(LockRequest { run, slots, .. }) = used.next_holder(place) {
                     used.waiters.remove(&(place, run));

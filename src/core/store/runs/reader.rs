@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::iter::Peekable;
 
 use bellwether_base::ident::Index;
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
 
 use super::due_times::{DueRun, DueTime, FireRuns, Role, with_roles};
@@ -73,7 +74,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     fn new(job: &'a Job, newest_first: R) -> Self {
         // A missed fire becomes a skip only when it ends, so the indexes are not in this order.
         let mut skips: Vec<&RecordedSkip> = job.skips().collect();
-        skips.sort_by_key(|entry| (entry.skip.clock_era, entry.skip.until));
+        skips.stable_sort_by_key(|entry| (entry.skip.clock_era, entry.skip.until));
         let runs = newest_first.peekable();
         let candidates = Candidates::new(job);
         Self {
@@ -222,7 +223,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         if !remaining.is_empty() {
             let reruns = self.reruns.entry(at).or_default();
             reruns.append(&mut remaining);
-            reruns.sort_by_key(|rerun| Reverse(rerun[0].execution.group));
+            reruns.stable_sort_by_key(|rerun| Reverse(rerun[0].execution.group));
         }
     }
 }
