@@ -1,6 +1,6 @@
 //! The files of the audit log that the released versions wrote.
 
-use super::baselines::{Baseline, FOURTH, THIRD};
+use super::baselines::{Baseline, FIFTH, FOURTH, THIRD};
 use super::compare::check;
 use super::directory::copy;
 use super::{agent, program};
@@ -36,6 +36,7 @@ fn verify(dir: &Path, args: &[PathBuf]) -> String {
 fn the_chains_have_the_head_that_they_had_and_go_on_from_it() {
     check_head(&THIRD, ["changes", "runs", "refusals"]);
     check_head(&FOURTH, ["changes", "runs", "node"]);
+    check_head(&FIFTH, ["changes", "runs", "node"]);
 }
 
 fn check_head(baseline: &Baseline, logs: [&str; 3]) {
@@ -55,6 +56,7 @@ fn check_head(baseline: &Baseline, logs: [&str; 3]) {
 fn the_records_give_the_same_lines_again() {
     check_lines(&THIRD);
     check_lines(&FOURTH);
+    check_lines(&FIFTH);
 }
 
 fn check_lines(baseline: &Baseline) {

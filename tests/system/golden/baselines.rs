@@ -31,6 +31,8 @@ pub(crate) struct Baseline {
     pub(crate) has_job_files: bool,
     /// Whether the outcomes of its due times are recorded, with their explanations.
     pub(crate) has_outcomes: bool,
+    /// Whether it has record schema 10, with no password in the name of a crontab's job.
+    pub(crate) has_safe_names: bool,
     /// Command lines, each with its exit code and a part of its output, in order.
     pub(crate) commands: &'static [(&'static str, i32, &'static str)],
 }
@@ -50,6 +52,7 @@ pub(crate) const FIRST: Baseline = Baseline {
     has_controls: false,
     has_job_files: false,
     has_outcomes: false,
+    has_safe_names: false,
     // It has no command that sends a request.
     commands: &[],
 };
@@ -86,6 +89,7 @@ pub(crate) const SECOND: Baseline = Baseline {
     has_controls: false,
     has_job_files: false,
     has_outcomes: false,
+    has_safe_names: false,
     commands: &[
         ("add greet @manually -- echo hello", 0, "greet"),
         ("add fails @manually -- false", 0, "fails"),
@@ -154,6 +158,7 @@ pub(crate) const THIRD: Baseline = Baseline {
     has_controls: true,
     has_job_files: false,
     has_outcomes: false,
+    has_safe_names: false,
     commands: &[
         ("add greet @manually --lock disk -- echo hello", 0, "greet"),
         ("add fails @manually -- false", 0, "fails"),
@@ -209,13 +214,42 @@ pub(crate) const FOURTH: Baseline = Baseline {
     has_controls: true,
     has_job_files: true,
     has_outcomes: true,
+    has_safe_names: false,
+    commands: THIRD.commands,
+};
+
+/// Version 0.4.0: record schema 10 and launcher protocol 7.
+pub(crate) const FIFTH: Baseline = Baseline {
+    commit: "f2510e77",
+    rewrite_body: |body| body,
+    rewrite_reason: |reason| reason,
+    rewrite_dkron: &[],
+    stopped: &["single", "problems"],
+    flags: THIRD.flags,
+    paths: &[
+        "/v1/audit",
+        "/v1/audit/changes",
+        "/v1/audit/runs",
+        "/v1/deleted-jobs",
+        "/v1/jobs/dump.golden/versions",
+        "/v1/jobs/off.golden/versions",
+        "/v1/summary",
+        "/v1/suspensions",
+    ],
+    not_restored: &["version", "recent"],
+    forwarded_restore: 200,
+    upgrades_launcher: true,
+    has_controls: true,
+    has_job_files: true,
+    has_outcomes: true,
+    has_safe_names: true,
     commands: THIRD.commands,
 };
 
 /// The baseline that `GOLDEN_BASELINE` names, or all of them.
 pub(crate) fn selected() -> Vec<&'static Baseline> {
     let named = std::env::var("GOLDEN_BASELINE").ok();
-    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH];
+    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH, &FIFTH];
     all.retain(|baseline| named.as_ref().is_none_or(|commit| commit == baseline.commit));
     assert!(!all.is_empty(), "{named:?} is not a baseline");
     all

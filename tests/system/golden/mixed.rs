@@ -232,7 +232,12 @@ fn a_name_loses_its_password_when_all_servers_are_upgraded_and_its_job_stays_sus
         client.post(&format!("/v1/jobs/{name}/silence"), json!({"for": "1h"})).expect(200);
     }
     let mut wanted = two_jobs(&cluster);
-    assert!(wanted[0].0.starts_with("dump-hush-") && wanted[0].1, "{wanted:?}");
+    let (name, is_held) = &wanted[0];
+    if baseline().has_safe_names {
+        assert!(name.starts_with("dump-") && !name.contains("hush") && *is_held, "{wanted:?}");
+    } else {
+        assert!(name.starts_with("dump-hush-") && *is_held, "{wanted:?}");
+    }
     for at in [3, 0, 1] {
         cluster.replace(at, Version::This, false);
     }

@@ -1,0 +1,37 @@
+//! The crontab of `alice` after f2510e77 has moved its lines, and a backup of their jobs.
+
+use super::baselines::FIFTH;
+use super::{agent, program};
+use crate::common::write_program;
+use std::fs;
+use std::process::Command;
+
+#[test]
+fn a_moved_crontab_agrees_with_its_jobs_until_it_is_changed() {
+    let recorded = |name: &str| fs::read_to_string(FIFTH.path(name)).expect("it was recorded");
+    // Only root may check the crontab of another user.
+    let id = Command::new("id").arg("-un").output().expect("it runs");
+    let origin = format!("golden:user:{}", String::from_utf8_lossy(&id.stdout).trim());
+    let backup = recorded("crontab.backup").replace("golden:user:alice", &origin);
+    let agent = agent().flag("--node-name", "golden").start();
+    agent.unix().post("/v1/restore", backup).expect(200);
+    write_program(&agent.home().join("crontab"), "#!/bin/sh\nexec cat \"${0%/*}/table\"\n");
+
+    let moved = recorded("crontab");
+    for (table, exit_code, part) in [
+        (moved.clone(), 0, "The jobs agree with"),
+        (moved.replace("BELOW=1", "BELOW=2"), 0, "The jobs agree with"),
+        (moved.replace("/srv/backup", "/srv/other"), 1, "line 7: a variable above has changed"),
+        (moved.replace("grüß dich", "hello"), 1, "line 7: a variable above has changed"),
+        (moved.replace("0 3 29", "0 5 29"), 1, "line 4: runs with its old text"),
+    ] {
+        fs::write(agent.home().join("table"), &table).expect("room");
+        let mut command = Command::new(program());
+        command.args(["migrate", "cron", "--check"]).env_clear();
+        command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+        command.env("PATH", format!("{}:/usr/bin:/bin", agent.home().display()));
+        let output = command.output().expect("the program can be started");
+        assert_eq!(output.status.code(), Some(exit_code), "{table}{output:?}");
+        assert!(String::from_utf8_lossy(&output.stdout).contains(part), "{table}{output:?}");
+    }
+}
