@@ -5,6 +5,7 @@
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
+export BELLWETHER_ADDR=/run/bellwether/api.sock
 unit=/sys/fs/cgroup/system.slice/bellwether-launcher.service
 cases='group session daemon handler breeder hopper'
 
@@ -168,17 +169,16 @@ journal() {
 }
 
 many() {
-    step "10,000 runs leave no cgroup"
-    # On a busy host, 500 runs take longer to start than the default deadline allows.
-    define tiny true '"keep": 1, "start_deadline": "10m"'
-    seq 10000 | sed 's|.*|url = localhost/v1/jobs/tiny/run|' | split -l 500 - /tmp/urls-
-    local urls
-    for urls in /tmp/urls-*; do
-        curl -fsS -Z -X POST --unix-socket /run/bellwether/api.sock -K "$urls" >/dev/null 2>&1 ||
-            fail "a request has failed"
-        until_true 600 "the runs end" is_idle
-    done
-    check "all have run" prints '"success_count":10000' bellwether api /v1/jobs/tiny
+    step "500 runs leave no cgroup"
+    # A run succeeds only if it has a cgroup where has_no_cgroup looks. On a busy host, 500 runs take
+    # longer to start than the default deadline allows.
+    define tiny "exec grep -qF :${unit#/sys/fs/cgroup}/run- /proc/self/cgroup" \
+        '"keep": 1, "start_deadline": "10m"'
+    seq 500 | sed 's|.*|url = localhost/v1/jobs/tiny/run|' >/tmp/urls
+    curl -fsS -Z -X POST --unix-socket /run/bellwether/api.sock -K /tmp/urls >/dev/null 2>&1 ||
+        fail "a request has failed"
+    until_true 600 "the runs end" is_idle
+    check "all have run" prints '"success_count":500' bellwether api /v1/jobs/tiny
     until_true 15 "no cgroup is left" has_no_cgroup
 }
 

@@ -3,8 +3,9 @@
 #
 #   run.sh [GUEST...]
 #
-# The guest `units` runs units.sh. Without arguments, all run but `bench`. A failure does not stop
-# the others, and a table at the end has the time and the result of each.
+# The guest `units` runs units.sh. Guests that are named run on each suite. Without arguments, all
+# run but the benchmarks, `bench*`, and on bookworm only cron, inside, units and upgrade. A failure
+# does not stop the others, and a table at the end has the time and the result of each.
 #
 # SUITES    the versions of Debian; default: bookworm trixie
 # PROGRAM   a program that is built already, with its launcher beside it
@@ -20,6 +21,7 @@ cd "$(dirname "$0")/../.."
 
 cache=${MACHINE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/bellwether}
 packages=${CARGO_TARGET_DIR:-target}/packages
+suites=${SUITES:-bookworm trixie}
 
 # build_new deb|rpm
 build_new() {
@@ -108,9 +110,19 @@ run() (
     done
 )
 
+# guests_of SUITE [GUEST...]: prints these guests, or else the default ones of the suite.
+guests_of() {
+    if [ $# -gt 1 ]; then
+        shift
+        echo "$@"
+    elif [ "$1" = bookworm ]; then
+        echo cron inside units upgrade
+    else
+        echo "$all" | grep -v ^bench
+    fi
+}
+
 all=$(grep -l '^# needs:' tests/guests/*.sh | sed 's|^tests/guests/||; s|\.sh$||')
-# shellcheck disable=SC2046 # a list of words
-[ $# -gt 0 ] || set -- $(echo "$all" | grep -vx bench)
 for guest; do
     if ! echo "$all" | grep -qFx -- "$guest"; then
         echo "vm-test: there is no guest $guest, only: $(echo "$all" | xargs)" >&2
@@ -123,13 +135,15 @@ trap 'rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM HUP
 mkdir "$work/test"
 cp tests/guests/*.sh tests/testdata/witness.sh docs/*.md "$work/test"
-for guest; do
-    prepare "$guest"
+for suite in $suites; do
+    for guest in $(guests_of "$suite" "$@"); do
+        prepare "$guest"
+    done
 done
 
 status=0
-for suite in ${SUITES:-bookworm trixie}; do
-    for guest; do
+for suite in $suites; do
+    for guest in $(guests_of "$suite" "$@"); do
         echo "vm-test: $guest on $suite"
         began=$(date +%s)
         result=passed

@@ -332,39 +332,6 @@ faults() {
     until_true 10 "no file of a run is left" fails ls -d /run/bellwether-units.*/*/
 }
 
-# delay COMMAND...: sets $ms to the time from the command to the first instruction of the unit, and
-# $began to the time of that instruction.
-delay() {
-    local before=${EPOCHREALTIME/./}
-    "$@" >/dev/null
-    sleep 1
-    until_true 10 "the run has ended" is time .state succeeded
-    began=$(</run/time)
-    ms=$((began - before / 1000))
-    rm /run/time
-}
-
-# The machine starts programs many times more slowly than real hardware, so this only prints times.
-measure() {
-    local began ms plain name
-    service time Type=oneshot 'ExecStart=date +%%s%%3N' StandardOutput=file:/run/time \
-        '[Unit]' StartLimitIntervalSec=0
-    define time
-    delay bellwether run time
-    for _ in $(seq 21); do
-        delay systemctl start t-time
-        plain=$ms
-        delay bellwether run time
-        echo "$plain" >>/tmp/systemctl
-        echo $((ms - plain)) >>/tmp/run-minus-systemctl
-        echo $((began - $(date -d "$(last time .scheduled_for)" +%s%3N) - plain)) >>/tmp/due-minus-systemctl
-    done
-    for name in systemctl run-minus-systemctl due-minus-systemctl; do
-        step "ms until the unit runs, $name: minimum, quartiles, maximum" \
-            "$(sort -n /tmp/$name | sed -n '1p; 6p; 11p; 16p; 21p' | xargs)"
-    done
-}
-
 if [ "$1" = 1 ]; then
     until_true 60 "the agent is ready" bellwether status --quiet
     for name in reboot polite polite-once; do
@@ -403,7 +370,6 @@ refusals
 stops
 debian
 hand_over
-measure
 faults
 step "a reboot ends the run of a unit like that of a command, but not that of the unit that asks for it"
 begin reboot
