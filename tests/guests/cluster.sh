@@ -1,8 +1,8 @@
 #!/bin/bash
 # Executes the commands of the chapter on clusters, on four machines of machine.sh with the
-# package. The directory has clusters.md, new.deb, and released.deb with an earlier version. The
+# package. The directory has clusters.md, new.deb, and released.deb with the newest release. The
 # machine n1 runs the test, and reaches the others with ssh(1).
-# needs: RELEASED=343e8b73,035225a MACHINES=4
+# needs: RELEASED=f2510e77 MACHINES=4
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
@@ -117,6 +117,11 @@ upgrade() {
     check "run" bellwether api POST /v1/jobs/long/run
     until_true 30 "it runs" is_sleeping
     follow 'Upgrade a cluster'
+    for node in n1 n2 n3; do
+        # shellcheck disable=SC2016 # the node expands it
+        check "$node runs the new agent" on $node \
+            'sudo test /usr/bin/bellwether -ef "/proc/$(systemctl show -P MainPID bellwether)/exe"'
+    done
     goes_on tick
     check "the run goes on" has long '"state":"running"'
     check "kill" bellwether kill long

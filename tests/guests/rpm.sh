@@ -2,7 +2,7 @@
 # The rpm package and its scripts, from the last release to a new installation after an erase. The
 # machine is a Debian, so rpm ignores the dependencies, and neither dnf nor Red Hat's systemd is
 # tried. Runs in the machine of machine.sh, whose argument is the number of reboots so far.
-# needs: PACKAGE=rpm RELEASED=343e8b73 MACHINE_PACKAGES=rpm
+# needs: PACKAGE=rpm RELEASED=f2510e77 MACHINE_PACKAGES=rpm
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh

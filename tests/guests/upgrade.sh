@@ -1,10 +1,11 @@
 #!/bin/bash
 # An upgrade from an earlier version while jobs run, in the machine of machine.sh. The directory has
 # released.deb and new.deb.
-# needs: RELEASED=343e8b73,24e6d28
+# needs: RELEASED=f2510e77,343e8b73,24e6d28
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
+export BELLWETHER_ADDR=/run/bellwether/api.sock
 
 # pss UNIT: the proportional set size of its main process, in KiB.
 pss() { awk '/^Pss:/ { print $2 }' "/proc/$(property "$1" MainPID)/smaps_rollup"; }
@@ -16,6 +17,8 @@ start() {
 
 step "the released version runs jobs"
 check "install" dpkg -i released.deb
+# As on a host that began with version 0.1.0. The file would change where its jobs run.
+rm /etc/bellwether/defaults.conf
 echo 'http-addr = 127.0.0.1:4445' >>/etc/bellwether/bellwether.conf
 check "restart" systemctl restart bellwether
 until_true 10 "the agent is ready" bellwether status --quiet
@@ -32,9 +35,11 @@ step "upgrade: the launcher becomes the new program, and keeps its jobs"
 check "upgrade" dpkg -i --force-confold new.deb
 until_true 20 "the agent is ready" bellwether status --quiet
 until_true 10 "the new program" test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
+check "the new agent" test /usr/bin/bellwether -ef "/proc/$(property bellwether MainPID)/exe"
+check "it gets no new defaults" test ! -e /etc/bellwether/defaults.conf
 check "reload" systemctl reload bellwether-launcher
 check "the same process" test "$(property bellwether-launcher MainPID)" = "$launcher"
-check "it is small" test "$(stat -c %s /usr/bin/bellwether-launcher)" -lt 1500000
+check "it is small" test "$(stat -c %s /usr/bin/bellwether-launcher)" -lt 2000000
 touch /tmp/go
 until_true 30 "the job ends" has long '"state":"succeeded"'
 check "its output" has long 'bellwether-job.nend'

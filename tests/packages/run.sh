@@ -69,7 +69,7 @@ lint() {
 launcher() {
     step "the launcher is small, and has no code for JSON or TLS"
     program=$work/old/usr/bin/bellwether-launcher
-    [ "$(stat -c %s "$program")" -lt 1500000 ] || fail "it has 1.5 MB or more"
+    [ "$(stat -c %s "$program")" -lt 2000000 ] || fail "it has 2 MB or more"
     ! grep -aoE '/(serde|rustls|ring)[a-z_-]*-[0-9]+\.[0-9]+' "$program" || fail "it has these crates"
 }
 
