@@ -1,4 +1,4 @@
-# Thin words for what cargo does; every variable can be set from outside.
+# Builds, tests and installs bellwether. Every variable can be set on the command line.
 CARGO   ?= cargo
 prefix  ?= /usr/local
 bindir  ?= $(prefix)/bin
@@ -7,7 +7,7 @@ INSTALL ?= install
 # Where cargo puts what it builds; the same variable that cargo reads.
 CARGO_TARGET_DIR ?= target
 
-.PHONY: all build release test compat check lint run bench fuzz fuzz-api client-test sim soak install \
+.PHONY: all build release test compat check lint audit run bench fuzz fuzz-api client-test sim soak install \
         install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup \
         arm64-test sign-on-test screenshot bench-dashboard clean
 
@@ -19,16 +19,18 @@ build:
 release:
 	$(CARGO) build --locked --release
 
-# The whole suite, from a fresh machine that has a Rust toolchain.
-test: setup check
+# Needs only Rust and a C compiler. A test that needs more is skipped until `make setup`.
+test:
 	CARGO="$(CARGO)" sh tests/run.sh
 
 # The released versions beside this one. Each is a row in tests/system/golden/baselines.rs.
-RELEASED ?= 8a78954 035225a 24e6d28 343e8b73
+NEWEST_RELEASE = f2510e77
+RELEASED ?= 8a78954 035225a 24e6d28 343e8b73 $(NEWEST_RELEASE)
 compat:
-	CARGO="$(CARGO)" sh tests/compat.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)
+	CARGO="$(CARGO)" sh tests/compat/fuzz-targets.sh $(NEWEST_RELEASE)
+	CARGO="$(CARGO)" sh tests/compat/programs.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)
 
-# What can be said without running anything. The style of the house is a test: tests/tidy.
+# The linters. The rest of the code style is a test: tests/tidy.
 check: lint
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
@@ -36,12 +38,18 @@ check: lint
 SCRIPTS = .ci/run $(wildcard fuzz/*.sh tests/*.sh tests/*/*.sh packaging/*.sh packaging/*/*.sh \
           packaging/deb/post* packaging/deb/pre* packaging/notify/*) tests/screenshot/work
 
+# The configuration is for ESLint 6, which Debian has, to 8. Elsewhere, set ESLINT='npx eslint@8'.
 # Only Debian's own node finds the modules of Debian's eslint without NODE_PATH.
+ESLINT ?= $(firstword $(wildcard /usr/share/nodejs/eslint/bin/eslint.js) eslint)
 lint:
 	shellcheck $(SCRIPTS)
-	NODE_PATH=/usr/share/nodejs eslint --format unix ui
+	NODE_PATH=/usr/share/nodejs $(ESLINT) --format unix ui
 
-# System packages that the tests need, installed where that is possible.
+# The licences, sources and known vulnerabilities of the dependencies. Needs cargo-deny.
+audit:
+	CARGO="$(CARGO)" sh tests/audit.sh
+
+# Installs the linters and the programs that some tests need. Without root, it names the packages.
 setup:
 	sh tests/setup.sh
 
@@ -54,12 +62,12 @@ bench:
 	$(CARGO) bench --locked -p bellwether-bench-cron
 
 # The dashboard with 100,000 jobs: the time until its first rows, and what ten tabs cost.
-bench-dashboard: setup
+bench-dashboard:
 	$(CARGO) test --locked --release --test system browser::cost:: -- --ignored --nocapture \
 		--test-threads 1
 
 # The picture of the dashboard in the README. It looks best with Debian's package fonts-inter.
-screenshot: setup build
+screenshot: build
 	sh tests/screenshot/run.sh "$(CARGO_TARGET_DIR)/debug/bellwether" docs/dashboard.png
 
 # Longer hunts than `make test` has time for. How long each may take, in seconds, and how far.

@@ -2,10 +2,22 @@
 # Builds all tests once, and runs them side by side. Most tests of `system` wait for agents, so many
 # run at once. The programs that only compute get the processor time that these leave.
 #
-# The output of a program is printed when it ends, followed by its time.
+# The output of a program is printed when it ends, followed by its time. The last lines count the
+# tests, and say what the skipped ones need.
 set -eu
 cd "$(dirname "$0")/.."
 
+# The program reads the configuration of an installed package, and talks to its agent. So the tests
+# get a mount namespace in which these directories are empty.
+for dir in /etc/bellwether /run/bellwether /var/lib/bellwether; do
+    if [ -n "$(ls -A "$dir" 2>/dev/null)" ] || { [ -d "$dir" ] && [ ! -r "$dir" ]; }; then
+        exec sh tests/hide.sh "$dir" sh tests/run.sh
+    fi
+done
+# The program refuses files that others can write, and some tests act as other users.
+umask 022
+
+root=$PWD
 cores=$(nproc)
 logs=$(mktemp -d)
 
@@ -18,15 +30,19 @@ finish() {
 trap finish EXIT
 trap 'exit 1' INT TERM HUP
 
-"${CARGO:-cargo}" test --locked --no-run --message-format=json-render-diagnostics >"$logs/build"
+build_began=$(date +%s)
+"${CARGO:-cargo}" test --locked --no-run --message-format=json-render-diagnostics >"$logs/messages"
+build_ended=$(date +%s)
+grep '"profile":{[^}]*"test":true' "$logs/messages" >"$logs/build"
 mkdir "$logs/taken"
-programs=$(jq -r 'select(.executable and .profile.test) | .target.name' "$logs/build")
+
+# values KEY: the value of this key in each message of Cargo on standard input.
+values() { sed -n "s/.*\"$1\":\"\([^\"]*\)\".*/\1/p"; }
 
 # built PROGRAM KEY: what Cargo has said about a test program.
-built() {
-    jq -r --arg name "$1" "select(.executable and .profile.test and .target.name == \$name) | .$2" \
-        "$logs/build"
-}
+built() { grep -F "\"name\":\"$1\"" "$logs/build" | values "$2"; }
+
+programs=$(values name <"$logs/build")
 
 # run TITLE NICENESS PROGRAM ARGUMENT...: runs it in the directory of its package, as Cargo does.
 run() (
@@ -35,12 +51,15 @@ run() (
     log=$logs/$title.log
     began=$(date +%s)
     cd "$(dirname "$(built "$program" manifest_path)")"
-    result=passed
+    export TEST_SKIPS="$logs/$title.skips"
+    : >"$TEST_SKIPS"
+    result=ok
     nice -n "$niceness" "$(built "$program" executable)" "$@" </dev/null >"$log" 2>&1 ||
         result=FAILED
-    printf '%5d s  %s  %s\n' "$(($(date +%s) - began))" "$result" "$title" |
+    printf '%5d s  %-6s  %s\n' "$(($(date +%s) - began))" "$result" "$title" |
         tee -a "$logs/times" >>"$log"
-    flock "$logs" cat "$log" >&3
+    awk -f "$root/tests/results/mark-skips.awk" "$TEST_SKIPS" "$log" >"$logs/$title.out"
+    flock "$logs" cat "$logs/$title.out" >&3
     rm "$log"
 )
 
@@ -89,5 +108,7 @@ done
 
 echo
 sort -rn "$logs/times"
+echo "$((build_ended - build_began)) s to build, $(($(date +%s) - build_ended)) s to run"
+awk -f tests/results/count.awk "$logs"/*.out
 # `system` runs in three parts.
-[ "$(grep -c ' passed ' "$logs/times")" -eq $(($(echo "$programs" | wc -l) + 2)) ]
+[ "$(grep -c ' ok ' "$logs/times")" -eq $(($(echo "$programs" | wc -l) + 2)) ]

@@ -1,28 +1,62 @@
 #!/bin/sh
-# Makes sure that what the tests need from the system is there. As root, where apt-get exists, it is
-# installed; otherwise the message names the package.
+# Installs the linters, and the programs without which some tests are skipped. System packages need
+# root and apt-get; otherwise their names are printed.
 set -eu
 
+PATH=$PATH:/usr/sbin
 status=0
 
-# need PACKAGES WHAT TEST...: fine when the command TEST succeeds.
-need() {
-    packages=$1 what=$2
-    shift 2
-    if "$@" >/dev/null 2>&1; then
-        return
+# Each row has a package of Debian, and programs or files that it brings.
+PACKAGES='
+gcc cc
+libc6-dev /usr/include/stdio.h
+git git
+tzdata /usr/share/zoneinfo/Europe/Berlin
+util-linux setsid setpriv unshare nsenter
+mount mount
+iproute2 ip
+curl curl
+openssl openssl
+jq jq
+nginx-light nginx
+chromium chromium
+prometheus prometheus promtool
+prometheus-alertmanager prometheus-alertmanager
+faketime faketime
+systemd systemd-analyze
+zsh zsh
+fish fish
+shellcheck shellcheck
+npm npm'
+
+# Prints the packages that are missing, each after a space.
+missing_packages() {
+    echo "$PACKAGES" | while read -r package parts; do
+        for part in $parts; do
+            if [ ! -f "$part" ] && ! command -v "$part" >/dev/null; then
+                printf ' %s' "$package"
+                break
+            fi
+        done
+    done
+    # ESLint 9 and later cannot read the configuration.
+    if ! NODE_PATH=/usr/share/nodejs ${ESLINT:-eslint} --version 2>/dev/null | grep -q '^v[678]\.'; then
+        [ -d /usr/share/nodejs/eslint ] || printf ' eslint'
     fi
-    if [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null 2>&1; then
-        echo "installing $packages for $what" >&2
-        # The lists of packages may be missing or too old to fetch from.
-        # shellcheck disable=SC2086 # several packages are several words
-        { apt-get update && DEBIAN_FRONTEND=noninteractive \
-            apt-get install -y --no-install-recommends $packages; } >&2 </dev/null || :
-    fi
-    if ! "$@" >/dev/null 2>&1; then
-        echo "the tests need $what: install $packages" >&2
-        status=1
-    fi
+}
+
+# install_packages PACKAGE...
+install_packages() {
+    # One unreachable source must not prevent the installation.
+    apt-get update || :
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "$@"
+    [ -d /run/systemd/system ] || return 0
+    # Debian starts each daemon that it installs, but the tests start their own.
+    for package; do
+        case $package in
+            nginx-light | prometheus*) systemctl disable --now "${package%-light}" ;;
+        esac
+    done
 }
 
 # component NAME TEST...: fine when the command TEST succeeds; from rustup otherwise.
@@ -49,7 +83,6 @@ axe=${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/tmp/axe.min.js
 has_axe() { echo "$AXE_SHA256  $axe" | sha256sum --check --status 2>/dev/null; }
 
 install_axe() {
-    need npm "npm, to get axe-core" command -v npm
     folder=$(mktemp -d)
     mkdir -p "$(dirname "$axe")"
     if (cd "$folder" && npm pack --silent "axe-core@$AXE_VERSION" >/dev/null); then
@@ -64,24 +97,17 @@ install_axe() {
 }
 
 cargo=${CARGO:-cargo}
-need "gcc libc6-dev" "a linker" command -v cc
-need tzdata "the time zones" test -e /usr/share/zoneinfo/Europe/Berlin
-need util-linux "setsid, unshare, nsenter and mount" sh -c "command -v setsid && command -v unshare && command -v nsenter"
-need mount "mount" command -v mount
-need iproute2 "ip" sh -c "command -v ip || test -x /usr/sbin/ip"
-need coreutils "mkfifo" command -v mkfifo
-need curl "curl" command -v curl
-need openssl "openssl" command -v openssl
-need jq "jq" command -v jq
-need nginx-light "nginx" sh -c "command -v nginx || test -x /usr/sbin/nginx"
-need chromium "a browser" command -v chromium
-need prometheus "promtool" command -v promtool
-need prometheus-alertmanager "Alertmanager" command -v prometheus-alertmanager
-need faketime "faketime" command -v faketime
-need systemd "systemd-analyze" command -v systemd-analyze
-need "zsh fish" "the shells that have a completion" sh -c "command -v zsh && command -v fish"
-need shellcheck "shellcheck" command -v shellcheck
-need eslint "eslint" command -v eslint
+missing=$(missing_packages)
+if [ -n "$missing" ] && [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null; then
+    # shellcheck disable=SC2086 # several packages are several words
+    install_packages $missing </dev/null
+    missing=$(missing_packages)
+fi
+if [ -n "$missing" ]; then
+    echo "Install these packages, and run make setup again. On Debian:" >&2
+    echo "    sudo apt-get install --no-install-recommends$missing" >&2
+    exit 1
+fi
 has_axe || install_axe
 component rustfmt "$cargo" fmt --version
 component clippy "$cargo" clippy --version

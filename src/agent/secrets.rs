@@ -329,6 +329,7 @@ fn group_name(gid: u32) -> String {
 mod tests {
     use super::*;
     use bellwether_consensus::mesh::seal::generate;
+    use bellwether_needs::{Need, has, skip};
     use std::os::unix::fs::PermissionsExt;
 
     fn file(text: &str, mode: u32) -> tempfile::NamedTempFile {
@@ -456,9 +457,11 @@ mod tests {
             assert_eq!(is_only_for(&acl, Reader::Agent(7, 70)), wanted, "{entries:?}");
             let file = file("a", 0o400);
             let flags = rustix::fs::XattrFlags::empty();
-            // Not every file system has ACLs.
             let is_set = rustix::fs::fsetxattr(&file, "system.posix_acl_access", &acl, flags);
-            if is_set.is_ok() && user::uid() == 0 {
+            if is_set == Err(rustix::io::Errno::OPNOTSUPP) {
+                skip("a file system with ACLs");
+            }
+            if is_set.is_ok() && has(&[Need::Root]) {
                 let read = read_private(file.path(), Reader::Agent(7, 70));
                 assert_eq!(read.is_ok(), wanted, "{entries:?}");
             }

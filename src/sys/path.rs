@@ -161,6 +161,7 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt, lchown, symlink};
 
     use super::*;
+    use bellwether_needs::{Need, has};
 
     #[test]
     fn without_proc_only_the_file_that_was_found_is_opened() {
@@ -177,8 +178,7 @@ mod tests {
 
     #[test]
     fn a_path_of_root_has_no_part_that_another_user_can_change() {
-        if crate::user::uid() != 0 {
-            eprintln!("NOT RUN: the paths of root need root");
+        if !has(&[Need::Root]) {
             return;
         }
         let temp = tempfile::tempdir().unwrap();

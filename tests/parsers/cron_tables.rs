@@ -8,6 +8,7 @@
 
 use bellwether::cron::{JobTraits, Zone, Zones, civil, parse};
 use bellwether::time::Second;
+use bellwether_needs::{Need, has};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
@@ -16,6 +17,9 @@ use std::path::Path;
 /// zone, the last line perhaps `never`.
 #[test]
 fn due_times_are_those_of_the_tables() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let zones = SystemZones::default();
     let mut count = 0;
     for table in ["fields", "days", "words", "spread", "clock_changes", "far"] {
@@ -91,6 +95,9 @@ fn accepted_texts_have_this_canonical_text() {
 /// twenty-five years. The expected due times are found by checking each minute.
 #[test]
 fn real_clock_changes_follow_the_rule() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     // Africa/Casablanca and Asia/Gaza change four times a year, Lord Howe by half an hour, Troll by
     // two hours, Dublin backwards in winter; Beirut, Havana and Santiago around midnight.
     let names = "Africa/Cairo Africa/Casablanca America/Havana America/New_York America/Nuuk \

@@ -12,6 +12,7 @@ use bellwether::job_files::{FileKind, check, local_context};
 use bellwether::rng::Rng;
 use bellwether::time::Second;
 use bellwether::timers::{Host, Import, Timer, Unit, UnitName};
+use bellwether_needs::{Need, has};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
@@ -40,6 +41,9 @@ type Tally = BTreeMap<&'static str, usize>;
 
 #[test]
 fn imported_timers_are_due_when_systemd_says_so() {
+    if !has(&[Need::Program("systemd-analyze"), Need::TimeZones]) {
+        return;
+    }
     let tally = each_seed(|rng, tally| {
         for zone in ["UTC", "UTC", "UTC", "Asia/Kolkata", "Europe/Paris", "America/Chicago"] {
             let base = instant("2025-01-01T00:00:00Z").plus(rng.below(4 * 365 * 86_400) as i64);
@@ -52,6 +56,9 @@ fn imported_timers_are_due_when_systemd_says_so() {
 
 #[test]
 fn when_the_clock_changes_only_a_skipped_time_differs_and_a_remark_says_so() {
+    if !has(&[Need::Program("systemd-analyze"), Need::TimeZones]) {
+        return;
+    }
     let tally = each_seed(|rng, tally| {
         for (zone, changes) in CHANGES {
             for change in changes {

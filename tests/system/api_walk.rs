@@ -3,6 +3,7 @@
 
 use crate::common::{Agent, Client, DEADLINE, wait_until};
 use bellwether::job::FIELDS;
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 /// Sends the requests in order. A request has a line `METHOD target`, lines with header fields, an
@@ -151,6 +152,9 @@ fn every_route_of_the_document_answers_as_it_says() {
 
 #[test]
 fn every_field_of_a_job_comes_back_as_it_was_sent() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let agent = agent();
     let client = agent.tcp();
     let base = json!({"schedule": "@manually", "command": "true"});

@@ -1,6 +1,7 @@
 //! Errors on the command line of the real program: exit codes, exact messages, and closed outputs.
 
 use crate::common::{Agent, DEADLINE, wait_until};
+use bellwether_needs::{Need, has};
 use std::fs;
 use std::fs::File;
 use std::io::Write;
@@ -262,6 +263,9 @@ fn closed_pipe() -> Stdio {
 
 #[test]
 fn bash_completes_verbs_options_and_values() {
+    if !has(&[Need::Program("bash")]) {
+        return;
+    }
     let script = r#"
         source <("$0" completion bash) || exit 9
         COMP_WORDS=(bellwether "$@") COMP_CWORD=$#
@@ -284,14 +288,9 @@ fn bash_completes_verbs_options_and_values() {
     }
 }
 
-/// Whether this shell can be tested. Few machines have all of them.
-pub(crate) fn is_installed(shell: &str) -> bool {
-    Command::new(shell).arg("--version").stdout(Stdio::null()).status().is_ok()
-}
-
 #[test]
 fn fish_completes_verbs_options_and_values() {
-    if !is_installed("fish") {
+    if !has(&[Need::Program("fish")]) {
         return;
     }
     let home = tempfile::tempdir().expect("a directory can be made");
@@ -325,7 +324,7 @@ fn fish_completes_verbs_options_and_values() {
 
 #[test]
 fn zsh_completes_verbs_options_and_values() {
-    if !is_installed("zsh") {
+    if !has(&[Need::Program("zsh")]) {
         return;
     }
     let home = tempfile::tempdir().expect("a directory can be made");

@@ -4,6 +4,7 @@
 
 use bellwether::cron::{JobTraits, Schedule, Zone, parse};
 use bellwether::time::Second;
+use bellwether_needs::{Need, has};
 use std::process::Command;
 
 /// Lines that packages of Debian ship, with a user, and the file of the system itself.
@@ -199,6 +200,9 @@ fn check(line: &str, schedule: &Schedule, zone: &Zone, [first, end]: [i64; 2], w
 
 #[test]
 fn imported_jobs_are_due_when_cron_ran_them() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let read = |name| {
         let file = std::fs::read(format!("/usr/share/zoneinfo/{name}")).expect("tzdata");
         Zone::from_tzif(name, &file).expect("a time zone")

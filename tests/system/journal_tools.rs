@@ -1,7 +1,8 @@
 //! Tests the verbs of the real program that inspect, recover or move a data directory: with all
 //! kinds of damage, and while an agent writes to the directory.
 
-use crate::common::{Agent, Client, DEADLINE, NOBODY, has_root_for, wait_until};
+use crate::common::{Agent, Client, DEADLINE, NOBODY, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -337,7 +338,7 @@ fn other_directories_are_refused_with_their_name() {
 
 #[test]
 fn other_users_get_an_error_and_root_acts_as_the_owner() {
-    if !has_root_for("what another user gets") {
+    if !has(&[Need::Root]) {
         return;
     }
     let stopped = Stopped::new();

@@ -35,6 +35,7 @@ mod processes;
 mod security;
 mod service;
 mod setup;
+mod skips;
 mod soak;
 mod survival;
 #[cfg(feature = "tls")]

@@ -2,6 +2,7 @@
 //! board that go with them.
 
 use crate::common::{Agent, Client, DEADLINE, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -24,9 +25,7 @@ fn promtool(words: &[&str], input: &str) -> String {
     let mut command = Command::new("promtool");
     command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/examples"));
-    let mut child = command
-        .spawn()
-        .unwrap_or_else(|error| panic!("promtool: {error}; the tests need the package prometheus"));
+    let mut child = command.spawn().expect("promtool starts");
     let mut stdin = child.stdin.take().expect("it is a pipe");
     stdin.write_all(input.as_bytes()).expect("promtool reads its input");
     drop(stdin);
@@ -58,6 +57,9 @@ fn named(text: &str) -> BTreeSet<&str> {
 
 #[test]
 fn prometheus_accepts_the_metrics_and_nothing_else_is_a_label() {
+    if !has(&[Need::Program("promtool")]) {
+        return;
+    }
     let agent = Agent::builder().args(["--metrics-dkron"]).start();
     for (name, command) in [("good", "true"), ("bad.é-1", "exit 3")] {
         let job = json!({"name": name, "schedule": "@manually", "command": command, "shell": true});
@@ -98,6 +100,9 @@ fn prometheus_accepts_the_metrics_and_nothing_else_is_a_label() {
 
 #[test]
 fn the_alerts_fire_when_they_should() {
+    if !has(&[Need::Program("promtool")]) {
+        return;
+    }
     promtool(&["check", "rules", "prometheus-rules.yml"], "");
     promtool(&["test", "rules", "prometheus-rules-test.yml"], "");
 }
@@ -105,6 +110,9 @@ fn the_alerts_fire_when_they_should() {
 /// Grafana replaces the variables. The queries become rules, because promtool can check those.
 #[test]
 fn prometheus_can_read_all_queries_of_the_board() {
+    if !has(&[Need::Program("promtool")]) {
+        return;
+    }
     let board: Value = serde_json::from_str(BOARD).expect("the board is JSON");
     let panels = board["panels"].as_array().expect("it has panels");
     let queries: Vec<String> = panels

@@ -8,6 +8,7 @@
 
 use bellwether::cli;
 use bellwether::config::World;
+use bellwether_needs::{Need, has};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -43,6 +44,9 @@ fn check(args: &[&str], out: &str, err: &str, code: u8) {
 
 #[test]
 fn outputs_match_the_files() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata/explain");
     let mut files: Vec<PathBuf> =
         std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -87,6 +91,9 @@ const UTC: &str = "--timezone=UTC";
 
 #[test]
 fn each_line_contains_a_due_time_with_its_offset() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let paris = "--timezone=Europe/Paris";
     let late = "2026-03-28T03:00:00+01:00\n2026-03-29T03:00:00+02:00\n";
     for (args, out) in [
@@ -226,6 +233,9 @@ fn a_closed_pipe_is_no_failure_but_a_full_disk_is() {
 
 #[test]
 fn the_examples_of_the_man_page_are_schedules() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("man/bellwether-schedule.5");
     let page = std::fs::read_to_string(page).unwrap();
     let (_, examples) = page.split_once(".Sh EXAMPLES").unwrap();

@@ -2,6 +2,7 @@
 //! after its journal segment was removed.
 
 use crate::common::{Agent, Connection, DEADLINE, Reply, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -177,6 +178,9 @@ fn follow(agent: &Agent, path: &str) -> Connection {
 
 #[test]
 fn a_run_is_followed_until_its_end_and_readers_that_stall_or_vanish_do_no_harm() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
     let agent = Agent::start();
     let fifo = agent.home().join("fifo");
     let fifo = fifo.to_str().expect("a plain path");

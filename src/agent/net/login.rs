@@ -56,9 +56,13 @@ mod tests {
     use std::process::{self, Command};
 
     use super::*;
+    use bellwether_needs::{Need, has};
 
     #[test]
     fn a_client_that_has_ended_is_not_taken_for_the_next_process_with_its_id() {
+        if !has(&[Need::Program("curl")]) {
+            return;
+        }
         let (own, _) = UnixStream::pair().unwrap();
         assert!(still_runs(&own, process::id(), user::uid()));
         assert_eq!(effective_user(process::id()), Some(user::uid()));

@@ -128,6 +128,7 @@ mod tests {
     use super::*;
     use bellwether_base::time::Second;
     use bellwether_cron::civil::format_in;
+    use bellwether_needs::{Need, has};
 
     #[test]
     fn a_name_never_leads_out_of_the_directory_and_no_other_file_is_a_zone() {
@@ -149,6 +150,9 @@ mod tests {
 
     #[test]
     fn a_name_without_a_file_is_the_zone_that_it_links_to() {
+        if !has(&[Need::TimeZones]) {
+            return;
+        }
         let dir = tempfile::tempdir().unwrap();
         let inner = dir.path().join("inner");
         std::fs::create_dir(&inner).unwrap();

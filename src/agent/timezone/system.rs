@@ -163,6 +163,7 @@ fn fixed_offset(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bellwether_needs::{Need, has};
     use std::os::unix::fs::symlink;
 
     /// What the system says: `TZ`, what `localtime` is, and the text of `timezone`.
@@ -208,6 +209,9 @@ mod tests {
 
     #[test]
     fn the_zone_of_the_system_is_found_by_name_or_by_content() {
+        if !has(&[Need::TimeZones]) {
+            return;
+        }
         let zones = FileZones::system();
         for (says, expected) in [
             (Says::Nothing, Ok("UTC")),
@@ -245,6 +249,9 @@ mod tests {
 
     #[test]
     fn without_zone_files_only_utc_is_known() {
+        if !has(&[Need::TimeZones]) {
+            return;
+        }
         let empty = tempfile::tempdir().unwrap();
         let zones = FileZones::new(empty.path());
         for (says, expected) in [

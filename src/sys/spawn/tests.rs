@@ -6,6 +6,7 @@ use super::child::{STACK_BYTES, STEPS, StackLine, encode_report};
 use super::*;
 use crate::limits;
 use crate::user::Identity;
+use bellwether_needs::{Need, has, skip};
 
 #[test]
 fn a_report_is_read_as_it_was_written() {
@@ -103,6 +104,7 @@ fn a_child_has_only_the_rights_of_its_user() {
     let paths = ["/bin/sh"];
     let image = Image { user: Some(identity), ..image(&["sh", "-c", script], &paths) };
     let wanted = match crate::user::uid() {
+        0 if !has(&[Need::Root]) => return,
         0 => Ok("65533\n65532\n65532 65530 65531\n3\n".into()),
         _ => Err(StartError { step: SpawnStep::User, errno: libc::EPERM }),
     };
@@ -112,13 +114,14 @@ fn a_child_has_only_the_rights_of_its_user() {
 /// `/proc/keys` lists the keys that a process may see, and so all in its session keyring.
 #[test]
 fn a_child_of_another_user_has_a_session_keyring_of_its_own() {
+    if !has(&[Need::Root]) {
+        return;
+    }
+    if in_fork(join_new_keyring) != 0 {
+        return skip("the keyrings of the kernel");
+    }
     let code = in_fork(|| {
-        // SAFETY: a null pointer asks for a keyring without a name.
-        let joined =
-            unsafe { libc::syscall(libc::SYS_keyctl, libc::KEYCTL_JOIN_SESSION_KEYRING, 0_usize) };
-        if joined < 0 || crate::user::uid() != 0 {
-            return;
-        }
+        join_new_keyring();
         let [kind, name] = [c"user", c"of-the-service"].map(CStr::as_ptr);
         let session = libc::c_long::from(libc::KEY_SPEC_SESSION_KEYRING);
         // SAFETY: the kernel reads two texts that end with NUL, and one byte of the second.
@@ -130,6 +133,13 @@ fn a_child_of_another_user_has_a_session_keyring_of_its_own() {
         assert!(keys.contains(" _ses: 1") && keys.contains(" _uid.65533: "), "{keys}");
     });
     assert_eq!(code, 0);
+}
+
+fn join_new_keyring() {
+    // SAFETY: a null pointer asks for a keyring without a name.
+    let joined =
+        unsafe { libc::syscall(libc::SYS_keyctl, libc::KEYCTL_JOIN_SESSION_KEYRING, 0_usize) };
+    assert!(joined >= 0);
 }
 
 fn reap(pid: Pid) {

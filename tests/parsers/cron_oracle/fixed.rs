@@ -7,6 +7,7 @@ use super::schedule::{Cron, Field, Item, Means};
 use super::{Pair, is_all, next_after, seed, walk};
 use bellwether::cron::{Zone, parse};
 use bellwether::rng::Rng;
+use bellwether_needs::{Need, has};
 
 /// Zone; from when on (UTC); minute and hour; all fires of the two days from there (UTC).
 ///
@@ -98,6 +99,9 @@ const ROWS: &[(&str, &str, &str, &str, &[&str])] = &[
 
 #[test]
 fn known_clock_changes_are_as_worked_out_by_hand() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     for &(zone, from, minutes, hours, wanted) in ROWS {
         let list = |text: &str| Field(text.split(',').map(number).collect());
         let cron = Cron { minute: list(minutes), hour: list(hours), ..every_minute() };
@@ -116,6 +120,9 @@ fn known_clock_changes_are_as_worked_out_by_hand() {
 /// Hours whose first character is `*` or `?` follow elapsed time.
 #[test]
 fn a_wild_hour_goes_on_through_clock_changes() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     for (zone, change) in [
         ("Europe/Berlin", "2026-03-29 01:00:00"),
         ("Europe/Berlin", "2026-10-25 01:00:00"),

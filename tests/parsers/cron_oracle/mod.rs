@@ -20,6 +20,7 @@ mod walk;
 use bellwether::cron::{JobTraits, Schedule, Zone, parse};
 use bellwether::rng::{Rng, mix};
 use bellwether::time::Second;
+use bellwether_needs::{Need, has};
 use days::{DAY, seconds, text};
 use schedule::Cron;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -66,6 +67,9 @@ impl Pair {
 
 #[test]
 fn every_fire_around_a_clock_change_is_found() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let seed = seed();
     let zones: Vec<Pair> =
         tzif::system_files().iter().map(|(name, bytes)| Pair::new(name, bytes)).collect();

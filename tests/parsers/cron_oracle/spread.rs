@@ -7,6 +7,7 @@ use super::{Pair, next_after, seed, walk};
 use bellwether::cron::{JobTraits, Zone, parse};
 use bellwether::rng::Rng;
 use bellwether::time::Second;
+use bellwether_needs::{Need, has};
 use std::collections::BTreeSet;
 
 /// A quiet time to read the values from: a Sunday the 1st with the whole year ahead.
@@ -84,6 +85,9 @@ fn values(s: &str, name: &str, zone: &Zone, start: i64, value_at: fn(i64) -> i64
 /// A spread hour is a fixed one, so it fires once on every day, whatever the clocks do.
 #[test]
 fn a_spread_hour_is_fixed() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let start = seconds(QUIET);
     for zone in ["Europe/Berlin", "America/New_York", "Antarctica/Troll", "Australia/Lord_Howe"] {
         let pair = Pair::system(zone);
@@ -113,6 +117,9 @@ fn a_spread_hour_is_fixed() {
 /// The words are five fields, whose hour is wild or fixed like any other.
 #[test]
 fn words_stand_for_their_five_fields() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let only = Field::value;
     let daily = Cron { minute: only(0), hour: only(0), ..every_minute() };
     let monthly = Cron { day: only(1), ..daily.clone() };
@@ -148,6 +155,9 @@ fn words_stand_for_their_five_fields() {
 
 #[test]
 fn intervals_are_counted_from_the_anchor() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let mut rng = Rng::new(seed());
     for (text, interval) in [
         ("@every 1s", 1),

@@ -2,6 +2,7 @@
 //! shifts as a plain list, those of the rule at the file's end too, and searches that list.
 
 use super::days::{DAY, days};
+use bellwether_needs::{Need, has};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -216,6 +217,9 @@ pub(crate) fn system_file(name: &str) -> Vec<u8> {
 
 #[test]
 fn shifts_are_those_that_zdump_prints() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     use super::days::seconds;
     for (zone, at, before, after) in [
         ("Europe/Berlin", "2026-03-29 01:00:00", 3600, 7200),

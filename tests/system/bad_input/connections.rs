@@ -1,8 +1,9 @@
 //! Connections that are used badly: half requests, slow ones, too many, garbage.
 
 use super::{Calm, QUIET, check_refusal};
-use crate::common::{Agent, Connection, DEADLINE, has_root_for, raise_descriptors, wait_until};
+use crate::common::{Agent, Connection, DEADLINE, raise_descriptors, wait_until};
 use bellwether::rng::Rng;
+use bellwether_needs::{Need, has};
 use std::fs;
 use std::time::{Duration, Instant};
 
@@ -187,7 +188,7 @@ fn a_new_connection_gets_in_however_many_there_are() {
         if number % 1_000 == 999 {
             calm.check("a thousand connections more");
             // The agent keeps its own user from looking into it.
-            if has_root_for("the number of descriptors") {
+            if has(&[Need::Privileges]) {
                 let descriptors = format!("/proc/{}/fd", calm.agent.pid());
                 let count = fs::read_dir(descriptors).expect("it runs").count();
                 assert!(count < DESCRIPTORS, "{count} descriptors");

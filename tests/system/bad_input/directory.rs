@@ -3,6 +3,7 @@
 use super::programs::finished_run;
 use super::{Calm, names};
 use crate::common::{Agent, Client, DEADLINE, is_root, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -158,6 +159,9 @@ fn a_read_only_directory_is_refused() {
     let before = stopped.contents();
     let dir = stopped.dir.to_str().expect("a plain path");
     if is_root() {
+        if !has(&[Need::Privileges]) {
+            return;
+        }
         // Root writes whatever the permissions say, so the file system itself must refuse.
         let script = format!(
             r#"exec unshare -m /bin/sh -c 'mount --bind {dir} {dir} &&

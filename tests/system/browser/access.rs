@@ -2,7 +2,7 @@
 
 use super::driver::{Browser, Tab};
 use super::{Cluster, add_job, open, run_to_end};
-use crate::common::say;
+use bellwether_needs::skip;
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -75,8 +75,7 @@ pub(super) fn inspect(tab: &Tab<'_>, name: &str) {
 fn read_axe() -> Option<String> {
     let axe = std::fs::read_to_string(Path::new(env!("CARGO_TARGET_TMPDIR")).join("axe.min.js"));
     if axe.is_err() {
-        assert!(std::env::var_os("CI").is_none(), "there is no axe-core: sh tests/setup.sh");
-        say("SKIPPED, the accessibility of the dashboard was not tested: sh tests/setup.sh");
+        skip("axe-core");
     }
     axe.ok()
 }

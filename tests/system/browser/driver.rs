@@ -2,8 +2,9 @@
 //! (<https://chromedevtools.github.io/devtools-protocol/>): JSON texts, each followed by a zero
 //! byte.
 
-use crate::common::{DEADLINE, Keeper, is_root, say, wait_until};
+use crate::common::{DEADLINE, Keeper, is_root, wait_until};
 use bellwether::text::from_base64;
+use bellwether_needs::skip;
 use serde_json::{Value, json};
 use std::cell::{RefCell, RefMut};
 use std::fs;
@@ -167,13 +168,12 @@ impl Chromium {
 }
 
 impl Browser {
-    /// Waits for a free browser. Returns `None`, and says so, if this host has none; in CI it must
-    /// have one. A test calls this before it starts its agents, which would otherwise wait too.
+    /// Waits for a free browser. `None` skips the test on a host without one. A test calls this
+    /// before it starts its agents, which would otherwise wait too.
     pub(crate) fn start() -> Option<Self> {
         static IS_INSTALLED: LazyLock<bool> = LazyLock::new(Chromium::is_installed);
         if !*IS_INSTALLED {
-            assert!(std::env::var_os("CI").is_none(), "there is no chromium: sh tests/setup.sh");
-            say("SKIPPED, the dashboard was not tested: install chromium");
+            skip("chromium");
             return None;
         }
         let (permit, idle) = Permit::take();

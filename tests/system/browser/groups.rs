@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::sync::mpsc::Receiver;
 
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 use super::access::inspect;
@@ -228,6 +229,9 @@ fn in_the_browser_all_problems_are_on_the_first_screen_and_a_group_has_one_butto
 
 #[test]
 fn a_group_whose_problem_has_no_run_is_shown() {
+    if !has(&[Need::Program("chromium")]) {
+        return;
+    }
     let mut fleet = Fleet::new(|server| server);
     fleet.write_file("feed.conf", "[feed]\nschedule = @manually\ncommand = true\nexpect = 1m\n");
     fleet.add_worker(Agent::builder());

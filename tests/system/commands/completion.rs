@@ -4,8 +4,9 @@ use std::path::Path;
 use std::process::Command;
 
 use super::check;
-use crate::cli::{is_installed, zsh_completing};
+use crate::cli::zsh_completing;
 use crate::common::{Agent, DEADLINE, wait_until};
+use bellwether_needs::{Need, has};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 /// Splits the line as readline does.
@@ -39,7 +40,10 @@ fn the_shells_complete_each_value_by_its_kind() {
     let runs = agent.get("/v1/executions").json();
     let run = runs[0]["id"].as_str().expect("a run");
     let socket = agent.data_dir().join("api.sock");
-    for shell in ["bash", "fish", "zsh"].into_iter().filter(|shell| is_installed(shell)) {
+    for shell in ["bash", "fish", "zsh"] {
+        if !has(&[Need::Program(shell)]) {
+            continue;
+        }
         for (line, wanted) in [
             ("run ba", "backup"),
             ("job show br", "bread"),

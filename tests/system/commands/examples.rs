@@ -14,7 +14,7 @@ const PAGE: &str = include_str!("../../../man/bellwether.1");
 const ID: &str = "8123-db1-1";
 
 /// What differs from run to run, and what the record has instead.
-const VARIES: [(&str, &str); 16] = [
+const VARIES: [(&str, &str); 17] = [
     // Someone may run the tests with sudo.
     (r"(root\)?) for (uid \d+ \(\S+\)|\S+)|login    uid .*\n", "$1"),
     // The width of its time and duration decides at which word this sentence is wrapped.
@@ -26,6 +26,8 @@ const VARIES: [(&str, &str); 16] = [
     (r"uid \d+( \(\S+\))?", "USER"),
     (r"(?m)(^|>|version )\d+((<0>)? +TIME|;|$|\r)", "${1}V$2"),
     (r"(TIME\+00:00  )\S+", "${1}USER"),
+    // The length of the user's name decides whether and where an entry is wrapped.
+    (r"(TIME\+00:00  USER.*)\n    ([^-+ ])", "$1 $2"),
     (r"\b[0-9a-f]{64}\b", "HASH"),
     (r"\b(\d+h)?(\d+m)?\d+(\.\d+)?(ms|s|m|h|d)\b", "N"),
     (r"\b\d+-db1-(\d+)\b", "ID-$1"),

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 use super::{check, check_command};
@@ -126,6 +127,9 @@ fn a_backfill_runs_each_due_time_before_the_job_existed_and_says_where_to_contin
 
 #[test]
 fn all_views_name_the_first_run_after_a_pause_and_why_the_time_that_it_has_read() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let agent = Agent::start();
     let report = json!({
         "name": "report", "schedule": "@daily", "timezone": "Asia/Tokyo", "command": "true",

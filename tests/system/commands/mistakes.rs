@@ -4,6 +4,7 @@ use std::fs;
 
 use super::{check, check_command, command, run};
 use crate::common::{Agent, at_terminal, typing_at_terminal};
+use bellwether_needs::{Need, has};
 
 const FILE: &str = "[a]\nschedule = @manually\ncommand = true\nnote = runbook\n";
 
@@ -176,6 +177,9 @@ fn a_failure_is_shown_whole_and_once_at_a_narrow_terminal() {
 
 #[test]
 fn a_time_that_is_shown_selects_the_same_runs_when_it_is_typed() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let agent = shop();
     succeed(&agent, "run a -f", &[], &[]);
     for zone in ["Asia/Tokyo", "America/Denver"] {

@@ -11,9 +11,8 @@ mod on_call;
 mod starts;
 mod verbose;
 
-use crate::common::{
-    Agent, DEADLINE, NOBODY, Net, copy_program, has_root_for, make_key, wait_until,
-};
+use crate::common::{Agent, DEADLINE, NOBODY, Net, copy_program, make_key, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -589,7 +588,7 @@ fn a_long_list_is_printed_whole() {
 
 #[test]
 fn the_status_tells_a_user_without_a_role_that_no_job_was_checked() {
-    if !has_root_for("a user without a role") {
+    if !has(&[Need::Root]) {
         return;
     }
     let shared = tempfile::tempdir().expect("a directory");

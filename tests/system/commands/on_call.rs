@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bellwether_needs::{Need, has};
 use regex_lite::Regex;
 use serde_json::{Value, json};
 
@@ -37,6 +38,9 @@ fn check_seen(agent: &Agent, words: &str, columns: u16, patterns: &[&str]) {
 
 #[test]
 fn lists_begin_with_the_state_and_have_the_clock_time_with_the_distance() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let agent = Agent::start();
     add(&agent, "night", json!({"schedule": "30 8 * * *", "timezone": "Asia/Tokyo"}));
     add(&agent, "tests", json!({"command": r"printf '\033[31m1 of 6 failed\n\033[0m'; exit 3"}));
@@ -159,7 +163,9 @@ fn a_mistyped_name_pauses_nothing_and_a_pause_is_shown_first() {
         succeed(&agent, "unpause", &[], &[]);
     }
     succeed(&agent, "pause reprot", &[], &[]);
-    let first = r"\A(Warning: .*\n( .*\n)*)*All schedules have been paused .*reprot\n  To resume";
+    // The name of the user decides where the line is wrapped.
+    let first = r"\A(Warning: .*\n( .*\n)*)*All schedules have been paused .*(\n    .*)?reprot";
+    let first = &format!(r"{first}\n  To resume");
     check_seen(&agent, "status", 80, &[first]);
     succeed(&agent, "jobs", &["the cluster is paused: reprot"], &[]);
 }

@@ -28,7 +28,7 @@ pub(crate) use moment::{Seed, pass, wait_for_a_file_beside};
 pub(crate) use net::{Net, leader_of, make_key};
 pub(crate) use process::{Pid, alive, leftovers, raise_descriptors, send};
 pub(crate) use terminal::{at_terminal, typing_at_terminal};
-pub(crate) use user::{NOBODY, as_user, has_root_for, is_root};
+pub(crate) use user::{NOBODY, as_user, is_root};
 
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -40,7 +40,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 /// The pause between two attempts of [`wait_until`].
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(10);
 
-/// Prints a message that is visible even if the test passes, for instance about a skipped part.
+/// Prints a message that is visible even if the test passes, for instance a measured time.
 pub(crate) fn say(what: &str) {
     // The thread of a test has the name of the test, which begins with its module.
     let thread = std::thread::current();

@@ -6,23 +6,10 @@ use std::thread;
 /// A user that owns nothing.
 pub(crate) const NOBODY: u32 = 65_534;
 
-/// Whether the tests run as root, so that they can act as another user.
+/// Whether the tests run as root. A test that needs this asks for `Need::Root`.
 pub(crate) fn is_root() -> bool {
     // SAFETY: geteuid takes nothing and cannot fail.
     unsafe { libc::geteuid() == 0 }
-}
-
-/// Whether a test of `what` can run, which needs root. Otherwise says that it is skipped.
-///
-/// # Panics
-/// Without root in CI, where all tests must run.
-#[track_caller]
-pub(crate) fn has_root_for(what: &str) -> bool {
-    if !is_root() {
-        assert!(std::env::var_os("CI").is_none(), "root is needed to test {what}");
-        super::say(&format!("SKIPPED, root is needed to test {what}"));
-    }
-    is_root()
 }
 
 /// Runs `what` as the user `uid`, without supplementary groups. Call this only as root.

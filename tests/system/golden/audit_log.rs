@@ -5,6 +5,7 @@ use super::compare::check;
 use super::directory::copy;
 use super::{agent, program};
 use crate::common::Agent;
+use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,6 +35,9 @@ fn verify(dir: &Path, args: &[PathBuf]) -> String {
 
 #[test]
 fn the_chains_have_the_head_that_they_had_and_go_on_from_it() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     check_head(&THIRD, ["changes", "runs", "refusals"]);
     check_head(&FOURTH, ["changes", "runs", "node"]);
     check_head(&FIFTH, ["changes", "runs", "node"]);
@@ -54,6 +58,9 @@ fn check_head(baseline: &Baseline, logs: [&str; 3]) {
 /// Servers of different versions must have the same hashes.
 #[test]
 fn the_records_give_the_same_lines_again() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     check_lines(&THIRD);
     check_lines(&FOURTH);
     check_lines(&FIFTH);

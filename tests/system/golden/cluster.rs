@@ -7,6 +7,7 @@ use super::directory::{copy, journal};
 use super::outcomes::check_outcomes;
 use super::{agent, program};
 use crate::common::{Agent, DEADLINE, Net, make_key, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -63,6 +64,9 @@ fn start(dirs: &[TempDir], home: &TempDir) -> Vec<Agent> {
 
 #[test]
 fn a_cluster_goes_on_where_the_released_one_stopped() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     selected().into_iter().for_each(check_cluster);
 }
 

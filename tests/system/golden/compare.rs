@@ -8,13 +8,22 @@ use std::path::Path;
 const MAPS: [&str; 5] =
     ["\"env\":", "\"executor_config\":", "\"metadata\":", "\"processors\":", "\"tags\":"];
 
+/// The warning in the responses that were recorded on a host without a mail server.
+const NO_SENDMAIL: &str = concat!(
+    r#""notify: nothing reaches \"ann@example.org\", because golden has no \"sendmail\"; "#,
+    r#"install a mail server, or set mail-host","#
+);
+
 /// Compares `got` with the recorded text of that name.
 ///
 /// # Panics
 /// At the first line that differs. All of `got` is then in a file, which the message names.
 #[track_caller]
 pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
-    let wanted = fs::read_to_string(baseline.path(name)).unwrap_or_default();
+    let mut wanted = fs::read_to_string(baseline.path(name)).unwrap_or_default();
+    if Path::new("/usr/sbin/sendmail").exists() {
+        wanted = wanted.replace(NO_SENDMAIL, "");
+    }
     let comparable = |text: &str| {
         let text = without_digest(text);
         if name.ends_with(".outcomes") { without_prose(&text) } else { text }

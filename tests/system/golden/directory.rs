@@ -6,6 +6,7 @@ use super::compare::{check, check_answers};
 use super::outcomes::check_outcomes;
 use super::{agent, program};
 use crate::common::{DEADLINE, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -119,6 +120,9 @@ fn check_agent(baseline: &Baseline, dir: &TempDir) {
 
 #[test]
 fn an_agent_goes_on_where_the_released_one_stopped() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     for baseline in selected() {
         check_agent(baseline, &copy(baseline, "single"));
     }
@@ -126,6 +130,9 @@ fn an_agent_goes_on_where_the_released_one_stopped() {
 
 #[test]
 fn all_records_applied_give_what_is_in_the_snapshot() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     for baseline in selected() {
         let dir = copy(baseline, "single");
         fs::remove_file(dir.path().join("snapshot")).expect("it was recorded");

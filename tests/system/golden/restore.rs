@@ -4,6 +4,7 @@ use super::agent;
 use super::answers::{MASKED, entries, path_of, told};
 use super::baselines::{Baseline, selected};
 use super::compare::check_answers;
+use bellwether_needs::{Need, has};
 use std::fs;
 
 /// Restores the recorded file into an empty agent, and compares what that answers then, but for the
@@ -39,6 +40,9 @@ fn check_restore(baseline: &Baseline, name: &str, without: &[&str], corrected: &
 
 #[test]
 fn a_backup_is_restored_as_it_was() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     for baseline in selected() {
         check_restore(baseline, "jobs.backup", &["cluster", "decided_until"], &[]);
     }
@@ -46,6 +50,9 @@ fn a_backup_is_restored_as_it_was() {
 
 #[test]
 fn the_jobs_of_a_dkron_are_restored_as_they_were() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     for baseline in selected() {
         // Dkron does not tell since when they are there.
         let moments = ["anchor", "created_at", "updated_at"];

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
 
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -62,6 +63,10 @@ impl Drop for Alertmanager {
 /// `ALERT_JOBS` sets the number of jobs.
 #[test]
 fn the_alerts_of_many_jobs_all_fire_and_all_resolve() {
+    if !has(&[Need::Program("curl"), Need::Program("jq"), Need::Program("prometheus-alertmanager")])
+    {
+        return;
+    }
     let jobs = std::env::var("ALERT_JOBS").map_or(120, |jobs| jobs.parse().expect("a number"));
     let alertmanager = Alertmanager::start();
     let command = format!("{SCRIPT} {}", alertmanager.options());
@@ -95,6 +100,14 @@ fn the_alerts_of_many_jobs_all_fire_and_all_resolve() {
 
 #[test]
 fn an_alert_ends_although_the_clock_of_the_sender_is_ahead() {
+    if !has(&[
+        Need::Program("curl"),
+        Need::Program("jq"),
+        Need::Program("prometheus-alertmanager"),
+        Need::Program("faketime"),
+    ]) {
+        return;
+    }
     let alertmanager = Alertmanager::start();
     for offset in ["+0", "+3", "+2h"] {
         for (event, firing) in [("failure", 1), ("recovery", 0)] {

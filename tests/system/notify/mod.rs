@@ -5,6 +5,7 @@ mod alertmanager;
 
 use crate::common::server::read_request;
 use crate::common::{Agent, DEADLINE, wait_until, write_program};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -123,6 +124,9 @@ fn notice(event: &str, job_name: &str, text: &str) -> Value {
 
 #[test]
 fn each_script_sends_what_its_service_wants() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let text = "a \"b\" \\ <!channel> & @/etc/passwd é";
     let summary = json!({
         "id": "18-00000000000000c5", "event": "summary", "text": text, "cluster": "c5", "url": "",
@@ -183,6 +187,9 @@ fn each_script_sends_what_its_service_wants() {
 /// The agent tries again only if the script fails. A redirection delivers nothing.
 #[test]
 fn each_script_fails_if_its_service_does_not_take_the_notice() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     for script in ["slack", "ntfy", "matrix", "healthchecks", "alertmanager"] {
         let (address, _requests) = serve_with(&[
             "429 Too Many Requests\r\n\r\nslow down",
@@ -204,6 +211,9 @@ fn each_script_fails_if_its_service_does_not_take_the_notice() {
 
 #[test]
 fn a_refused_check_holds_up_no_other() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     const GONE: &str = "404 Not Found\r\n\r\nnot found";
     let summary = json!({"jobs": [notice("success", "a", "x"), notice("failure", "b", "x")]});
     for (answers, is_done) in
@@ -221,6 +231,9 @@ fn a_refused_check_holds_up_no_other() {
 
 #[test]
 fn jobs_with_similar_names_have_their_own_checks() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let long = "я".repeat(17);
     let names = ["db.backup", "db-backup", "DB-backup", &format!("{long}1"), &format!("{long}2")];
     let summary = json!({"jobs": names.map(|name| notice("success", name, "x"))});
@@ -240,6 +253,9 @@ fn jobs_with_similar_names_have_their_own_checks() {
 
 #[test]
 fn a_mail_server_with_only_cram_md5_gets_the_mail() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let (address, mails) = serve_mail_with("250 AUTH CRAM-MD5");
     let config = format!("url = smtp://{address}\nuser = a:b\nmail-rcpt = \"ann@a.example\"\n");
     run_script("mail", &config, &notice("failure", "a", "x"));
@@ -263,6 +279,9 @@ fn a_mail_server_with_only_cram_md5_gets_the_mail() {
 /// The worst notice comes first in a summary, and not the oldest.
 #[test]
 fn a_check_learns_only_the_last_thing_that_has_happened() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let at = |event: &str, minute: u32| {
         let mut notice = notice(event, "backup", event);
         notice["execution"]["finished_at"] = format!("2026-12-17T04:{minute}:00Z").into();
@@ -288,6 +307,9 @@ fn a_check_learns_only_the_last_thing_that_has_happened() {
 
 #[test]
 fn with_a_key_a_check_expects_the_next_success_when_the_job_is_due() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let (address, requests) = serve();
     let config = format!(
         "url = \"http://{address}/key\"\napi-url = \"http://{address}/api\"\napi-key = \"k\"\n"
@@ -318,6 +340,9 @@ fn with_a_key_a_check_expects_the_next_success_when_the_job_is_due() {
 
 #[test]
 fn alertmanager_learns_which_trouble_is_over() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let (address, requests) = serve();
     let config = format!("url = \"http://{address}/\"\n");
     let mut ends = Vec::new();
@@ -337,6 +362,9 @@ fn alertmanager_learns_which_trouble_is_over() {
 
 #[test]
 fn a_node_has_an_alert_of_its_own_but_no_check() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let (address, requests) = serve();
     let config = format!("url = \"http://{address}/key\"\n");
     let mut alerts = Vec::new();
@@ -357,6 +385,9 @@ fn a_node_has_an_alert_of_its_own_but_no_check() {
 
 #[test]
 fn a_standing_problem_has_an_alert_of_its_own_but_no_check() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let (address, requests) = serve();
     let config = format!("url = \"http://{address}/key\"\n");
     let mut alerts = Vec::new();
@@ -377,6 +408,9 @@ fn a_standing_problem_has_an_alert_of_its_own_but_no_check() {
 
 #[test]
 fn the_script_for_mails_sends_a_whole_mail() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let (address, mails) = serve_mail();
     let config = format!(
         "url = \"smtp://{address}\"\nuser = \"ann:secret\"\nmail-from = \"cron@a.example\"\n\
@@ -399,6 +433,9 @@ fn the_script_for_mails_sends_a_whole_mail() {
 
 #[test]
 fn an_agent_tells_of_a_failure_by_mail_and_by_webhook() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let (hook, requests) = serve();
     let (server, mails) = serve_mail();
     let mut password = tempfile::NamedTempFile::new().expect("a file");
@@ -439,6 +476,9 @@ fn an_agent_tells_of_a_failure_by_mail_and_by_webhook() {
 
 #[test]
 fn a_rejected_address_harms_no_other_and_is_named() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let (server, mails) = serve_mail();
     let mut agent = Agent::builder()
         .flag("--mail-host", &server.to_string())
@@ -475,6 +515,9 @@ fn a_rejected_address_harms_no_other_and_is_named() {
 
 #[test]
 fn a_deferred_address_gets_the_mail_later() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let (server, mails) = serve_mail();
     let agent = Agent::builder().flag("--mail-host", &server.to_string()).start();
     let to = "ann@a.example, grey@a.example";
@@ -511,6 +554,9 @@ fn an_agent_mails_through_sendmail_and_sends_heartbeats() {
 
 #[test]
 fn dkrons_webhooks_get_the_facts_of_each_run() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let (hook, requests) = serve();
     let agent = Agent::builder()
         .flag("--pre-webhook-endpoint", &format!("http://{hook}/pre"))
@@ -537,6 +583,9 @@ fn dkrons_webhooks_get_the_facts_of_each_run() {
 
 #[test]
 fn the_output_of_each_run_is_mailed_and_a_missing_program_is_a_warning() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
     let dir = tempfile::tempdir().expect("a directory");
     let mails = dir.path().join("mails");
     let sendmail = dir.path().join("sendmail");
@@ -562,6 +611,9 @@ fn the_output_of_each_run_is_mailed_and_a_missing_program_is_a_warning() {
 /// The first attempt gets no answer, the second one an error, and the third one is sent elsewhere.
 #[test]
 fn a_webhook_that_fails_at_first_gets_the_same_notice_again() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let (hook, requests) = serve_with(&[
         "",
         "500 Internal Server Error\r\nContent-Length: 0",
@@ -586,6 +638,9 @@ fn a_webhook_that_fails_at_first_gets_the_same_notice_again() {
 
 #[test]
 fn a_webhook_that_redirects_to_a_page_has_the_message_and_a_test_names_the_page() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let (hook, requests) = serve_with(&[
         "303 See Other\r\nLocation: /page?key\r\nContent-Length: 0",
         OK,
@@ -608,6 +663,9 @@ fn a_webhook_that_redirects_to_a_page_has_the_message_and_a_test_names_the_page(
 
 #[test]
 fn the_log_and_a_test_have_the_reason_of_a_webhook() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let (hook, _requests) = serve_with(&["400 Bad Request\r\n\r\nno channel\nat /hook/key"; 20]);
     let url = format!("http://{hook}/hook/key");
     let mut agent =
@@ -625,6 +683,9 @@ fn the_log_and_a_test_have_the_reason_of_a_webhook() {
 
 #[test]
 fn a_webhook_uses_a_proxy_that_is_passed_and_the_log_names_one_that_is_not() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     for is_passed in [false, true] {
         let (hook, direct) = serve();
         let (proxy, proxied) = serve();
@@ -643,6 +704,9 @@ fn a_webhook_uses_a_proxy_that_is_passed_and_the_log_names_one_that_is_not() {
 
 #[test]
 fn a_run_that_fails_after_its_job_was_deleted_is_notified() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let (hook, requests) = serve();
     let agent = Agent::builder().flag("--notify-webhook", &format!("http://{hook}/hook")).start();
     let dir = tempfile::tempdir().expect("a directory");

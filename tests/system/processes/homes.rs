@@ -2,7 +2,8 @@
 
 use super::demands::run_with;
 use super::text;
-use crate::common::{Agent, NOBODY, copy_program, has_root_for};
+use crate::common::{Agent, NOBODY, copy_program};
+use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown, symlink};
@@ -10,7 +11,7 @@ use std::os::unix::fs::{PermissionsExt, chown, symlink};
 /// Each agent has its own /etc/passwd and /etc/fstab, in a mount namespace.
 #[test]
 fn a_job_starts_in_the_root_directory_only_if_its_user_has_no_home() {
-    if !has_root_for("mounts") {
+    if !has(&[Need::Privileges]) {
         return;
     }
     let temp = tempfile::tempdir().expect("a directory");

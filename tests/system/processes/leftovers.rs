@@ -3,9 +3,8 @@
 
 use super::descendants::{CASES, is_gone, start_leaving, upgrade_launcher};
 use super::{executions, pid_in, run_to_end, text, wait_for_state, wait_until_alone};
-use crate::common::{
-    Agent, DEADLINE, NOBODY, Pid, alive, copy_program, has_root_for, send, wait_until,
-};
+use crate::common::{Agent, DEADLINE, NOBODY, Pid, alive, copy_program, send, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -99,7 +98,7 @@ fn the_deletion_of_a_job_with_kill_ends_what_its_runs_have_left() {
 /// Each job becomes root, as with sudo(8), while the agent is another user.
 #[test]
 fn a_run_that_the_agent_may_not_end_stays_open_and_says_why() {
-    if !has_root_for("processes of other users") {
+    if !has(&[Need::Privileges]) {
         return;
     }
     let home = tempfile::tempdir().expect("a directory");

@@ -2,7 +2,8 @@
 //! of processes without a parent.
 
 use super::{output, run_to_end, text, wait_until_alone};
-use crate::common::{Agent, DEADLINE, has_root_for, wait_until, write_program};
+use crate::common::{Agent, DEADLINE, wait_until, write_program};
+use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::fs;
 
@@ -18,7 +19,7 @@ fn jobs_run_whatever_the_agent_has_inherited() {
         ("root: a /proc that shows only processes", no_sys, "ls -d /proc/sys /proc/self", ""),
     ];
     for (what, through, command, wanted) in rows {
-        if what.starts_with("root") && !has_root_for(what) {
+        if what.starts_with("root") && !has(&[Need::Privileges]) {
             continue;
         }
         let mut agent = Agent::builder().through(through).start();

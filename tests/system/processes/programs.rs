@@ -6,6 +6,7 @@ use super::upgrades::{install, make_pipe, release, wait_for_program};
 use super::users::{output_as, start, start_with};
 use super::{text, wait_for_state};
 use crate::common::{Agent, NOBODY, copy_program, send};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown, symlink};
@@ -24,6 +25,9 @@ fn request(agent: &Agent, expected: &str) -> Value {
 
 #[test]
 fn root_runs_the_separate_launcher_unless_it_is_installed_wrongly() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let remove = |path: &Path| fs::remove_file(path).expect("it is there");
     let give_away = |path: &Path| chown(path, Some(NOBODY), None).expect("root gives it away");
     let open = |path: &Path| {
@@ -101,6 +105,9 @@ pub(crate) fn check_upgrade_from(old: &Path) {
 
 #[test]
 fn the_separate_launcher_leaves_a_request_to_the_main_program() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let Some((home, agent)) = start(&[]) else { return };
     assert_eq!(text(&request(&agent, "title.{0,100}UP"), "state"), "succeeded");
     assert_eq!(text(&request(&agent, "^x"), "reason"), "expectBody does not match the response");
@@ -131,6 +138,9 @@ fn the_separate_launcher_reloads_itself_and_reports_errors() {
 /// Another launcher without a policy becomes the program of its agent.
 #[test]
 fn the_separate_launcher_stays_without_a_policy() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
     let home = tempfile::tempdir().expect("a directory");
     let program = home.path().join(LAUNCHER);
     install(&program);

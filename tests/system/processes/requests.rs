@@ -4,6 +4,7 @@ use super::demands::run_with;
 use super::text;
 use crate::common::Agent;
 use crate::common::server::read_request;
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
@@ -77,6 +78,9 @@ fn processes_with(text: &str) -> usize {
 
 #[test]
 fn a_job_sends_a_request_and_checks_the_response() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let agent = Agent::start();
     let server = serve();
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
@@ -140,6 +144,9 @@ fn a_job_sends_a_request_and_checks_the_response() {
 /// Texts that would be options, names of files or lines of a configuration file elsewhere.
 #[test]
 fn a_request_has_exactly_the_texts_of_its_job() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let agent = Agent::start();
     let server = serve();
     let url = format!("http://{server}/200/echo");
@@ -178,6 +185,9 @@ fn a_request_has_exactly_the_texts_of_its_job() {
 
 #[test]
 fn a_request_is_redirected_as_in_dkron() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let agent = Agent::start();
     let server = serve();
     let long = "b".repeat(5_000);
@@ -201,6 +211,9 @@ fn a_request_is_redirected_as_in_dkron() {
 
 #[test]
 fn the_whole_body_is_searched_and_a_failure_keeps_its_reason() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let agent = Agent::start();
     let server = serve();
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());

@@ -1,7 +1,8 @@
 //! A launcher that is suspended counts as none, and starts nothing stale when it continues.
 
 use super::{check_long, end_long, executions, output, start_long, testify, text, wait_for_state};
-use crate::common::{Agent, DEADLINE, Net, Pid, alive, has_root_for, pass, send, wait_until};
+use crate::common::{Agent, DEADLINE, Net, Pid, alive, pass, send, wait_until};
+use bellwether_needs::{Need, has, skip};
 use serde_json::json;
 use std::fs;
 use std::time::Duration;
@@ -134,7 +135,10 @@ fn an_order_expires_in_the_hands_of_a_suspended_agent() {
 
 #[test]
 fn runs_start_if_the_clock_of_the_launcher_is_ahead_of_that_of_the_agent() {
-    if !has_root_for("a time namespace") || !std::path::Path::new("/proc/self/ns/time").exists() {
+    if !std::path::Path::new("/proc/self/ns/time").exists() {
+        return skip("time namespaces");
+    }
+    if !has(&[Need::Privileges]) {
         return;
     }
     let through = r#"unshare --time --boottime 86400 "$1" launcher --data-dir "$6" & exec "$@""#;

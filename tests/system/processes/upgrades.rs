@@ -4,6 +4,7 @@ use super::{executions, testify, text, wait_for_state, wait_until_alone};
 use crate::common::{
     Agent, DEADLINE, Pid, alive, copy_program, pass, send, wait_until, write_program,
 };
+use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
@@ -38,7 +39,8 @@ pub(crate) fn install(program: &Path) {
     fs::rename(new, program).expect("it is replaced");
 }
 
-/// Waits until the process runs the file that is at `program` now.
+/// Waits until the process runs the file that is at `program` now. A launcher lets no other
+/// process inspect it, so this takes [`Need::Privileges`].
 #[track_caller]
 pub(crate) fn wait_for_program(pid: Pid, program: &Path) {
     let wanted = fs::metadata(program).expect("it is there").ino();
@@ -105,6 +107,9 @@ fn go(agent: &Agent, count: usize) {
 /// First the agent is restarted with the new program, and then the launcher gets a signal.
 #[test]
 fn a_hundred_runs_go_on_while_their_launcher_is_upgraded() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
     let (home, mut agent) = start();
     let program = home.path().join("bellwether");
     let launcher = agent.launcher_pid();
@@ -145,6 +150,9 @@ fn a_hundred_runs_go_on_while_their_launcher_is_upgraded() {
 
 #[test]
 fn a_launcher_stays_if_the_new_program_cannot_take_over() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
     let (home, agent) = start();
     let program = home.path().join("bellwether");
     let launcher = agent.launcher_pid();

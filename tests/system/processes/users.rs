@@ -5,7 +5,8 @@ use super::demands::run_with;
 use super::upgrades::{install, wait_for_program};
 use super::{run_to_end, text};
 use crate::common::commands::wait_for_text;
-use crate::common::{Agent, DEADLINE, NOBODY, alive, as_user, has_root_for, send, wait_until};
+use crate::common::{Agent, DEADLINE, NOBODY, alive, as_user, send, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
@@ -33,7 +34,7 @@ pub(crate) fn start(args: &[&str]) -> Option<(TempDir, Agent)> {
 /// Like [`start`], after `prepare` has changed the files in the directory. The shell that starts
 /// the launcher runs the file `setup` first.
 pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(TempDir, Agent)> {
-    if !has_root_for("jobs of several users") {
+    if !has(&[Need::Privileges]) {
         return None;
     }
     let home = tempfile::tempdir().expect("a directory");
@@ -420,7 +421,7 @@ fn an_agent_without_a_launcher_of_its_own_waits_for_the_other_one() {
 
 #[test]
 fn a_launcher_refuses_to_start_unless_a_safe_file_names_its_agent() {
-    if !has_root_for("policies") {
+    if !has(&[Need::Root]) {
         return;
     }
     let home = tempfile::tempdir().expect("a directory");

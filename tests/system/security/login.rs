@@ -1,6 +1,7 @@
 //! The person behind sudo.
 
-use crate::common::{Agent, DEADLINE, copy_program, has_root_for, program, say, wait_until};
+use crate::common::{Agent, DEADLINE, copy_program, program, wait_until};
+use bellwether_needs::{Need, has, skip};
 use serde_json::json;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -11,11 +12,11 @@ const DAEMON: u32 = 1;
 
 #[test]
 fn a_change_names_the_user_who_has_logged_in_unless_a_person_could_have_forged_that() {
-    if !has_root_for("the login user") {
+    if !has(&[Need::Privileges]) {
         return;
     }
     if fs::read_to_string("/proc/self/loginuid").is_err() {
-        return say("SKIPPED, this kernel does not know who has logged in");
+        return skip("a kernel that knows who has logged in");
     }
     let shared = tempfile::tempdir().expect("a directory");
     fs::set_permissions(shared.path(), Permissions::from_mode(0o755)).expect("it is ours");

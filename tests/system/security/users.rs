@@ -1,9 +1,8 @@
 //! Other users of the machine, over TCP and the Unix socket.
 
 use super::{Route, jobs, may, routes, with_job};
-use crate::common::{
-    Agent, Client, DEADLINE, NOBODY, as_user, copy_program, has_root_for, is_root, wait_until,
-};
+use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, copy_program, is_root, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::fs;
 use std::io::ErrorKind;
@@ -15,7 +14,7 @@ const SENTENCE: &str = "this address serves root and the user that the agent run
 
 /// Does `what` as another user; without root says that it can't, and does nothing.
 fn as_nobody(what: impl FnOnce() + Send) {
-    if has_root_for("what another user gets") {
+    if has(&[Need::Root]) {
         as_user(NOBODY, what);
     }
 }
@@ -167,7 +166,7 @@ fn the_shared_socket_serves_users_and_groups_by_their_role() {
     let shared = Client::Unix(path.clone());
     let job = json!({"name": "a", "schedule": "@manually", "command": "true"});
     shared.post("/v1/jobs", &job).expect(201);
-    if !has_root_for("what other users get") {
+    if !has(&[Need::Root]) {
         return;
     }
     for (uid, reads, writes) in [(reader, 200, 403), (writer, 200, 201), (stranger, 403, 403)] {
@@ -196,7 +195,7 @@ fn unprivileged_agent() -> (TempDir, Agent) {
 
 #[test]
 fn a_file_of_another_user_is_named_with_the_cure() {
-    if !has_root_for("a file of another user") {
+    if !has(&[Need::Root]) {
         return;
     }
     let (home, mut agent) = unprivileged_agent();
@@ -209,7 +208,7 @@ fn a_file_of_another_user_is_named_with_the_cure() {
 
 #[test]
 fn an_agent_without_privileges_serves_its_own_user_and_root() {
-    if !has_root_for("an agent of another user") {
+    if !has(&[Need::Root]) {
         let agent = Agent::start();
         agent.get("/v1/jobs").expect(200);
         return check_closed_to_all(agent.pid(), "the agent");
@@ -240,7 +239,12 @@ fn an_agent_without_privileges_serves_its_own_user_and_root() {
 fn check_closed_to_all(pid: libc::pid_t, who: &str) {
     let environ = format!("/proc/{pid}/environ");
     let owner = fs::metadata(&environ).expect("it runs").uid();
-    assert_eq!(owner, 0, "{who} is open to user {owner}, with all that it holds in memory");
+    // In a user namespace, root of the host has another ID.
+    let root = fs::metadata("/proc/version").expect("Linux has it").uid();
+    assert!(
+        owner == 0 || owner == root,
+        "{who} is open to user {owner}, with all that it holds in memory"
+    );
     let read = || fs::read(&environ).map(|bytes| bytes.len());
     let read = if is_root() { as_user(NOBODY, read) } else { read() };
     assert_eq!(read.map_err(|error| error.kind()), Err(ErrorKind::PermissionDenied), "{who}");

@@ -1,7 +1,8 @@
 //! `agent --check`, and `check-config` for the services. A script takes the place of systemd;
 //! `make vm-test` uses the real one.
 
-use crate::common::{Agent, NOBODY, as_user, copy_program, has_root_for, program, write_program};
+use crate::common::{Agent, NOBODY, as_user, copy_program, program, write_program};
+use bellwether_needs::{Need, has};
 use std::fs::{self, Permissions};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
@@ -94,7 +95,7 @@ fn what_the_running_agent_holds_counts_as_free() {
     check(&mut agent_check(agent.data_dir(), &flags), 0, ": OK");
     check(&mut agent_check(&agent.home().join("other"), &flags), 2, "a.sock: address in use");
     agent.get("/ready").expect(200);
-    if has_root_for("the port of another user") {
+    if has(&[Need::Root]) {
         let other = as_user(NOBODY, || TcpListener::bind("127.0.0.1:0").unwrap());
         let flags = format!("--http-addr {}", other.local_addr().unwrap());
         check(&mut agent_check(agent.data_dir(), &flags), 2, "Address already in use");
@@ -103,7 +104,7 @@ fn what_the_running_agent_holds_counts_as_free() {
 
 #[test]
 fn check_config_checks_as_the_services_would_run_or_says_that_it_has_not() {
-    if !has_root_for("the check of a service") {
+    if !has(&[Need::Privileges]) {
         return;
     }
     let home = tempfile::tempdir().unwrap();

@@ -1,6 +1,7 @@
 //! The agent as the first process of a container: its end is the end of all other processes.
 
-use crate::common::{Agent, DEADLINE, has_root_for, send, wait_until};
+use crate::common::{Agent, DEADLINE, send, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 /// Starts the agent as process 1 of a PID namespace, with a read-only root, a `/proc` that shows
@@ -12,7 +13,7 @@ const CONTAINER: &str = r#"exec unshare --pid --fork --kill-child --mount /bin/s
 
 /// An agent in a container; `None` if this user may not make one.
 fn container() -> Option<Agent> {
-    if !has_root_for("a container") {
+    if !has(&[Need::Privileges, Need::TimeZones]) {
         return None;
     }
     let home = tempfile::tempdir().unwrap();

@@ -1,6 +1,7 @@
 //! The agent on a host that gets another name or another time zone.
 
-use crate::common::{Agent, Builder, DEADLINE, Net, has_root_for, program, wait_until};
+use crate::common::{Agent, Builder, DEADLINE, Net, program, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -36,7 +37,7 @@ fn run_on(server: &Agent, node: &str) {
 
 #[test]
 fn a_server_keeps_its_name_from_its_first_job_on_unless_it_is_given_one() {
-    if !has_root_for("another host name") {
+    if !has(&[Need::Privileges]) {
         return;
     }
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -54,7 +55,7 @@ fn a_server_keeps_its_name_from_its_first_job_on_unless_it_is_given_one() {
 
 #[test]
 fn a_worker_keeps_its_name_until_it_is_reset() {
-    if !has_root_for("another host name") {
+    if !has(&[Need::Privileges]) {
         return;
     }
     let home = tempfile::tempdir().unwrap();
@@ -80,6 +81,9 @@ fn a_worker_keeps_its_name_until_it_is_reset() {
 
 #[test]
 fn a_reload_gives_new_jobs_the_new_zone_of_the_host() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let home = tempfile::tempdir().unwrap();
     let link = home.path().join("localtime");
     let set_zone = |zone: &str| {

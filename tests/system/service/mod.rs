@@ -11,6 +11,7 @@ mod logging;
 mod proxy;
 
 use crate::common::{Agent, DEADLINE, wait_until};
+use bellwether_needs::{Need, has};
 use std::net::TcpListener;
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
@@ -102,6 +103,9 @@ fn the_first_line_names_the_whole_path_of_the_directory() {
 
 #[test]
 fn jobs_get_the_variables_that_the_agent_passes() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let agent = Agent::builder()
         .env("TZ", "Europe/Berlin")
         .env("DB_URL", "postgres://db")
@@ -155,6 +159,9 @@ fn a_new_leader_logs_how_many_jobs_it_has() {
 
 #[test]
 fn the_zone_of_new_jobs_is_that_of_the_environment() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     for (variable, offset) in [
         ("UTC0", "T00:00:00+00:00"),
         ("", "T00:00:00+00:00"),

@@ -1,6 +1,7 @@
 //! The agent behind a real nginx that has the lines from the manual.
 
-use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, has_root_for, wait_until};
+use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Read};
@@ -82,12 +83,18 @@ impl Drop for Nginx {
 
 #[test]
 fn behind_nginx_output_is_live_and_requests_may_be_slow_and_large() {
+    if !has(&[Need::Program("curl"), Need::Program("nginx")]) {
+        return;
+    }
     check("1.1");
 }
 
 /// That is the default of nginx, with which it fills a buffer first unless the response forbids it.
 #[test]
 fn output_is_also_live_if_nginx_speaks_http_1_0() {
+    if !has(&[Need::Program("curl"), Need::Program("nginx")]) {
+        return;
+    }
     check("1.0");
 }
 
@@ -165,7 +172,7 @@ const OTHER: u32 = NOBODY - 2;
 
 #[test]
 fn people_sign_on_at_nginx_and_nobody_else_can_name_them() {
-    if !has_root_for("a sign-on proxy") {
+    if !has(&[Need::Root, Need::Program("curl"), Need::Program("nginx")]) {
         return;
     }
     let home = tempfile::tempdir().unwrap();

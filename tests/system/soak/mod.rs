@@ -20,6 +20,7 @@ use crate::common::{
 use crate::survival::audit;
 use crate::survival::jobs::{BY_HAND, by_hand, every_second, is_busy, testify};
 use bellwether::rng::Rng;
+use bellwether_needs::skip;
 use commands::Commands;
 use ledger::Ledger;
 use locks::SharedLock;
@@ -67,9 +68,7 @@ fn no_due_time_starts_twice_or_is_lost_while_nodes_disks_and_launchers_fail() {
     let data = tempfile::tempdir().expect("a directory can be made");
     let network = match Network::new(NODES, data.path(), DISK_KIB + seconds * DISK_KIB_PER_SECOND) {
         Ok(network) => network,
-        Err(why) if given.is_none() && std::env::var_os("CI").is_none() => {
-            return say(&format!("SKIPPED, there are no namespaces: {why}"));
-        }
+        Err(_) if given.is_none() => return skip("ip and user namespaces"),
         Err(why) => panic!("there are no namespaces: {why}"),
     };
     let mut seed = Seed::new("soak");

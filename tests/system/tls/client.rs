@@ -5,10 +5,11 @@ use std::net::{TcpListener, TcpStream};
 
 use super::{Site, TOKEN, free_address, reload};
 use crate::common::{Agent, Certificate, DEADLINE, Keeper, LOCAL, wait_until};
+use bellwether_needs::{Need, has};
 
 #[test]
 fn each_mistake_gets_a_message_that_says_what_to_do() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     Certificate::new(site.path(), "other", LOCAL);
     let agent = site.agent().start();
     let plain = Agent::start();
@@ -48,7 +49,7 @@ fn each_mistake_gets_a_message_that_says_what_to_do() {
 
 #[test]
 fn a_port_that_expects_tls_gets_no_token_without_it() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let at = listener.local_addr().expect("it is bound");
     let scripts = [format!("jobs --addr {at}"), format!("pause --addr http://{at}")];
@@ -75,7 +76,7 @@ fn a_port_that_expects_tls_gets_no_token_without_it() {
 
 #[test]
 fn the_settings_of_this_host_lead_to_its_agent() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     Certificate::new(site.path(), "tls", "-addext subjectAltName=DNS:cron.example.com");
     let agent = site.agent().start();
     let job = serde_json::json!({"name": "found", "schedule": "@manually", "command": "true"});
@@ -92,7 +93,7 @@ fn the_settings_of_this_host_lead_to_its_agent() {
 
 #[test]
 fn the_local_dashboard_reaches_an_agent_that_needs_a_certificate() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let ann = Certificate::new(site.path(), "ann", "");
     let agent = site.agent().flag("--trusted-ca-file", &ann.file).start();
     site.check("umask 077; cat ann.crt ann.key > ann.pem", 0, "");
@@ -113,7 +114,10 @@ fn the_local_dashboard_reaches_an_agent_that_needs_a_certificate() {
 
 #[test]
 fn nginx_may_serve_the_api_below_a_path_with_and_without_tls() {
-    let site = Site::new();
+    if !has(&[Need::Program("nginx")]) {
+        return;
+    }
+    let Some(site) = Site::new() else { return };
     let mut agent = Agent::builder().flag("--token-file", &site.file("tokens")).start();
     let manual = include_str!("../../../docs/dashboard.md");
     let example = manual.split("```nginx").nth(1).and_then(|rest| rest.split("```").next());
@@ -158,7 +162,7 @@ fn nginx_may_serve_the_api_below_a_path_with_and_without_tls() {
 
 #[test]
 fn no_message_repeats_a_token_in_the_address() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let agent = site.agent().start();
     let port = agent.address();
     for (address, wanted) in [

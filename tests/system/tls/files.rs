@@ -1,9 +1,10 @@
 //! Wrong files, renewal and expiry.
 
 use bellwether::time::Wall;
+use bellwether_needs::{Need, has};
 
 use super::{DAY_S, Site, reload};
-use crate::common::{Agent, Certificate, DEADLINE, LOCAL, NOBODY, has_root_for, wait_until};
+use crate::common::{Agent, Certificate, DEADLINE, LOCAL, NOBODY, wait_until};
 
 const EXPIRY: &str = "\nbellwether_certificate_expiry_timestamp_seconds ";
 
@@ -15,7 +16,7 @@ fn expiry_of(site: &Site, file: &str) -> String {
 
 #[test]
 fn a_wrong_file_is_reported_and_all_old_files_stay_in_use() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let dir = site.path();
     Certificate::new(dir, "new", &format!("{LOCAL} -days 200"));
     Certificate::made_at(-9 * DAY_S, dir, "old", &format!("{LOCAL} -days 2"));
@@ -76,7 +77,7 @@ fn a_wrong_file_is_reported_and_all_old_files_stay_in_use() {
 
 #[test]
 fn wrong_settings_and_files_prevent_the_start() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     for (flags, code, wanted) in [
         ("--cert-file tls.crt", 2, "--cert-file: requires key-file"),
         ("--key-file tls.key", 2, "--key-file: requires cert-file"),
@@ -101,7 +102,7 @@ fn wrong_settings_and_files_prevent_the_start() {
 
 #[test]
 fn the_agent_warns_before_the_end_and_notices_it_by_itself() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     Certificate::made_at(-80 * DAY_S, site.path(), "tls", LOCAL);
     let mut agent = site.agent().start();
     let status = format!("bellwether status --addr {}/api.sock", agent.data_dir().display());
@@ -131,7 +132,7 @@ fn the_agent_warns_before_the_end_and_notices_it_by_itself() {
 
 #[test]
 fn a_renewal_needs_no_reload_and_changes_nobodys_access() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     for name in ["new", "ann", "bob"] {
         Certificate::new(site.path(), name, LOCAL);
     }
@@ -169,10 +170,10 @@ fn a_renewal_needs_no_reload_and_changes_nobodys_access() {
 
 #[test]
 fn a_key_may_be_shared_with_a_group_and_a_volume_gets_its_own_remedy() {
-    if !has_root_for("the groups of the agent") {
+    if !has(&[Need::Privileges]) {
         return;
     }
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     site.write("agent.conf", "cert-file = tls.crt\nkey-file = tls.key\n");
     let share = "cp $(command -v bellwether) .; chmod 755 . bellwether; \
                  chmod 644 agent.conf tls.crt; chgrp daemon tls.key; chmod 640 tls.key";

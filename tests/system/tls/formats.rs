@@ -7,13 +7,13 @@ use crate::common::{Certificate, LOCAL};
 const TOOLS: &str = r#"mark() { printf '\357\273\277'; }; cut() { printf %s "$(cat $1)"; }"#;
 
 /// A site where `root` has issued `ca`, and that `leaf`.
-fn site_with_chain() -> Site {
-    let site = Site::new();
+fn site_with_chain() -> Option<Site> {
+    let site = Site::new()?;
     let root = Certificate::new(site.path(), "root", "-days 900");
     let options = format!("-days 400 -CA {} -CAkey {}", root.file, root.key);
     let ca = Certificate::new(site.path(), "ca", &options);
     Certificate::new(site.path(), "leaf", &format!("{LOCAL} {}", ca.issues()));
-    site
+    Some(site)
 }
 
 /// The commands that write the files of the agent, and then `change` them.
@@ -23,7 +23,7 @@ fn written(change: &str) -> String {
 
 #[test]
 fn the_agent_uses_each_block_or_names_its_line() {
-    let site = site_with_chain();
+    let Some(site) = site_with_chain() else { return };
     Certificate::made_at(-9 * DAY_S, site.path(), "old", "-days 2");
     let agent = site.agent().start();
     let ask =
@@ -100,7 +100,7 @@ fn the_agent_uses_each_block_or_names_its_line() {
 
 #[test]
 fn the_command_line_reads_its_files_in_the_same_way() {
-    let site = site_with_chain();
+    let Some(site) = site_with_chain() else { return };
     Certificate::new(site.path(), "other", "");
     site.check(&written("{ mark; cut other.crt; cat root.crt; } > clients.crt"), 0, "");
     let agent = site.agent().flag("--trusted-ca-file", &site.file("clients.crt")).start();

@@ -4,6 +4,7 @@ use std::fs;
 
 use bellwether::sys::clock;
 use bellwether::tls::{self, Identity, Pem};
+use bellwether_needs::skip;
 
 use super::{DAY_S, Site, reload};
 use crate::common::{Agent, Certificate, LOCAL};
@@ -12,7 +13,7 @@ const NO_CA: &str = "-addext basicConstraints=CA:FALSE";
 
 #[test]
 fn only_a_valid_ca_can_issue_for_a_client_or_a_server() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let dir = site.path();
     site.check("cp tls.crt clients.crt", 0, "");
     let gate = site.agent().flag("--trusted-ca-file", &site.file("clients.crt")).start();
@@ -52,7 +53,7 @@ fn only_a_valid_ca_can_issue_for_a_client_or_a_server() {
 
 #[test]
 fn version_1_works_for_a_root_and_a_client_is_told_that_it_does_not() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let dir = site.path();
     let ca = Certificate::new(dir, "ca", "");
     Certificate::new(dir, "ann", &ca.issues());
@@ -62,7 +63,7 @@ fn version_1_works_for_a_root_and_a_client_is_told_that_it_does_not() {
     let sign = "openssl x509 -req -CA ca.crt -CAkey ca.key";
     site.check(&format!("{} | {sign} > old.crt", request("old")), 0, "");
     if !site.check("openssl x509 -text -in old.crt", 0, "").contains("Version: 1") {
-        return crate::common::say("SKIPPED, this openssl writes only version 3");
+        return skip("an openssl that writes certificates of version 1");
     }
     let agent = site.agent().flag("--trusted-ca-file", &ca.file).start();
     let curl = "curl -sS --cacert tls.crt -H \"Authorization: Bearer $TOKEN\" -w ' %{http_code}'";
@@ -84,7 +85,7 @@ fn version_1_works_for_a_root_and_a_client_is_told_that_it_does_not() {
 
 #[test]
 fn listed_clients_have_the_subject_and_the_fingerprint_that_openssl_prints() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     Certificate::new(site.path(), "ann", &format!("{NO_CA} -subj /O=Shop/CN=ann"));
     site.check("cat ann.crt tls.crt > clients.crt", 0, "");
     let pem =

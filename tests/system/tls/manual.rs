@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use super::{Site, TOKEN, free_address, reload};
 use crate::common::{Agent, Certificate, Client, DEADLINE, Keeper, LOCAL, wait_until};
+use bellwether_needs::{Need, has};
 
 /// The examples of the page in their order, for the directory of `site`.
 pub(crate) fn examples(site: &Site) -> Vec<String> {
@@ -22,7 +23,10 @@ pub(crate) fn examples(site: &Site) -> Vec<String> {
 
 #[test]
 fn the_recipes_work() {
-    let site = Site::new();
+    if !has(&[Need::Program("prometheus")]) {
+        return;
+    }
+    let Some(site) = Site::new() else { return };
     let examples = <[String; 12]>::try_from(examples(&site)).expect("each example is tested");
     let [
         make,

@@ -15,6 +15,7 @@ use std::process::{Command, Stdio};
 
 use crate::common::{Agent, Builder, Certificate, LOCAL, program};
 use bellwether::api::{Role, token_line};
+use bellwether_needs::{Need, has};
 use tempfile::TempDir;
 
 const TOKEN: &str = "bw_tls";
@@ -27,13 +28,17 @@ struct Site {
 }
 
 impl Site {
-    fn new() -> Self {
+    /// `None` skips the test on a host without the programs that make and use certificates.
+    fn new() -> Option<Self> {
+        if !has(&[Need::Program("curl"), Need::Program("faketime"), Need::Program("openssl")]) {
+            return None;
+        }
         let dir = tempfile::tempdir().expect("a directory");
         let site = Self { certificate: Certificate::new(dir.path(), "tls", LOCAL), dir };
         site.write("tokens", &token_line("ann", Role::Admin, TOKEN).expect("a name"));
         fs::create_dir_all(site.path().join(".config/bellwether")).expect("room");
         site.write(".config/bellwether/token", TOKEN);
-        site
+        Some(site)
     }
 
     fn path(&self) -> &Path {

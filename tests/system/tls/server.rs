@@ -6,11 +6,12 @@ use std::net::TcpStream;
 use std::process::Stdio;
 
 use bellwether::tls::Stream;
+use bellwether_needs::{Need, has};
 use serde_json::json;
 
 use super::{DAY_S, Site, TOKEN, reload};
 use crate::browser::driver::Browser;
-use crate::common::{Agent, Certificate, DEADLINE, LOCAL, NOBODY, as_user, is_root, wait_until};
+use crate::common::{Agent, Certificate, DEADLINE, LOCAL, NOBODY, as_user, wait_until};
 
 const CURL: &str = "curl -sS -m 20 --cacert tls.crt -w ' status %{http_code}'";
 
@@ -31,7 +32,7 @@ fn get(stream: &mut dyn Stream, path: &str) -> String {
 
 #[test]
 fn curl_and_openssl_get_tls_1_2_and_1_3_and_nothing_else() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let mut agent = site.certificate.serves(Agent::builder()).start();
     let at = agent.address();
     let job = r#"--json '{"name": "a", "schedule": "@manually", "command": "true"}'"#;
@@ -60,7 +61,7 @@ fn curl_and_openssl_get_tls_1_2_and_1_3_and_nothing_else() {
     agent.wait_for_log("a TLS connection has failed");
     let grants = agent.unix().get("/v1/audit/node?action=grant").expect(200).text();
     assert!(grants.contains("client-cert-auth"), "{grants}");
-    if is_root() {
+    if has(&[Need::Root]) {
         let stream = as_user(NOBODY, || TcpStream::connect(at)).expect("it listens");
         let stream = site.certificate.client(None).0.connect("127.0.0.1", Box::new(stream));
         assert!(get(&mut *stream.expect("a handshake"), "/v1/jobs").starts_with("401"));
@@ -69,7 +70,7 @@ fn curl_and_openssl_get_tls_1_2_and_1_3_and_nothing_else() {
 
 #[test]
 fn each_kind_of_key_and_a_long_chain_work() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let agent = site.agent().start();
     let ask = format!("{} && {CURL} https://{}/health", reload(&agent), agent.address());
     let names: Vec<_> = (0..1_500).map(|number| format!("DNS:host-{number}.example.com")).collect();
@@ -95,7 +96,7 @@ fn each_kind_of_key_and_a_long_chain_work() {
 
 #[test]
 fn a_client_certificate_is_a_gate_before_the_token() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let dir = site.path();
     let ca = Certificate::new(dir, "ca", "");
     let other_ca = Certificate::new(dir, "other", "");
@@ -169,7 +170,7 @@ fn a_client_certificate_is_a_gate_before_the_token() {
 
 #[test]
 fn large_bodies_and_followed_output_arrive_whole() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let agent = site.agent().start();
     let at = agent.address();
     let gate = site.file("gate");
@@ -220,7 +221,7 @@ fn large_bodies_and_followed_output_arrive_whole() {
 
 #[test]
 fn stalled_handshakes_give_way_and_cannot_hoard_memory() {
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     // The beginning of a ClientHello of 65,000 bytes, in records of the largest size.
     let mut hello = [&[22, 3, 1, 0x40, 0][..], &[0; 0x4000]].concat().repeat(3);
     hello[5..9].copy_from_slice(&[1, 0, 0xfd, 0xe8]);
@@ -246,7 +247,7 @@ fn stalled_handshakes_give_way_and_cannot_hoard_memory() {
 #[test]
 fn chromium_shows_the_dashboard_and_changes_a_job() {
     let Some(browser) = Browser::start() else { return };
-    let site = Site::new();
+    let Some(site) = Site::new() else { return };
     let agent = site.certificate.serves(Agent::builder()).start();
     let tab = browser.tab();
     // As a user does who confirms the warning about a self-signed certificate.

@@ -5,8 +5,9 @@ mod typos;
 
 use super::routes;
 use crate::common::server::read_request;
-use crate::common::{Agent, Builder, DEADLINE, Reply, program, wait_until};
+use crate::common::{Agent, Builder, DEADLINE, Reply, program, wait_until, write_program};
 use bellwether::api::{Role, token_line};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
@@ -142,6 +143,10 @@ impl Site {
         let line = token_line("ann", Role::Audit, TOKEN).expect("a name");
         let agent = Agent::builder().flag("--token-file", &self.write("tokens", &line));
         let agent = agent.flag("--log-level", "debug");
+        // No mail must reach the mail server of the host.
+        write_program(&self.home.path().join("sendmail"), "#!/bin/sh\ncat >/dev/null\n");
+        let agent =
+            agent.env("PATH", &format!("{}:{}", dir(""), std::env::var("PATH").expect("set")));
         let agent = agent.flag("--notify-webhook", &format!("http://{}/alerts", self.server));
         agent.flag("--jobs-dir", &dir("jobs.d")).flag("--cron-dir", &dir("cron.d"))
     }
@@ -244,6 +249,9 @@ fn run_all(agent: &Agent) {
 
 #[test]
 fn no_typo_in_a_job_file_shows_a_secret() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let site = Site::new();
     let mut leaks = Leaks::default();
     for (number, text) in site.texts(&[&JOB_FILES[..], &COMMANDS].concat()).iter().enumerate() {
@@ -263,6 +271,9 @@ fn no_typo_in_a_job_file_shows_a_secret() {
 
 #[test]
 fn no_typo_in_a_crontab_shows_a_secret() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let site = Site::new();
     let mut leaks = Leaks::default();
     for (number, text) in site.texts(&CRONTABS).iter().enumerate() {
@@ -276,6 +287,9 @@ fn no_typo_in_a_crontab_shows_a_secret() {
 
 #[test]
 fn no_typo_in_a_request_shows_a_secret() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
     let site = Site::new();
     let mut leaks = Leaks::default();
     let agent = site.agent().start();
