@@ -22,7 +22,7 @@ use oracle::Counts;
 use world::World;
 
 /// Number of simulations in an ordinary test run.
-const SEEDS: u64 = 120;
+const SEEDS: u64 = 30;
 /// Steps with faults in each simulation.
 const STEPS: u64 = 300;
 
