@@ -1,5 +1,11 @@
 //! bellwether: a distributed cron daemon that neither loses a scheduled run nor starts one twice.
 //!
+//! # Use as a library
+//! The parsers are what is meant for outside use: [`cron`] for schedules, [`job`] for definitions,
+//! [`crontab`] and [`timers`]. The other modules are public because the crates of the program use
+//! each other. A released path stays, as a deprecated alias if its item is renamed. Items that are
+//! hidden from this documentation may change at any time.
+//!
 //! # Design
 //! All decisions are made by pure state machines; thin modules around them handle sockets, files,
 //! processes and clocks. [`node::Node`] takes an input and the time, and returns effects. It has no

@@ -16,6 +16,7 @@ mod backup;
 mod change;
 mod cluster;
 mod dashboard;
+mod deprecated;
 mod error;
 pub mod host;
 mod index;
@@ -51,6 +52,8 @@ pub use cluster::health::{
 pub use cluster::members_by_status;
 pub use cluster::voters::why_no_journal;
 pub use dashboard::dashboard_page;
+#[allow(deprecated, reason = "it was released")]
+pub use deprecated::{CallerName, Principal};
 pub use error::{ApiError, ErrorCode, Remedy};
 pub use host::HostStatus;
 pub use index::Overview;

@@ -37,6 +37,10 @@ pub struct Assignment<'a, K: 'static> {
     pub column: usize,
 }
 
+/// The name in version 0.3.0.
+#[deprecated(since = "0.4.0", note = "use `Assignment`")]
+pub type Entry<'a, K> = Assignment<'a, K>;
+
 /// An error in a file.
 #[derive(Debug)]
 pub struct Error {

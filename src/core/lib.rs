@@ -3,7 +3,6 @@
 #![forbid(unsafe_code)]
 
 // The paths of version 0.4.0.
-#[doc(hidden)]
 pub use {
     bellwether_cron as cron, bellwether_job as job, bellwether_json as json,
     bellwether_json::json_struct,

@@ -140,6 +140,12 @@ pub fn report_suppressed(now: Mono) -> Option<Mono> {
     if next == NEVER { None } else { Some(next) }
 }
 
+/// The name in version 0.3.0.
+#[deprecated(since = "0.4.0", note = "use `report_suppressed`")]
+pub fn tell_left_out(now: Mono) -> Option<Mono> {
+    report_suppressed(now)
+}
+
 impl Log for DaemonLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         metadata.level() <= log::max_level()

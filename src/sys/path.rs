@@ -146,7 +146,7 @@ fn is_safe_component(metadata: &Metadata) -> bool {
 }
 
 /// Checks that this is a regular file which root owns, and which only root can write.
-fn check_root_file(metadata: &Metadata) -> io::Result<()> {
+pub(crate) fn check_root_file(metadata: &Metadata) -> io::Result<()> {
     if metadata.is_file() && metadata.uid() == 0 && metadata.mode() & OTHERS_WRITE == 0 {
         return Ok(());
     }

@@ -12,6 +12,7 @@
 mod audit;
 mod clock;
 mod conditions;
+mod deprecated;
 mod idempotency;
 mod interruptions;
 mod jobs;
@@ -29,6 +30,8 @@ mod unapplied;
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overridden};
 pub use audit::{AUDIT_MAX, AuditCounts};
 pub use clock::RELEASE;
+#[allow(deprecated, reason = "it was released")]
+pub use deprecated::SkipEntry;
 pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,

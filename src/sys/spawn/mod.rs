@@ -23,6 +23,10 @@ pub(crate) use child::close_above;
 use child::{ChildFds, ChildPlan, REPORT_BYTES, child, decode_report};
 pub use image::{DirFallback, FAILED_CODE, Image, SHELL, SpawnStep, StartError};
 
+/// The name in version 0.3.0.
+#[deprecated(since = "0.4.0", note = "use `DirFallback`")]
+pub type OrRoot = DirFallback;
+
 /// How the descendants of a child can be found later.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Containment<'a> {
