@@ -11,7 +11,7 @@
 #                    otherwise if syft and jq are installed
 # GLIBC_MAX          the newest glibc that the programs of dist may need; default: 2.34
 # PROGRAM            a program that is built already, for this machine, with its launcher beside it
-# SOURCE_DATE_EPOCH  the time of every file; default: that of the last commit
+# SOURCE_DATE_EPOCH  the time of every file; default: that of the last commit, or of Cargo.toml
 #
 # The same source and the same tools produce the same bytes in every directory and at every
 # time.
@@ -27,7 +27,7 @@ native=$(uname -m | sed -e s/x86_64/amd64/ -e s/aarch64/arm64/)
 cargo_home=${CARGO_HOME:-$HOME/.cargo}
 mkdir -p "${CARGO_TARGET_DIR:=target}/packages"
 target=$(cd "$CARGO_TARGET_DIR/packages" && pwd -P)
-: "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct)}"
+: "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct 2>/dev/null || stat -c %Y Cargo.toml)}"
 export SOURCE_DATE_EPOCH CARGO_TARGET_DIR="$target" LC_ALL=C TZ=UTC
 
 warn() { echo "build.sh: $*" >&2; }
