@@ -35,7 +35,7 @@ check: lint
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 
-SCRIPTS = .ci/run $(wildcard fuzz/*.sh tests/*.sh tests/*/*.sh packaging/*.sh packaging/*/*.sh \
+SCRIPTS = .ci/run $(wildcard examples/*.sh fuzz/*.sh tests/*.sh tests/*/*.sh packaging/*.sh \
           packaging/deb/post* packaging/deb/pre* packaging/notify/*) tests/screenshot/work
 
 # The configuration is for ESLint 6, which Debian has, to 8. Elsewhere, set ESLINT='npx eslint@8'.
@@ -53,9 +53,10 @@ audit:
 setup:
 	sh tests/setup.sh
 
-# An agent in the foreground with a job that can be watched.
-run: build
-	BELLWETHER="$(CARGO_TARGET_DIR)/debug/bellwether" sh packaging/examples/run.sh
+# An agent in the foreground, with a job. examples/run.sh lists the variables, such as HTTP_ADDR.
+run:
+	$(CARGO) build --locked --profile quick
+	@BELLWETHER="$(CARGO_TARGET_DIR)/quick/bellwether" exec sh examples/run.sh
 
 bench:
 	$(CARGO) bench --locked -p bellwether --bench agent

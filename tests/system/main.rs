@@ -22,6 +22,7 @@ mod crontab;
 mod disk_full;
 mod durability;
 mod files;
+mod get_started;
 mod golden;
 mod harness;
 mod import;
