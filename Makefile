@@ -207,9 +207,9 @@ vm-test:
 arm64-test:
 	CARGO="$(CARGO)" sh tests/packages/arm64.sh
 
-# Starts per second in the same machine: with cgroups, without them, and with systemd-run.
+# In such guests: starts per second, the time to start a unit, and what a run writes to the disk.
 vm-bench:
-	SUITES=bookworm sh tests/guests/run.sh bench
+	SUITES=bookworm sh tests/guests/run.sh bench bench-units bench-small
 
 # A program that needs no library of the system. Its encryption needs a C compiler for musl.
 static_target ?= $(shell uname -m)-unknown-linux-musl
