@@ -25,18 +25,35 @@ add_job() {
         fi
         sleep 0.1
     done
-    api POST /v1/jobs -d "$JOB" || return 0
+    if api /v1/jobs/hello 2>/dev/null; then
+        printf '\n%s\n' 'The job "hello" exists already, and stays as it is.'
+    elif api POST /v1/jobs -d "$JOB"; then
+        : >"$temporary/added"
+        printf '\n%s\n' 'The example job "hello" runs every five seconds, and is deleted at the end.'
+    else
+        return 0
+    fi
     cat <<END
-
-The job "hello" runs every five seconds, and its runs appear below.
 
     Dashboard      open http://$1/ in a browser
     API            curl 'http://$1/v1/jobs?pretty'
     Command line   $program status --addr $1
 
-Ctrl-C stops the agent. Its jobs stay in $data.
+Runs appear below. Ctrl-C stops the agent; its launcher lets open runs finish.
+Your own jobs stay in $data, and the next start reports what they
+have missed.
 
 END
+}
+
+# The next start would report each due time of the example job as missed.
+# shellcheck disable=SC2317 # a trap calls it
+stop() {
+    must_wait=true
+    if rm "$temporary/added" 2>/dev/null; then
+        api DELETE /v1/jobs/hello 2>/dev/null || :
+    fi
+    kill -TERM "$agent" 2>/dev/null || :
 }
 
 # Prints the log on standard input in a shorter form, and acts on the lines about the start.
@@ -66,17 +83,17 @@ trap 'rm -rf "$temporary"' EXIT
 mkfifo "$temporary/log"
 # An empty configuration, so that the one of an installed package does not apply.
 : >"$temporary/bellwether.conf"
-"$program" agent --config "$temporary/bellwether.conf" --data-dir "$data" --http-addr "$http" \
-    --log-format text --log-level info 2>"$temporary/log" &
+# In a session of its own, so that Ctrl-C reaches it only through stop.
+setsid "$program" agent --config "$temporary/bellwether.conf" --data-dir "$data" \
+    --http-addr "$http" --log-format text --log-level info 2>"$temporary/log" &
 agent=$!
 follow_log <"$temporary/log" &
-# Pass the signal on to the agent, whether it came from the terminal or from kill.
-trap 'kill -TERM "$agent" 2>/dev/null || :' INT TERM HUP
+trap stop INT QUIT TERM HUP
 
-# A signal interrupts the first wait; the loop then waits until the agent has stopped.
-status=0
-wait "$agent" || status=$?
-while kill -0 "$agent" 2>/dev/null; do
+# A signal interrupts wait, whose status is then not that of the agent.
+must_wait=true
+while $must_wait; do
+    must_wait=false
     status=0
     wait "$agent" || status=$?
 done

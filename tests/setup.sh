@@ -78,7 +78,7 @@ component() {
 # axe-core checks the accessibility of the dashboard. Debian has no package of it.
 AXE_VERSION=4.14.1
 AXE_SHA256=29348999450cdf2849a8e70b7912fc2da85a849da39c0d0d5394f51d4a9ed95c
-axe=${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/tmp/axe.min.js
+axe=${CARGO_TARGET_DIR:-$(cd "$(dirname "$0")/.." && pwd)/target}/tmp/axe.min.js
 
 has_axe() { echo "$AXE_SHA256  $axe" | sha256sum --check --status 2>/dev/null; }
 
@@ -91,7 +91,7 @@ install_axe() {
     rm -rf "$folder"
     if ! has_axe; then
         rm -f "$axe"
-        echo "the tests need axe.min.js of the npm package axe-core $AXE_VERSION as $axe" >&2
+        echo "npm pack axe-core@$AXE_VERSION gave no valid axe.min.js; the tests need it as $axe" >&2
         status=1
     fi
 }

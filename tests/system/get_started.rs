@@ -32,10 +32,20 @@ fn make_run_shows_the_runs_of_a_job_and_the_dashboard_until_it_is_stopped() {
     script.wait_for_log("Hello, world");
     assert!(script.stop().success());
     assert!(client.try_request("GET", "/health", &[], None).is_err(), "the agent still runs");
+    Agent::builder().data_dir(script.data_dir()).start().get("/v1/jobs/hello").expect(404);
+}
 
-    script.relaunch();
+#[test]
+fn make_run_neither_changes_nor_deletes_a_job_of_the_user() {
+    let mut agent = Agent::start();
+    let job = r#"{"name": "hello", "schedule": "@manually", "command": "true"}"#;
+    agent.post("/v1/jobs", job).expect(201);
+    agent.stop();
+    let mut script = make_run(ANY_PORT).data_dir(agent.data_dir()).launch();
     printed_address(&mut script);
-    assert_ne!(script.unix().get("/v1/jobs/hello").expect(200).json()["success_count"], 0);
+    assert!(script.stop().success());
+    agent.restart();
+    assert_eq!(agent.get("/v1/jobs/hello").expect(200).json()["command"], "true");
 }
 
 #[test]
