@@ -3,7 +3,6 @@ use std::time::Duration;
 
 use bellwether_base::time::Wall;
 use bellwether_cron::Zone;
-use bellwether_needs::{Need, has};
 
 use super::*;
 use bellwether_job_files::local_context;
@@ -11,11 +10,12 @@ use bellwether_job_files::local_context;
 /// 2027-01-15.
 const NOW: Wall = Wall(1_800_000_000_000);
 
-/// The zones that the tests name, with the rules of this system.
-fn system_zones() -> BTreeMap<String, Zone> {
+/// The zones that the tests name, with rules that no update of the host changes.
+fn stored_zones() -> BTreeMap<String, Zone> {
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/testdata/zones");
     let mut zones = BTreeMap::new();
     for name in ["America/Havana", "Asia/Tokyo", "Europe/Paris", "UTC"] {
-        let bytes = std::fs::read(format!("/usr/share/zoneinfo/{name}")).unwrap();
+        let bytes = std::fs::read(format!("{dir}/{name}")).unwrap();
         zones.insert(name.to_owned(), Zone::from_tzif(name, &bytes).unwrap());
     }
     zones
@@ -28,7 +28,7 @@ fn import(name: &str, timer: &str, service: &str) -> (String, String) {
 
 /// The same for a timer in the file `path`.
 fn import_from(path: &str, name: &str, timer: &str, service: &str) -> (String, String) {
-    let zones = system_zones();
+    let zones = stored_zones();
     let zone = zones["Europe/Paris"].clone();
     let mut import =
         Import::new(Host { context: local_context(&zones, NOW), zone: &zone, node: None });
@@ -66,9 +66,6 @@ fn check_calendars(calendars: &str, values: &str, remark: &str) {
 
 #[test]
 fn a_calendar_becomes_a_schedule_with_the_same_times() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     for (calendar, values) in [
         ("minutely", "* 0-23 * * *"),
         ("hourly utc", "0 * * * *; UTC"),
@@ -108,9 +105,6 @@ fn a_calendar_becomes_a_schedule_with_the_same_times() {
 
 #[test]
 fn a_remark_names_the_next_run_for_a_time_that_the_clock_skips() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     check_calendars("02:30", "30 2 * * *", "next at 2027-03-28 03:00 Europe/Paris");
     check_calendars("03-25 02:30", "30 2 25 3 *", "next at 2029-03-25 03:00");
     check_calendars("daily America/Havana", "0 0 * * *; America/Havana", "2027-03-14 01:00");
@@ -120,9 +114,6 @@ fn a_remark_names_the_next_run_for_a_time_that_the_clock_skips() {
 
 #[test]
 fn a_calendar_that_no_job_can_have_is_left_out_with_the_reason() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     for (calendar, why) in [
         ("5min", "left out: t:2: OnCalendar=5min: \"5min\" is not a date"),
         ("dayly", "is no day of the week"),
@@ -157,9 +148,6 @@ fn a_calendar_that_no_job_can_have_is_left_out_with_the_reason() {
 
 #[test]
 fn a_persistent_timer_and_an_interval_are_caught_up() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     for (lines, values, remark) in [
         ("OnCalendar=daily", "skip", ""),
         ("OnCalendar=daily\nPersistent=yes\nPersistent=off", "skip", ""),
@@ -174,9 +162,6 @@ fn a_persistent_timer_and_an_interval_are_caught_up() {
 
 #[test]
 fn a_random_delay_becomes_as_much_spread_as_the_job_may_have() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     for (lines, values, remark) in [
         ("OnCalendar=daily\nRandomizedDelaySec=6000", "1h40m", ""),
         ("OnCalendar=daily\nRandomizedDelaySec=1h\nRandomizedDelaySec=0", "", ""),
@@ -192,9 +177,6 @@ fn a_random_delay_becomes_as_much_spread_as_the_job_may_have() {
 
 #[test]
 fn other_triggers_become_an_interval_or_a_remark() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     for (lines, schedule, remark) in [
         ("OnBootSec=15min\nOnUnitActiveSec=1d", "@every 24h", "does not run after a boot"),
         ("OnActiveSec=1\nOnUnitInactiveSec=90", "@every 1m30s", "not from the end of the last run"),
@@ -214,9 +196,6 @@ fn other_triggers_become_an_interval_or_a_remark() {
 
 #[test]
 fn lines_are_read_as_systemd_reads_them() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     for (lines, schedule, remark) in [
         (" OnCalendar =\t4:00 \r\n#OnCalendar=5:00\r; OnCalendar=6:00", "0 4 * * *", ""),
         ("OnCalendar=Mon\\\r\n# comment\n  4:00", "0 4 * * MON", ""),
@@ -244,9 +223,6 @@ fn lines_are_read_as_systemd_reads_them() {
 
 #[test]
 fn the_service_has_the_name_of_the_timer_or_that_in_unit() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     for (lines, unit, remark) in [
         ("", "a-b@c.service", ""),
         ("Unit=x.service\nUnit=y.service", "x.service", ""),
@@ -261,9 +237,6 @@ fn the_service_has_the_name_of_the_timer_or_that_in_unit() {
 
 #[test]
 fn a_service_that_a_job_cannot_start_is_left_out() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     for (service, why) in [
         ("[Service]\nRemainAfterExit=yes", "a.service has RemainAfterExit"),
         ("[Service]\nRestart=on-failure", "a.service has Restart"),
@@ -281,9 +254,6 @@ fn a_service_that_a_job_cannot_start_is_left_out() {
 
 #[test]
 fn the_handover_stops_just_that_timer_for_good_or_the_timer_is_left_out() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     let local = "/etc/systemd/system/a.timer";
     for (path, install, service, action, remark) in [
         ("t", "", "After=a.timer\nWants=b.timer", "disable", ""),
@@ -309,9 +279,6 @@ fn the_handover_stops_just_that_timer_for_good_or_the_timer_is_left_out() {
 
 #[test]
 fn a_time_during_a_run_is_made_up_as_by_systemd() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     for (lines, concurrency, remark) in [
         ("OnCalendar=daily", "queue", ""),
         ("OnCalendar=daily\nDeferReactivation=yes", "forbid", ""),
@@ -324,9 +291,6 @@ fn a_time_during_a_run_is_made_up_as_by_systemd() {
 
 #[test]
 fn a_name_stays_one_word_in_each_place() {
-    if !has(&[Need::TimeZones]) {
-        return;
-    }
     let timer = "\u{feff}[Unit]\nDescription=Of %I\x1b\n[Timer]\nUnit=a.service\nOnCalendar=daily";
     let (text, _) = import("-a@b\\x2dc-d.timer", timer, "[Service]");
     for line in ["[a-b-x2dc-d]", "displayname = Of b-c/d\\x1b", "--now -- '-a@b\\x2dc-d.timer'"] {

@@ -249,7 +249,7 @@ fn time(text: &str, place: &str) -> Second {
     civil::parse_rfc3339(text).unwrap_or_else(|| panic!("{place}: no time: {text}")).second()
 }
 
-/// The zones of the system's tzdata.
+/// The zones in `tests/testdata/zones`, and all others from the system's tzdata.
 #[derive(Default)]
 struct SystemZones(RefCell<HashMap<String, Zone>>);
 
@@ -261,7 +261,11 @@ impl Zones for SystemZones {
         if let Some(zone) = self.0.borrow().get(name) {
             return Some(zone.clone());
         }
-        let path = Path::new("/usr/share/zoneinfo").join(name);
+        let mut path =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata/zones").join(name);
+        if !path.exists() {
+            path = Path::new("/usr/share/zoneinfo").join(name);
+        }
         let bytes = std::fs::read(&path).unwrap_or_else(|e| {
             panic!("{}: {e}; the tests need the zones of Debian's package tzdata", path.display())
         });
