@@ -77,13 +77,17 @@ pub fn is_running(root: &Path) -> bool {
 mod tests {
     use std::os::unix::fs::PermissionsExt;
 
-    use bellwether_sys::user;
+    use bellwether_needs::{Need, has};
 
     use super::*;
 
     #[test]
     fn only_the_lines_that_a_running_cron_reads_count() {
         const LINE: &str = "MAILTO=\"\"\n15 2 * * * root dump\n";
+        // Cron reads only the files of root.
+        if !has(&[Need::Root]) {
+            return;
+        }
         for (process, name, mode, text, is_found) in [
             ("cron", "etc/cron.d/dump", 0o644, LINE, true),
             ("cron", "etc/crontab", 0o644, LINE, true),
@@ -109,8 +113,7 @@ mod tests {
                 cron_line("root", "15 2 * * *", "dump || true", std::iter::empty()),
                 format!("/{name}:2"),
             );
-            // Cron reads only the files of root.
-            let wanted = Vec::from_iter((is_found && user::uid() == 0).then_some(line));
+            let wanted = Vec::from_iter(is_found.then_some(line));
             assert_eq!(
                 running_lines(root.path(), None),
                 wanted,

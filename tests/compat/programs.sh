@@ -27,14 +27,26 @@ build() {
     mv "$cache/partial-$$" "$cache/bellwether-$1"
 }
 
+logs=$(mktemp -d)
+trap 'rm -rf "$logs"' EXIT
 status=0
+
+# run VARIABLE=PROGRAM ARGUMENT...: runs these tests. One that is skipped does not count as passed.
+run() {
+    assignment=$1
+    shift
+    : >"$logs/skips"
+    env "$assignment" TEST_SKIPS="$logs/skips" "$cargo" test --locked --test system -- "$@" \
+        >"$logs/output" || status=1
+    awk -f tests/results/mark-skips.awk "$logs/skips" "$logs/output"
+}
+
 for commit; do
     program=$cache/bellwether-$commit
     [ -x "$program" ] || build "$commit"
     echo "compat: $commit"
     export GOLDEN_BASELINE="$commit"
-    GOLDEN_PROGRAM=$program "$cargo" test --locked --test system -- \
-        golden::cluster:: golden::directory:: golden::restore:: golden::sealed:: || status=1
-    GOLDEN_RELEASED=$program "$cargo" test --locked --test system golden:: -- --ignored || status=1
+    run GOLDEN_PROGRAM="$program" golden::cluster:: golden::directory:: golden::restore:: golden::sealed::
+    run GOLDEN_RELEASED="$program" golden:: --ignored
 done
 exit "$status"

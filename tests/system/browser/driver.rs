@@ -4,7 +4,7 @@
 
 use crate::common::{DEADLINE, Keeper, is_root, wait_until};
 use bellwether::text::from_base64;
-use bellwether_needs::skip;
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::cell::{RefCell, RefMut};
 use std::fs;
@@ -12,7 +12,7 @@ use std::io::{self, BufRead, BufReader, PipeWriter, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::sync::{Condvar, LazyLock, Mutex, MutexGuard};
+use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::Instant;
 use tempfile::TempDir;
 
@@ -111,11 +111,6 @@ fn pool() -> MutexGuard<'static, Pool> {
 }
 
 impl Chromium {
-    fn is_installed() -> bool {
-        let found = Command::new("chromium").arg("--version").stdin(Stdio::null()).output();
-        found.is_ok_and(|output| output.status.success())
-    }
-
     fn start() -> Self {
         let profile = tempfile::tempdir().expect("a folder for the profile can be made");
         let (input, commands) = io::pipe().expect("a pipe");
@@ -171,9 +166,7 @@ impl Browser {
     /// Waits for a free browser. `None` skips the test on a host without one. A test calls this
     /// before it starts its agents, which would otherwise wait too.
     pub(crate) fn start() -> Option<Self> {
-        static IS_INSTALLED: LazyLock<bool> = LazyLock::new(Chromium::is_installed);
-        if !*IS_INSTALLED {
-            skip("chromium");
+        if !has(&[Need::Program("chromium")]) {
             return None;
         }
         let (permit, idle) = Permit::take();

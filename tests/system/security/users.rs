@@ -246,6 +246,9 @@ fn check_closed_to_all(pid: libc::pid_t, who: &str) {
         "{who} is open to user {owner}, with all that it holds in memory"
     );
     let read = || fs::read(&environ).map(|bytes| bytes.len());
+    if is_root() && !has(&[Need::Root]) {
+        return;
+    }
     let read = if is_root() { as_user(NOBODY, read) } else { read() };
     assert_eq!(read.map_err(|error| error.kind()), Err(ErrorKind::PermissionDenied), "{who}");
 }
