@@ -72,6 +72,8 @@ pub(super) struct ProblemList {
     progress: BTreeMap<Source, Progress>,
     seen_jobs: BTreeSet<JobId>,
     seen_groups: BTreeSet<Rc<GroupName>>,
+    /// The jobs that are only counted, by their group. Several sources may have the same job.
+    unexamined: BTreeMap<Option<Rc<GroupName>>, BTreeSet<JobId>>,
     tallies: VecDeque<GroupTally>,
     found: Problems,
 }
@@ -89,7 +91,6 @@ struct Progress {
     read: usize,
     /// The groups, and the jobs without one.
     examined: usize,
-    unexamined: usize,
 }
 
 impl ProblemList {
@@ -124,7 +125,7 @@ impl ProblemList {
         }
         let Problems { mut jobs, groups, .. } = std::mem::take(&mut self.found);
         jobs.stable_sort_by_key(rank);
-        let unexamined = self.progress.values().map(|it| it.unexamined).max().unwrap_or(0);
+        let unexamined: usize = self.unexamined.values().map(BTreeSet::len).sum();
         let count = groups.iter().map(JobGroup::problem_jobs).sum::<usize>() + unexamined;
         Ok(Problems { jobs, groups: ordered(groups), count })
     }
@@ -141,8 +142,14 @@ impl ProblemList {
         let is_taken = !is_known && progress.examined < EXAMINED_MAX;
         if is_taken {
             progress.examined += 1;
+            let counted = self.unexamined.entry(group.cloned()).or_default();
+            if group.is_some() {
+                counted.clear();
+            } else {
+                counted.remove(&id);
+            }
         } else if !is_known {
-            progress.unexamined += 1;
+            self.unexamined.entry(group.cloned()).or_default().insert(id);
         }
         if is_taken && let Some(group) = group {
             budget.scan_entries(4 * view.state.members().len());

@@ -230,6 +230,26 @@ fn causes_beyond_the_limit_share_a_part() {
 }
 
 #[test]
+fn a_job_with_two_kinds_of_problems_counts_once() {
+    for (failing, missed, wanted) in
+        [(0..150, 0..150, 150), (0..241, 0..241, 241), (0..150, 150..300, 300)]
+    {
+        let mut world = World::new();
+        for number in 0..300 {
+            world.body(&why::define(&format!("j{number}"), r#""schedule":"@daily""#), 201);
+        }
+        for number in failing {
+            exit(&mut world, &format!("j{number}"), 1, 1);
+        }
+        world.now.wall = why::at(1);
+        for number in missed {
+            miss(&mut world, &format!("j{number}"), SkipReason::WindowPassed);
+        }
+        assert_eq!(world.body("GET /v1/summary", 200)["problem_jobs"], wanted);
+    }
+}
+
+#[test]
 fn many_problems_of_one_kind_do_not_hide_another_kind_or_an_older_job() {
     let mut world = fleet();
     world.body(&why::define("report", r#""schedule":"@daily","run_on":"any""#), 201);
