@@ -39,7 +39,7 @@
 //! - Each log keeps space in reserve, so that runs go on on a full disk, and can be stopped.
 //! - A request needs its rights until its change is in the journal.
 //! - The state depends only on the journal: `apply` sees the record and the state, but not the
-//!   clock, a time zone, a schedule or a setting.
+//!   clock, a time zone or a setting. Of a schedule, it reads only the time of `@at` or `@after`.
 //! - An effect that depends on a write leaves the node only after that write is on disk.
 //! - A single node is a cluster with one voter. No code asks how many voters there are.
 //! - Tests can break each rule that the safety of a cluster depends on ([`fault`]). A simulated

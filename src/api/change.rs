@@ -364,16 +364,22 @@ pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut
     let spec = job.spec();
     // With a new anchor, a change within the grace period of `@after` would run the job again.
     let now = view.now.wall.second();
-    if let Some(stored) = view.state.job_named(&spec.name)
+    let stored = view.state.job_named(&spec.name);
+    if let Some(stored) = stored
         && would_repeat(&spec.schedule, &stored.timing.schedule, stored.anchor, now)
     {
         anchor = Some(stored.anchor);
+    }
+    let mut facts = facts(spec);
+    if view.state.supports(Feature::DefaultRunOn) {
+        let was_default = stored.is_some_and(|stored| stored.facts.ends.has_default_run_on());
+        facts.ends = facts.ends.with_default_run_on(job.has_default_run_on.unwrap_or(was_default));
     }
     JobPut {
         name: spec.name.clone(),
         spec: job.canonical_for(view.state.schema()),
         timing: timing(spec),
-        facts: facts(spec),
+        facts,
         mark,
         anchor,
     }

@@ -132,6 +132,20 @@ impl Schedule {
     }
 }
 
+/// The time of a schedule that is `@at` or `@after`. It depends on no time zone.
+///
+/// The replicated state depends on this, so another way to write a time needs a new record schema.
+pub fn one_off_time(schedule: &str) -> Option<Second> {
+    if !schedule.contains('@') {
+        return None;
+    }
+    match parse(schedule).ok()?.schedule.0 {
+        ExpressionKind::At(at) => Some(at),
+        ExpressionKind::After(after) => Some(after.at),
+        ExpressionKind::Calendar(_) | ExpressionKind::Every(_) | ExpressionKind::Manually => None,
+    }
+}
+
 /// Whether the schedule `new` is `@after` a time for which a job was already due. That job has had
 /// the schedule `old` since `anchor`.
 pub fn would_repeat(new: &str, old: &str, anchor: Second, now: Second) -> bool {

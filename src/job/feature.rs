@@ -92,6 +92,13 @@ pub enum Feature {
     Privacy,
     /// The reasons of a unit that has not succeeded, and of a run that a shutdown has ended.
     SystemdReasons,
+    /// The state knows which one-off times have run. A success keeps an ephemeral job that has got
+    /// another one, and the audit log does not repeat the definition of one that it deletes.
+    OneOffs,
+    /// The reason of a run that was missed at the `max-running` of its node.
+    FullNodes,
+    /// The state knows whether a client has chosen the `run_on` of a job.
+    DefaultRunOn,
 }
 
 impl Feature {
@@ -132,6 +139,7 @@ impl Feature {
             | Self::MasksByType
             | Self::Privacy
             | Self::SystemdReasons => 10,
+            Self::OneOffs | Self::FullNodes | Self::DefaultRunOn => 11,
         }
     }
 

@@ -23,6 +23,9 @@ pub struct ValidJob {
     pub(super) canonical: Vec<u8>,
     /// Whether `limits.total_memory` was given as Dkron's `mem_limit`.
     pub(super) has_mem_limit: bool,
+    /// Whether no client has chosen `run_on`; `None` if that stays as it is in the stored job.
+    #[doc(hidden)]
+    pub has_default_run_on: Option<bool>,
     /// At most [`IGNORED_MAX`](super::format::request::IGNORED_MAX) unknown keys, for a response
     /// header. They have only visible ASCII characters and no commas.
     pub ignored: Vec<String>,
@@ -45,9 +48,14 @@ impl ValidJob {
             canonical = spec.to_bytes();
         }
         match excess_size(&canonical) {
-            None => {
-                Ok(Self { spec, canonical, has_mem_limit: false, ignored: Vec::new(), warnings })
-            }
+            None => Ok(Self {
+                spec,
+                canonical,
+                has_mem_limit: false,
+                has_default_run_on: None,
+                ignored: Vec::new(),
+                warnings,
+            }),
             Some(size) => Err(DefinitionError::of_whole(format!(
                 "the job is {size} bytes long as it is stored, at most {SPEC_MAX_BYTES} are allowed"
             ))),
@@ -78,6 +86,7 @@ impl ValidJob {
             canonical: spec.to_bytes(),
             spec,
             has_mem_limit: false,
+            has_default_run_on: None,
             ignored: Vec::new(),
             warnings,
         })
@@ -103,6 +112,7 @@ impl ValidJob {
             canonical: spec.to_bytes(),
             spec,
             has_mem_limit: false,
+            has_default_run_on: None,
             ignored: Vec::new(),
             warnings,
         }

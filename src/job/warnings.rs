@@ -26,6 +26,10 @@ pub const WARNINGS_MAX: usize = 32;
 /// Longest warning, in characters.
 pub const WARNING_MAX_CHARS: usize = 400;
 
+/// The warning about a schedule without a future due time.
+#[doc(hidden)]
+pub const NEVER_FIRES: &str = "schedule: it never fires from now on";
+
 /// What other schedulers call a key, in lower case and without signs, and the key of a job.
 const OTHER_KEYS: [(&[&str], &str); 13] = [
     (&["active", "enabled", "suspend"], "disabled"),

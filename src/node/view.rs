@@ -8,7 +8,7 @@ use bellwether_base::english::all_of;
 use bellwether_base::exec::Tracking;
 use bellwether_base::ident::{Boot, Epoch, NodeId};
 use bellwether_base::time::{Now, Second};
-use bellwether_core::run::tracking;
+use bellwether_core::run::{running_max, tracking};
 use bellwether_core::schedule::Scheduler;
 use bellwether_core::store::{Impairment, Member, MemberState, State};
 
@@ -226,6 +226,7 @@ impl<'a> View<'a> {
             state: if has_left { MemberState::Left } else { MemberState::Registered },
         };
         tracking::register(&mut member, self.tracking_method());
+        running_max::register(&mut member, settings.values.running_max);
         member
     }
 

@@ -67,7 +67,11 @@ pub(super) fn reports(
     let is_earlier = has_ended_before_deletion(job, &failure);
     // The record with an alert may have followed the deletion.
     let is_known = is_earlier && has_failure_alert(state, job);
-    if is_known || job.facts.disabled || !state.supports(Feature::Reports) {
+    if is_known
+        || is_overtaken(job, &failure)
+        || job.facts.disabled
+        || !state.supports(Feature::Reports)
+    {
         return Vec::new();
     }
     let position = state.notifications().position();
@@ -134,6 +138,13 @@ fn has_ended_before_deletion(job: &Job, execution: &Execution) -> bool {
     let Some(deletion) = job.deletion() else { return false };
     let runs = job.executions().filter(|other| other.group == execution.group);
     runs.chain([*execution]).all(|it| !it.run.is_open() && it.run.record <= deletion.index)
+}
+
+/// Whether a later run than `failure` has done the work of an ephemeral job.
+fn is_overtaken(job: &Job, failure: &Execution) -> bool {
+    let mut later = job.executions().filter(|execution| execution.group > failure.group);
+    job.facts.ends.is_ephemeral()
+        && later.any(|it| it.run.outcome().is_some_and(|end| end.end == FinalState::Succeeded))
 }
 
 fn has_failure_alert(state: &State, job: &Job) -> bool {

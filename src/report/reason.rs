@@ -248,6 +248,7 @@ pub(crate) fn start_errno(ending: &Ending) -> Option<i32> {
 pub fn of_skip(reason: SkipReason) -> Cow<'static, str> {
     let fixed = match reason {
         SkipReason::Unable(cause) => return format!("its node {}", cause.past()).into(),
+        SkipReason::FullNode(_, limit) => return of_full_node(limit),
         SkipReason::Hindered(cause) => of_hindrance(cause),
         SkipReason::Drained => "each node that may run it was drained",
         SkipReason::WindowPassed => "too late to be caught up",
@@ -264,6 +265,10 @@ pub fn of_skip(reason: SkipReason) -> Cow<'static, str> {
         SkipReason::Lost => "the records of that time were lost, so it is unknown whether it ran",
     };
     fixed.into()
+}
+
+fn of_full_node(limit: u16) -> Cow<'static, str> {
+    format!("the start deadline passed while max-running = {limit} was reached on its node").into()
 }
 
 fn of_hindrance(cause: Hindrance) -> &'static str {
@@ -289,6 +294,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
             "it had been given up as lost before its node reported the success".into()
         }
         Some(Reason::DeadlinePassed) => of_end(AbnormalEnd::DeadlinePassed),
+        Some(Reason::FullNode(limit)) => of_full_node(limit),
         Some(Reason::Overlap) => "another run of the job was open".into(),
         Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)),
         Some(Reason::Unable(cause)) => of_skip(SkipReason::Unable(cause)),

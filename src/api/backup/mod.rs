@@ -550,7 +550,9 @@ impl Restore {
         // The definition depends on a stored job only for the secrets that it has masks for.
         let stored = if draft.has_mask() { view.state.job_named(&name) } else { None };
         let stored = stored.and_then(|job| Spec::from_bytes(&job.spec).ok());
-        let job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
+        let has_default_run_on = default_run_on != RunOn::All && !draft.chooses_run_on(None);
+        let mut job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
+        job.has_default_run_on = Some(has_default_run_on);
         if kept == Kept::default() {
             job.spec().check_new(view.state.job_named(&name).map(|job| &*job.spec))?;
         }

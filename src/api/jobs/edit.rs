@@ -10,15 +10,17 @@ use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, Queue, SET_KEY, 
 use bellwether_cron::{self as cron, civil, moment::Direction};
 use bellwether_http::Response;
 use bellwether_job::fields::value::Texts;
+use bellwether_job::warnings::NEVER_FIRES;
 use bellwether_job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
 
 use super::definition::{
     FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
 };
+use super::overdue::{self, Overdue};
 use super::stored::stored_spec;
-use super::suspension::{Terms, about_offsets, about_queued, about_retries};
+use super::suspension::{Terms, about_full_nodes, about_offsets, about_queued, about_retries};
 use super::trigger::claim_manually;
-use super::{definition, expiry, locks, render, takeover};
+use super::{definition, expiry, locks, render, round_trip, takeover};
 use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
 use crate::error::{ApiError, ErrorCode};
 use crate::response::etag::check_version;
@@ -109,8 +111,10 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     let context = Context { zones: &zones, ..context(view) };
     let may_take_over = mode == Mode::Merge && takeover::names_user(&draft);
     let sent = if may_take_over { Some(draft.clone()) } else { None };
+    let has_default_run_on = round_trip::keep_edits(view, &name, mode, &mut draft, &mut warnings);
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
-    let job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
+    let mut job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
+    job.has_default_run_on = Some(has_default_run_on);
     let checked = job.spec().check_new(stored.map(|job| &*job.spec));
     checked.map_err(|error| ApiError::from(error).of_job(&name))?;
     if let Some(sent) = &sent
@@ -137,8 +141,30 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
         run_once,
         ..StoredJobResponse::default()
     };
+    match overdue::of(view, stored, job.spec()) {
+        Some(Overdue::Runs(at)) => {
+            job.warnings.retain(|warning| warning != NEVER_FIRES);
+            if run_once == RunOnce::No {
+                return store_overdue(call, job, at, then);
+            }
+        }
+        Some(_) if run_once == RunOnce::Wanted => {}
+        Some(Overdue::Repeated) => job.warnings.push(overdue::REPEATED.into()),
+        Some(Overdue::TooLate) => job.warnings.push(overdue::TOO_LATE.into()),
+        None => {}
+    }
     let times = times(old.as_ref(), job.spec(), view.now.wall.second());
     store(call, job, times, then)
+}
+
+/// Stores `job` as if that had been done just before its only due time `at`.
+fn store_overdue(call: &Call<'_>, job: ValidJob, at: Second, then: StoredJobResponse) -> Handled {
+    let before = Some(at.plus(-1));
+    let mut action = store(call, job, Times { mark: before, anchor: before }, then)?;
+    if let ApiAction::Change(change) = &mut action {
+        change.lowers_mark = true;
+    }
+    Ok(action)
 }
 
 /// Refuses to create a job beyond [`JOBS_MAX`]. `stored` is the job that would be replaced.
@@ -256,6 +282,7 @@ fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> 
         let queued = stored.queued_runs().filter(|&run| !is_cancelled(run)).count();
         warnings.extend(about_queued(queued, Some(&stored.name)));
         warnings.extend(about_retries(view, stored));
+        warnings.extend(about_full_nodes(view, stored));
         let is_away = |run: RunId| view.state.queue_of(run).is_none() && view.has_failed(run.node);
         if new.disabled && stored.open_runs().any(is_away) {
             warnings.push(format!(

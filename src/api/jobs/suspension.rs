@@ -11,6 +11,7 @@ use bellwether_cron::civil::format_utc;
 use bellwether_job::Spec;
 
 use crate::router::params::EXTEND;
+use crate::runs::activity::{Activity, OpenRun, Wait};
 use crate::{ApiView, Call};
 
 /// Most runs that one warning names.
@@ -116,6 +117,16 @@ pub(crate) fn about_queued(count: usize, job: Option<&str>) -> Option<String> {
 pub(crate) fn about_retries(view: &ApiView<'_>, job: &Job) -> Option<String> {
     let runs = waiting_retries(view, job)?;
     Some(format!("a retry will still start unchanged; to cancel it: bellwether kill {runs}"))
+}
+
+/// The warning that a change does not affect a run of `job` that waits at a full node.
+pub(super) fn about_full_nodes(view: &ApiView<'_>, job: &Job) -> Option<String> {
+    let run = job.open_runs().find(|run| {
+        let open = job.execution(*run).and_then(|execution| OpenRun::of(view, &execution));
+        open.is_some_and(|open| matches!(open.activity, Activity::Queued(Wait::Room(_))))
+    })?;
+    let id = execution_id(view.state, run);
+    Some(format!("a waiting run will still start unchanged; to cancel it: bellwether kill {id}"))
 }
 
 /// The IDs of the runs of `job` that wait for the backoff of a retry; `None` if there are none.

@@ -41,6 +41,8 @@ pub(crate) enum Wait {
     Confirmation,
     /// Its node, which has been sent the order.
     Acceptance,
+    /// The end of another run on its node, which is at this `max-running`.
+    Room(u16),
     /// The start of its process.
     Process,
 }
@@ -116,7 +118,9 @@ impl OpenRun {
                 Activity::Queued(Wait::Process)
             }
             (_, Some(at)) => Activity::Queued(Wait::Retry(at)),
-            (RunContact::Ordered, None) => Activity::Queued(Wait::Acceptance),
+            (RunContact::Ordered, None) => Activity::Queued(
+                dispatch.exceeded_limit(run.node).map_or(Wait::Acceptance, Wait::Room),
+            ),
             (RunContact::Nothing | RunContact::Unsent, None) => {
                 Activity::Queued(Wait::Confirmation)
             }
@@ -185,14 +189,22 @@ impl OpenRun {
                 .unwrap_or_else(|| "it waits until another run of the job has ended".into()),
             Wait::Retry(at) => format!("it is retried at {}", format_utc(at)),
             Wait::Confirmation => "its node has not confirmed the start yet".into(),
-            Wait::Acceptance => match view.leads.map(|leads| leads.dispatch.waiting()) {
-                Some(all @ 2..) if !view.scope.is_limited() => {
-                    format!("it waits until its node accepts it; {all} runs wait in all")
-                }
-                Some(_) | None => "it waits until its node accepts it".into(),
-            },
+            Wait::Acceptance => awaited_acceptance(view),
+            Wait::Room(limit) => {
+                let node = node_name(view.state, self.execution.id());
+                format!("{}; {node} has reached max-running = {limit}", awaited_acceptance(view))
+            }
             Wait::Process => String::new(),
         }
+    }
+}
+
+fn awaited_acceptance(view: &ApiView<'_>) -> String {
+    match view.leads.map(|leads| leads.dispatch.waiting()) {
+        Some(all @ 2..) if !view.scope.is_limited() => {
+            format!("it waits until its node accepts it; {all} runs wait in all")
+        }
+        Some(_) | None => "it waits until its node accepts it".into(),
     }
 }
 

@@ -39,3 +39,17 @@ fn check(before: Option<&str>, request: &str, is_due: bool) {
     let times = world.body("GET /v1/jobs/a/next", 200).to_string();
     assert_eq!(times.contains(":05:01"), is_due, "{request}: {times}");
 }
+
+#[test]
+fn a_schedule_that_may_not_do_what_is_meant_gets_a_warning() {
+    for (schedule, wanted) in [
+        ("@at 2026-06-01T12:00:00.5Z", "null"),
+        ("@at 2026-06-01T11:58:59Z", "use @after"),
+        ("* */10 * * * *", "fires 60 times in each minute"),
+        ("* * * * * *", "null"),
+    ] {
+        let request = super::why::define("a", &format!(r#""schedule":"{schedule}""#));
+        let warnings = world().body(&request, 201)["warnings"].to_string();
+        assert!(warnings.contains(wanted), "{schedule}: {warnings}");
+    }
+}

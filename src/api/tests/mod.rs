@@ -35,6 +35,7 @@ mod queries;
 mod reruns;
 mod restore;
 mod roles;
+mod round_trips;
 mod routes;
 mod runs;
 mod scopes;

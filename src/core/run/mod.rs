@@ -12,6 +12,8 @@ pub mod last_line;
 pub mod launch;
 mod reported_end;
 mod rules;
+#[doc(hidden)]
+pub mod running_max;
 pub mod runs_log;
 pub mod session;
 pub mod table;

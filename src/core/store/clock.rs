@@ -29,6 +29,7 @@ impl State {
         self.clock_era = self.clock_era.wrapping_add(1);
         // Otherwise the next start would take the corrected clock for a wrong one.
         self.newest_wall = to.wall();
+        self.one_offs.unknown_until = self.one_offs.unknown_until.min(to);
         self.void_walks();
         if let Some(paused) = &mut self.paused {
             paused.since = paused.since.min(to);

@@ -2,7 +2,7 @@
 //!
 //! The state holds the jobs, their fires and runs, and the registry of nodes. It does not hold the
 //! output of runs, only the index of the record that contains it. Applying a record reads no clock,
-//! time zone, schedule or setting: the record carries everything that the decision depended on. The
+//! time zone or setting: the record carries everything that the decision depended on. The
 //! same journal therefore gives the same state on every node, at any time. The node applies one
 //! committed record at a time.
 //!
@@ -91,6 +91,7 @@ use interruptions::Interruptions;
 use jobs::Timings;
 use jobs::controls::Expiries;
 use jobs::dependencies::Chains;
+use jobs::one_offs::ClaimedOneOffs;
 use jobs::restore::{Restoring, Staged};
 use jobs::sets::Sets;
 use jobs::versions::Versions;
@@ -139,6 +140,7 @@ pub struct State {
     sets: Sets,
     versions: Versions,
     expiries: Expiries,
+    one_offs: ClaimedOneOffs,
     /// Deleted jobs that may still have live runs, or are among the newest deletions.
     deleted: BTreeMap<JobId, Box<Job>>,
     /// The newest deletions: the record of each, and the job.
@@ -213,9 +215,11 @@ impl State {
         while let Some((index, response)) = self.responses.expire(self.newest_wall) {
             self.save_response(index, response);
         }
+        let noting_cluster = self.noting_cluster();
         let Some(change) = self.apply_record(entry.record, entry.index, wall) else {
             return self.step(jobs);
         };
+        self.begin_noting(noting_cluster, wall);
         self.complete_record(&change, entry.index, wall);
         Some(change)
     }

@@ -31,6 +31,13 @@ pub fn explain(expression: &Expression, zone: &Zone, from: Second) -> Explanatio
     Explanation { sentence: in_words(expression, zone), warnings }
 }
 
+/// A warning if `expression` is due in each second of some minutes, which is seldom meant.
+#[doc(hidden)]
+pub fn about_seconds(expression: &Expression) -> Option<String> {
+    let ExpressionKind::Calendar(calendar) = &expression.schedule.0 else { return None };
+    traps::every_second(calendar)
+}
+
 /// How Dkron reads `schedule`, if that differs.
 pub fn differs_in_dkron(schedule: &str) -> Option<String> {
     traps::seconds_first(&super::parse(schedule).ok()?).or_else(|| traps::step_of_days(schedule))

@@ -31,7 +31,7 @@ pub(super) fn warnings(expression: &Expression, zone: &Zone, from: Second) -> Ve
     found
 }
 
-fn every_second(calendar: &Calendar) -> Option<String> {
+pub(super) fn every_second(calendar: &Calendar) -> Option<String> {
     let whole_day = calendar.is_full(Field::Minute) && calendar.is_full(Field::Hour);
     if !calendar.is_full(Field::Second) || whole_day {
         return None;

@@ -261,7 +261,8 @@ job_fields! {
         schema = |json| config_schema(json, VALUE_MAX_BYTES),
         texts = |spec| secret_texts(&mut spec.executor_config),
         example = r#"{"command": "true", "timeout": "60s"}"#;
-    /// Whether the job is deleted after its first success, together with its history.
+    /// Whether the job is deleted after its first success, together with its history. It stays if
+    /// it has got another time with @at or @after since that run began.
     ephemeral: bool = false, (), "false", schema = |_| 2, example = "true";
     /// The job is not due before this time.
     starts_at: Option<Wall> = None, (), "null", example = r#""2030-01-31T08:00:00Z""#;

@@ -115,7 +115,9 @@ impl Leader {
         if change.settle.is_some_and(|job| !self.decide_due_times(cx, job, disables)) {
             return self.let_wait(cx, change.lock, client);
         }
-        keep_decided_due_times(cx.view(), &mut change.record);
+        if !change.lowers_mark {
+            keep_decided_due_times(cx.view(), &mut change.record);
+        }
         // The last record of a change contains the key. If a crash happens before it is written,
         // the client's next attempt makes the whole change again.
         let is_last =

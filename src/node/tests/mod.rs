@@ -9,6 +9,7 @@ mod cluster;
 mod disk;
 mod jobs;
 mod launcher;
+mod one_offs;
 mod oracle;
 mod shipping;
 mod slots;

@@ -2,6 +2,7 @@
 //! of them die. `SURVIVAL_SEED` repeats the same random moments.
 
 mod addresses;
+mod full_nodes;
 mod returns;
 mod stops;
 

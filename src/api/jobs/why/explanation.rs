@@ -391,6 +391,7 @@ fn skip_slug(reason: SkipReason) -> &'static str {
         SkipReason::Lost => "lost",
         SkipReason::WindowPassed
         | SkipReason::DeadlinePassed
+        | SkipReason::FullNode(..)
         | SkipReason::Unable(_)
         | SkipReason::Backlog
         | SkipReason::Withdrawn => "too_late",

@@ -299,7 +299,11 @@ impl<'a> WhyQuestion<'a> {
 
     /// Explains the due time `due` of a skip that was recorded at `wall`.
     fn of_skip(&self, due: Second, wall: Wall, skip: &Skip) -> Account {
-        let node = skip.node.and_then(|node| self.view.state.last_name(node)).map(str::to_owned);
+        let node = match skip.reason {
+            SkipReason::FullNode(node, _) => Some(node),
+            _ => skip.node,
+        };
+        let node = node.and_then(|node| self.view.state.last_name(node)).map(str::to_owned);
         let mut skipped = Skipped { reason: skip.reason, node, holder: None, full_queue: None };
         let mut remedy = None;
         match (skip.reason, self.job.facts.overlap) {

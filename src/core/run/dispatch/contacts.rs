@@ -146,6 +146,7 @@ impl Dispatch {
         self.conditions.retain(|&node, _| state.member(node).is_some());
         self.removed.retain(|&node| state.member(node).is_some());
         self.returned.retain(|&node, _| state.member(node).is_some());
+        self.loads.retain(|node| state.member(node).is_some());
         self.files.forget_removed_nodes(state);
     }
 
@@ -154,7 +155,14 @@ impl Dispatch {
         self.moves.searches_wanted()
     }
 
-    /// Whether `node` would start a run now.
+    /// The `max-running` of `node`, if orders wait there because of it.
+    #[doc(hidden)]
+    pub fn exceeded_limit(&self, node: NodeId) -> Option<u16> {
+        let load = self.loads.of(node);
+        if load.excess() > 0 { Some(load.limit) } else { None }
+    }
+
+    /// Whether `node` would start a run now, if it had room.
     pub fn can_start(&self, node: NodeId) -> bool {
         self.sessions.contains(&node)
             && !self.retired.contains(&node)
@@ -245,6 +253,10 @@ impl Dispatch {
         }
         if contact == RunContact::Ordered {
             *waiting += 1;
+        }
+        self.loads.update(run.node, before, contact);
+        if self.loads.of(run.node).excess() > 0 && self.sessions.len() > 1 {
+            self.moves.want_relief();
         }
     }
 }

@@ -7,6 +7,7 @@
 
 mod contacts;
 mod files;
+mod load;
 mod moves;
 mod queued;
 mod results;
@@ -20,6 +21,7 @@ use std::time::Duration;
 pub use contacts::{BY_HAND_MAX, OpenRunCounts, WAITING_PER_NODE};
 use contacts::{WaitingRuns, is_manual};
 use files::FileChecks;
+use load::Loads;
 use moves::PendingMoves;
 use queued::QueueDeadlines;
 use retries::PendingRetries;
@@ -30,9 +32,9 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_base::timer::TimerQueue;
 use bellwether_job::Spec;
 
-use super::launch;
 use super::rules::{self, LOST_GRACE};
 use super::session::{Order, RunReport, SessionBody};
+use super::{launch, running_max};
 use crate::schedule::Scheduler;
 use crate::store::{
     Condition, Ending, Feature, FinalState, Finished, Reason, Record, Restored, State, StateChange,
@@ -144,6 +146,7 @@ pub struct Dispatch {
     queued: QueueDeadlines,
     retries: PendingRetries,
     moves: PendingMoves,
+    loads: Loads,
     files: FileChecks,
     /// The runs in `runs` that were given up as lost.
     lost: BTreeSet<RunId>,
@@ -247,6 +250,10 @@ impl Dispatch {
     /// and orders the others.
     pub fn session_began(&mut self, state: &State, node: NodeId, now: Now) {
         self.sessions.insert(node);
+        self.loads.set_limit(node, state.member(node).map_or(u16::MAX, running_max::of));
+        if self.waiting() > 0 {
+            self.moves.want_relief();
+        }
         self.away.remove(&node);
         self.responded(node, now);
         for run in self.runs_of(node) {
@@ -299,7 +306,8 @@ impl Dispatch {
         if self.waits_for_disk || self.tasks.len() >= ORDERS_PER_TURN {
             return None;
         }
-        let next = [self.checks.next_deadline(), self.queued.next_deadline()];
+        let next =
+            [self.checks.next_deadline(), self.queued.next_deadline(), self.moves.next_relief()];
         next.into_iter().flatten().min()
     }
 
@@ -312,6 +320,7 @@ impl Dispatch {
         }
         self.end_late_waits(state, now);
         self.search_moves(state, now);
+        self.relieve_full_nodes(state, now);
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
             let tracked = match self.runs.get(&(run.node, run)) {
@@ -385,7 +394,7 @@ impl Dispatch {
 
     /// Notes that the end of `run` is decided and being written to the journal.
     pub fn end_decided(&mut self, run: RunId) {
-        self.moves.forget(run);
+        self.forget_move(run);
         self.note(run, RunContact::Concluding);
     }
 
@@ -453,6 +462,10 @@ impl Dispatch {
             self.checks.arm(not_before.max(now.mono), run);
         } else if self.was_away_at(run.node, deadline) && state.supports(Feature::OwedWork) {
             self.miss(state, run, Reason::Unreachable, now);
+        } else if let Some(limit) = self.exceeded_limit(run.node)
+            && state.supports(Feature::FullNodes)
+        {
+            self.miss(state, run, Reason::FullNode(limit), now);
         } else {
             self.miss(state, run, Reason::DeadlinePassed, now);
         }

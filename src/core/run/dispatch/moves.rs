@@ -1,4 +1,4 @@
-//! Moves runs without a process away from nodes that are drained, dead or unable.
+//! Moves runs without a process away from nodes that are drained, dead, unable or full.
 //!
 //! A run moves only when its node can no longer start it: the node has never got an order, or has
 //! confirmed that the order is withdrawn. A run that may have a process stays where it is.
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
+use bellwether_job::SpecReader;
 
 use super::{Dispatch, ORDERS_PER_TURN, RunContact, SESSIONS_WITHIN, Tracked};
 use crate::run::session::SessionBody;
@@ -28,6 +29,9 @@ pub(super) struct PendingMoves {
     /// How often one has.
     searches_wanted: u64,
     next_search: Mono,
+    /// Whether orders may wait at a full node, and when to look for nodes with room again.
+    is_relief_wanted: bool,
+    next_relief: Mono,
 }
 
 impl PendingMoves {
@@ -44,9 +48,12 @@ impl PendingMoves {
         self.decided.contains_key(&run)
     }
 
-    /// Forgets the move of `run`. Returns whether there was one.
-    pub(super) fn forget(&mut self, run: RunId) -> bool {
-        self.decided.remove(&run).is_some()
+    pub(super) fn want_relief(&mut self) {
+        self.is_relief_wanted = true;
+    }
+
+    pub(super) fn next_relief(&self) -> Option<Mono> {
+        if self.is_relief_wanted { Some(self.next_relief) } else { None }
     }
 
     /// Whether a run of the fire `group` is moving to `node`.
@@ -73,12 +80,66 @@ impl Dispatch {
             if !self.must_leave(state, run, now) || bound.contains(&(job, run.node)) {
                 continue;
             }
-            match self.other_node(state, job, run) {
+            match self.other_node(state, job, run, &|_| true) {
                 Some(node) => self.leave(state, run, node),
                 None => drop(bound.insert((job, run.node))),
             }
         }
         self.moves.is_search_wanted = false;
+    }
+
+    /// Takes back as many orders from full nodes as other nodes have room for.
+    pub(super) fn relieve_full_nodes(&mut self, state: &State, now: Now) {
+        if self.moves.next_relief().is_none_or(|at| now.mono < at) {
+            return;
+        }
+        let mut rooms = BTreeMap::<NodeId, usize>::new();
+        let mut full = Vec::new();
+        for &node in &self.sessions {
+            let load = self.loads.of(node);
+            if load.excess() > 0 {
+                full.push(node);
+            } else if load.room() > 0 && self.can_start(node) {
+                rooms.insert(node, load.room());
+            }
+        }
+        self.moves.is_relief_wanted = !full.is_empty();
+        self.moves.next_relief = now.mono + SEARCH_EVERY;
+        for node in full {
+            if !rooms.is_empty() {
+                self.relieve(state, node, &mut rooms, now);
+            }
+        }
+    }
+
+    /// Takes back orders that wait at `node`, oldest first, and deducts them from `rooms`.
+    fn relieve(
+        &mut self,
+        state: &State,
+        node: NodeId,
+        rooms: &mut BTreeMap<NodeId, usize>,
+        now: Now,
+    ) {
+        let mut ordered = self.runs_of(node);
+        ordered.retain(|&run| self.contact(run) == RunContact::Ordered);
+        let accepted = ordered.len().saturating_sub(self.loads.of(node).excess());
+        // Jobs with the same tags have the same nodes, and reading a definition is slow.
+        let mut without_room = BTreeSet::<&[u8]>::new();
+        for run in ordered.into_iter().skip(accepted) {
+            let Some(job) = state.open_run(run) else { continue };
+            let Some(fire) = state.fire(job, run.group) else { continue };
+            let tags = SpecReader::new(&fire.spec).tags().json();
+            if without_room.contains(tags) || !self.may_leave(state, run, now) {
+                continue;
+            }
+            let has_room = |other| rooms.get(&other).is_some_and(|room| *room > 0);
+            if let Some(other) = self.other_node(state, job, run, &has_room) {
+                rooms.entry(other).and_modify(|room| *room -= 1);
+                self.leave(state, run, other);
+            } else if fire.targets() == 1 {
+                without_room.insert(tags);
+            }
+        }
     }
 
     /// Takes back all orders of `node`, which is stopping. Afterwards, nobody could tell that they
@@ -101,17 +162,34 @@ impl Dispatch {
 
     /// Moves `run`, which has no order, if it should and can. Returns whether it is moving.
     pub(super) fn try_move(&mut self, state: &State, job: JobId, run: RunId, now: Now) -> bool {
-        if self.must_leave(state, run, now)
-            && let Some(node) = self.other_node(state, job, run)
-        {
+        let mut other = None;
+        if self.must_leave(state, run, now) {
+            other = self.other_node(state, job, run, &|_| true);
+        } else if self.would_wait_for_room(run, now) && self.may_leave(state, run, now) {
+            other = self.other_node(state, job, run, &|node| self.loads.of(node).room() > 0);
+        }
+        if let Some(node) = other {
             self.leave(state, run, node);
         }
         self.moves.contains(run)
     }
 
+    /// Whether `run` is to start now, and its node is full.
+    fn would_wait_for_room(&self, run: RunId, now: Now) -> bool {
+        self.loads.of(run.node).is_full()
+            && self.runs.get(&(run.node, run)).is_some_and(|it| it.not_before <= now.mono)
+    }
+
+    /// Forgets the move of `run`. Returns whether there was one.
+    pub(super) fn forget_move(&mut self, run: RunId) -> bool {
+        let Some(node) = self.moves.decided.remove(&run) else { return false };
+        self.loads.move_ended(node);
+        true
+    }
+
     /// Handles the record that has moved `from` to `to`. They are the same if it had no effect.
     pub(super) fn moved(&mut self, state: &State, job: JobId, from: RunId, to: RunId, now: Now) {
-        let is_awaited = self.moves.forget(from);
+        let is_awaited = self.forget_move(from);
         if from != to {
             let before = self.runs.remove(&(from.node, from));
             self.limit_wait(state, job, from, now);
@@ -149,6 +227,12 @@ impl Dispatch {
         if (is_expected || self.can_start(node)) && !state.is_drained(node) {
             return false;
         }
+        self.may_leave(state, run, now)
+    }
+
+    /// Whether `run` may have no process yet, and is not bound to its node.
+    fn may_leave(&self, state: &State, run: RunId, now: Now) -> bool {
+        let node = run.node;
         let may_wait = match self.runs.get(&(node, run)) {
             Some(tracked) => {
                 self.may_be_taken_back(state, node, tracked) && now.mono < tracked.deadline
@@ -176,6 +260,7 @@ impl Dispatch {
         if has_no_order || !rules::move_needs_withdrawal() {
             self.note(run, RunContact::Concluding);
             self.moves.decided.insert(run, node);
+            self.loads.move_decided(node);
             self.append(Record::Move { run, node });
         } else if let Some(tracked) = self.runs.get_mut(&(run.node, run)) {
             tracked.is_withdrawing = true;
@@ -183,8 +268,14 @@ impl Dispatch {
         }
     }
 
-    /// A node that can start `run` now.
-    fn other_node(&self, state: &State, job: JobId, run: RunId) -> Option<NodeId> {
+    /// A node that can start `run` now, and for which `is_wanted` returns true.
+    fn other_node(
+        &self,
+        state: &State,
+        job: JobId,
+        run: RunId,
+        is_wanted: &dyn Fn(NodeId) -> bool,
+    ) -> Option<NodeId> {
         let fire = state.fire(job, run.group)?;
         let spec = launch::claimed_spec(fire)?;
         // Another node may have done its part of the due time already.
@@ -192,7 +283,8 @@ impl Dispatch {
             return None;
         }
         let is_free = |node| {
-            self.can_start(node)
+            is_wanted(node)
+                && self.can_start(node)
                 && state.may_move_to(run, node)
                 && !self.moves.has_chosen(run.group, node)
                 && !self.retries.has_chosen(job, run.group, node)

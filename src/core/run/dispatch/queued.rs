@@ -60,7 +60,7 @@ impl Dispatch {
     /// Follows the runs that the last applied record has moved into a queue or out of one.
     pub(super) fn update_waits(&mut self, state: &State, now: Now) {
         for run in state.ended() {
-            self.moves.forget(run.execution.id());
+            self.forget_move(run.execution.id());
             self.files.forget(run.execution.id());
         }
         let ended = state.ended().iter().map(|run| (run.job, run.execution.id()));

@@ -56,6 +56,10 @@ impl State {
         if self.supports(Feature::FullAudit) {
             let mut audited = self.about_to(AuditAction::Delete, name.to_owned());
             audited.details.note = "the job is ephemeral, and has succeeded".into();
+            if self.supports(Feature::OneOffs) {
+                // Otherwise the log would have each callback twice.
+                audited.before = None;
+            }
             self.events.audited.push(audited);
         }
     }

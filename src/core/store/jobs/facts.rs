@@ -37,15 +37,17 @@ pub struct Facts {
     pub ends: EndRules,
 }
 
-/// What follows when runs of a job end. There may be 100,000 jobs, so this takes one byte.
+/// What follows when runs of a job end, and where its `run_on` comes from. There may be 100,000
+/// jobs, so this takes one byte.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct EndRules(pub(in crate::store) u8);
 
 impl EndRules {
     const IDEMPOTENT: u8 = 1;
     const EPHEMERAL: u8 = 2;
+    const DEFAULT_RUN_ON: u8 = 4;
     /// All bits that have a meaning.
-    pub(in crate::store) const ALL: u8 = Self::IDEMPOTENT | Self::EPHEMERAL;
+    pub(in crate::store) const ALL: u8 = Self::IDEMPOTENT | Self::EPHEMERAL | Self::DEFAULT_RUN_ON;
 
     /// The rules of a job with these two keys.
     pub fn new(idempotent: bool, ephemeral: bool) -> Self {
@@ -60,6 +62,19 @@ impl EndRules {
     /// Whether the job is deleted after the first fire that succeeds on all its targets.
     pub fn is_ephemeral(self) -> bool {
         self.0 & Self::EPHEMERAL != 0
+    }
+
+    /// Whether it is known that no client has chosen `run_on`. The definition does not say that.
+    #[doc(hidden)]
+    pub fn has_default_run_on(self) -> bool {
+        self.0 & Self::DEFAULT_RUN_ON != 0
+    }
+
+    /// Sets [`EndRules::has_default_run_on`].
+    #[doc(hidden)]
+    pub fn with_default_run_on(self, is_default: bool) -> Self {
+        let others = self.0 & !Self::DEFAULT_RUN_ON;
+        Self(if is_default { others | Self::DEFAULT_RUN_ON } else { others })
     }
 }
 

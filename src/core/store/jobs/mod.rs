@@ -3,14 +3,15 @@
 //! `facts` is what the state knows of a definition, `dependencies` links parents and children,
 //! `origins` says what a child follows, `revisions` remembers former schedules and `versions`
 //! former definitions, `controls` has `silences` and reruns, `restore` replaces many jobs at once,
-//! `sets` finds those of a set, `marks` remembers their progress before a step of the clock, and
-//! `cursor` scans them in steps.
+//! `sets` finds those of a set, `marks` remembers their progress before a step of the clock,
+//! `one_offs` their single due times, and `cursor` scans them in steps.
 
 pub(super) mod controls;
 pub(super) mod cursor;
 pub(super) mod dependencies;
 pub(super) mod facts;
 pub(super) mod marks;
+pub(super) mod one_offs;
 pub(super) mod origins;
 pub(super) mod restore;
 pub(super) mod returns;
@@ -441,7 +442,9 @@ pub(super) struct Definition {
 impl JobPut {
     /// Whether `job` has this definition already.
     pub fn leaves_unchanged(&self, job: &Job) -> bool {
-        *job.spec == *self.spec && *job.timing == self.timing && job.facts == self.facts
+        let ends = self.facts.ends.with_default_run_on(job.facts.ends.has_default_run_on());
+        let facts = Facts { ends, ..self.facts };
+        *job.spec == *self.spec && *job.timing == self.timing && job.facts == facts
     }
 }
 

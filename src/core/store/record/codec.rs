@@ -45,8 +45,8 @@ use crate::store::runs::lost::Lost;
 /// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
 /// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
-/// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`].
-pub const SCHEMA: u16 = 10;
+/// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`].
+pub const SCHEMA: u16 = 11;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 
@@ -167,6 +167,7 @@ impl Ending {
     /// The oldest schema in which it can be written.
     pub(crate) fn schema(&self) -> u16 {
         match self.reason {
+            Some(Reason::FullNode(_)) => Feature::FullNodes.schema(),
             Some(Reason::Unit(_)) => Feature::SystemdReasons.schema(),
             _ if self.is_shutdown() => Feature::SystemdReasons.schema(),
             Some(Reason::Hindered(_)) => Feature::OwedWork.schema(),
@@ -185,6 +186,9 @@ impl Ending {
 impl JobPut {
     /// The oldest schema in which the job can be written.
     pub fn schema(&self) -> u16 {
+        if self.facts.ends.has_default_run_on() {
+            return canonical::schema(&self.spec).max(Feature::DefaultRunOn.schema());
+        }
         let has_old_names = self.name.is_ascii() && self.timing.parent.is_ascii();
         canonical::schema(&self.spec).max(if has_old_names { 1 } else { 2 })
     }
@@ -306,7 +310,7 @@ fields!(Claim {
 } check Claim::check);
 
 /// Schema 1 has truth values as the second and the last byte. So `overlap` begins with 0 or 1 if
-/// runs are not queued, and `ephemeral` is the second bit of the last byte.
+/// runs are not queued, and later schemas use further bits of the last byte.
 impl Codec for Facts {
     fn encode(&self, out: &mut Encoder) {
         let Self { disabled, overlap, per_node, keep, retries, ends } = self;
@@ -375,6 +379,7 @@ variants!(Reason "reason" {
     Suspended = 21 "suspended",
     Hindered = 22 "hindered" (cause as "hindered"),
     Unit = 23 "unit" (failure as "unit"),
+    FullNode = 24 "full_node" (limit as "max_running"),
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
@@ -396,6 +401,7 @@ variants!(SkipReason "reason of a skip" {
     Unable = 9 "unable" (cause as "unable"),
     Hindered = 10 "hindered" (cause as "hindered"),
     Drained = 11 "drained",
+    FullNode = 12 "full_node" (node, limit as "max_running"),
 });
 
 fields!(RestorePart { restore, put as .., counts as _, created, updated });

@@ -536,6 +536,8 @@ pub enum Reason {
     Hindered(Hindrance),
     /// The unit has not succeeded, and its exit status does not tell why.
     Unit(UnitFailure),
+    /// The start deadline passed while the node was at this `max-running`.
+    FullNode(u16),
 }
 
 /// Why a run did not get its lock.
@@ -624,6 +626,9 @@ pub enum SkipReason {
     Hindered(Hindrance),
     /// All nodes that may run the job were drained.
     Drained,
+    /// The start deadline passed while this node was at this `max-running`. Only the state has such
+    /// skips.
+    FullNode(NodeId, u16),
 }
 
 impl SkipReason {
@@ -641,6 +646,7 @@ impl SkipReason {
             | Self::DeadlinePassed
             | Self::Hindered(_)
             | Self::Drained
+            | Self::FullNode(..)
             | Self::Lock(_) => FinalState::Missed,
         }
     }

@@ -366,8 +366,14 @@ impl Fire {
             }
         }
         if reasons.contains(&Reason::Unreachable) {
-            Some(SkipReason::Unreachable)
-        } else if reasons.contains(&Reason::DeadlinePassed) {
+            return Some(SkipReason::Unreachable);
+        }
+        for (run, reason) in self.runs.iter().zip(&reasons) {
+            if let Reason::FullNode(limit) = *reason {
+                return Some(SkipReason::FullNode(run.node, limit));
+            }
+        }
+        if reasons.contains(&Reason::DeadlinePassed) {
             Some(SkipReason::DeadlinePassed)
         } else if reasons.contains(&Reason::Overlap) {
             Some(SkipReason::Overlap)

@@ -66,6 +66,7 @@ impl State {
         if claim.trigger == FireTrigger::Rerun {
             self.note_rerun(&claim);
         }
+        self.note_one_off(id, wall);
         self.add_fire(claim, kind, runs, group, wall);
         StateChange::Claimed(id, group)
     }
@@ -214,23 +215,24 @@ impl State {
         let is_deleted = !self.jobs.contains_key(&id);
         let Some(job) = self.job_mut(id) else { unreachable!("an open run belongs to a job") };
         let name = Rc::clone(&job.name);
-        let is_ephemeral = job.facts.ends.is_ephemeral();
         let past = job.past_mut();
         if let Some(outcome) = outcome {
             let now = if has_outcomes { Some(wall) } else { None };
             past.count(run.group, &outcome, now);
         }
-        let follow_up = match past.history.close(run.group) {
-            Some(closed) => self.keep_closed(id, &closed, index, wall),
-            None => None,
-        };
+        let mut follow_up = None;
+        let mut is_last_fire = false;
+        if let Some(closed) = past.history.close(run.group) {
+            is_last_fire = self.job(id).is_some_and(|job| self.ends_with(job, &closed));
+            follow_up = self.keep_closed(id, &closed, index, wall);
+        }
         if is_deleted {
             let has_returned = self.has_returned(id);
             self.drop_if_over(id);
             if !has_returned {
                 return;
             }
-        } else if is_ephemeral && follow_up.as_ref().is_some_and(|it| it.is_success) {
+        } else if is_last_fire && follow_up.as_ref().is_some_and(|it| it.is_success) {
             self.audit_completion(&name);
             self.remove_job(id, wall);
             return;

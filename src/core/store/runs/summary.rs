@@ -242,6 +242,10 @@ impl PackedCause {
             Reason::Lock(miss) => Self { detail: miss.kind(), ..packed },
             Reason::Unable(cause) => Self { detail: cause.kind(), ..packed },
             Reason::Hindered(cause) => Self { detail: cause.kind(), ..packed },
+            Reason::FullNode(limit) => {
+                let [low, high] = limit.to_le_bytes();
+                Self { detail: low, number: high.into(), ..packed }
+            }
             Reason::Unit(failure) => Self { detail: failure.kind(), ..packed }.with_status(ending),
             _ => packed.with_status(ending),
         }
@@ -363,6 +367,7 @@ mod tests {
                 Wall(9),
             ),
             Ending::decided(FinalState::Missed, Reason::DeadlinePassed, Wall(9)),
+            Ending::decided(FinalState::Missed, Reason::FullNode(10_000), Wall(9)),
             Ending::decided(FinalState::Skipped, Reason::Overlap, Wall(9)),
             Ending::decided(FinalState::Lost, Reason::LauncherGone, Wall(9)),
             Ending::decided(FinalState::Lost, Reason::Untraceable, Wall(9)),

@@ -11,8 +11,9 @@ use bellwether_base::time::Second;
 
 use super::{
     AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INPUTS,
-    INTERRUPTION, JOB, NOTIFICATIONS, OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE, PLANNED_SILENCES,
-    PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
+    INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE,
+    PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES,
+    SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
 };
 use crate::store::audit::AuditCounts;
 use crate::store::audit::entry::AuditEntry;
@@ -81,6 +82,7 @@ enum LoadPosition {
     Interruptions,
     Notifications,
     Origins,
+    OneOffs,
     Job,
     OpenFires,
     Summaries,
@@ -124,6 +126,8 @@ impl SnapshotLoader {
                 NOTIFICATIONS => self.add_notification(input.get()?)?,
                 ORIGIN => self.add_origin(input.get()?, input.get()?)?,
                 OWED_ORIGIN => self.add_owed_origin(&mut input)?,
+                UNKNOWN_ONE_OFFS => self.add_unknown_one_offs(input.get()?)?,
+                ONE_OFF => self.add_one_off(input.get()?)?,
                 JOB => self.open_job(&mut input)?,
                 OPEN_FIRE => self.add_open_fire(input.get()?)?,
                 SUMMARIES => self.add_summaries(&mut input)?,
@@ -408,6 +412,23 @@ impl SnapshotLoader {
             return Err(DecodeError::Invalid("kind of a pending fire").into());
         }
         self.add_origin(key, origin)
+    }
+
+    fn add_unknown_one_offs(&mut self, until: Second) -> Result<(), SnapshotError> {
+        if self.position >= LoadPosition::OneOffs || until == Second::default() {
+            return Err(SnapshotError::Order("one-off times out of order"));
+        }
+        self.position = LoadPosition::OneOffs;
+        self.state.one_offs.unknown_until = until;
+        Ok(())
+    }
+
+    fn add_one_off(&mut self, one_off: (Second, u64)) -> Result<(), SnapshotError> {
+        if self.position > LoadPosition::OneOffs || !self.state.one_offs.restore(one_off) {
+            return Err(SnapshotError::Order("one-off times out of order, or too many"));
+        }
+        self.position = LoadPosition::OneOffs;
+        Ok(())
     }
 
     fn add_pause(&mut self, until: Option<Second>, author: String) -> Result<(), SnapshotError> {

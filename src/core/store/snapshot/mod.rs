@@ -2,13 +2,14 @@
 //!
 //! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
 //! pause; the times of drains; the former names of nodes; the standing problems; the interruptions;
-//! the notifications; what pending fires follow; each job in order of id, followed by its open
-//! fires, the summaries of its ended fires, its skips, its former schedules, its controls, what its
-//! results need beside the summaries, and the inputs of its fires; the stored responses; the staged
-//! jobs of a restore; the audit trail; the former versions of jobs. A chunk ends with the entry
-//! that reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however
-//! many calls it takes to create them. If a job changes before the cursor reaches it, the old
-//! version is encoded at once, so the snapshot shows the state as it was at the start.
+//! the notifications; what pending fires follow; the claimed one-off times; each job in order of
+//! id, followed by its open fires, the summaries of its ended fires, its skips, its former
+//! schedules, its controls, what its results need beside the summaries, and the inputs of its
+//! fires; the stored responses; the staged jobs of a restore; the audit trail; the former versions
+//! of jobs. A chunk ends with the entry that reaches [`CHUNK_BYTES`]. Equal states therefore have
+//! equal chunks on every node, however many calls it takes to create them. If a job changes before
+//! the cursor reaches it, the old version is encoded at once, so the snapshot shows the state as it
+//! was at the start.
 //!
 //! `walk` visits the jobs as they were at the start, and `load` reads a snapshot back.
 
@@ -22,6 +23,7 @@ use super::audit::entry::AuditEntry;
 use super::audit::{AuditCounts, AuditTrail};
 use super::idempotency::StoredResponse;
 use super::jobs::Job;
+use super::jobs::one_offs::ClaimedOneOffs;
 use super::jobs::origins::Origin;
 use super::jobs::versions::FormerVersion;
 use super::record::RestorePart;
@@ -62,6 +64,8 @@ pub(super) const ORIGIN: u8 = 21;
 pub(super) const INPUTS: u8 = 22;
 pub(super) const OWED_ORIGIN: u8 = 23;
 pub(super) const PROBLEM: u8 = 24;
+pub(super) const UNKNOWN_ONE_OFFS: u8 = 25;
+pub(super) const ONE_OFF: u8 = 26;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -359,7 +363,17 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let origins = state.chains.origins();
     let origins = origins.map(|(key, origin)| origin_entry(key, origin));
     let of_cluster = header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions);
-    of_cluster.chain(notifications).chain(origins)
+    of_cluster.chain(notifications).chain(origins).chain(one_off_entries(state))
+}
+
+fn one_off_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
+    let ClaimedOneOffs { known, unknown_until } = &state.one_offs;
+    let mut unknown = None;
+    if *unknown_until != Second::default() {
+        unknown = Some(Encoder::new().u8(UNKNOWN_ONE_OFFS).put(unknown_until).take());
+    }
+    let known = known.iter().map(|one_off| Encoder::new().u8(ONE_OFF).put(one_off).take());
+    unknown.into_iter().chain(known)
 }
 
 /// The entries of one job, in order.

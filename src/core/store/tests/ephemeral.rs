@@ -169,3 +169,29 @@ fn an_ephemeral_job_is_no_parent() {
         ],
     );
 }
+
+#[test]
+fn a_new_time_and_the_audit_log_are_treated_as_older_servers_do_until_all_are_upgraded() {
+    for (schema, is_moved, deletions) in
+        [(10, true, vec![true]), (11, true, vec![]), (11, false, vec![false])]
+    {
+        let mut world = outcomes::world(schema, "put a ephemeral; claim 3 due=200");
+        let mut record = world.record(&["put", "a", "ephemeral"]);
+        if is_moved {
+            record.job_put_mut().unwrap().timing.schedule = "@at 2030-01-01T00:00:00Z".into();
+        }
+        let epoch = world.state.epoch();
+        world.state.apply(Entry {
+            index: Index(5),
+            epoch,
+            wall: Wall(0),
+            actor: "".into(),
+            record,
+        });
+        world.line("end 4.1 succeeded");
+        assert_eq!(world.state.job(JobId(3)).is_some(), deletions.is_empty(), "{schema}");
+        let events = world.state.take_audit_events();
+        let have_definition = Vec::from_iter(events.iter().map(|event| event.before.is_some()));
+        assert_eq!(have_definition, deletions, "{schema}");
+    }
+}

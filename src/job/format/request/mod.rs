@@ -3,7 +3,9 @@
 //! A client can send back a job object that it received. For this purpose, read-only keys are
 //! ignored and null means that a key is not given. If a value is given under both bellwether's and
 //! Dkron's key, the one that differs from the stored job wins. Other clients send a default value
-//! under the key that they don't use.
+//! under the key that they don't use. `edited` knows more if the body names its version.
+
+mod edited;
 
 use std::borrow::Cow;
 
@@ -530,12 +532,13 @@ fn about_due_times(
     let mut warnings: Vec<String> =
         expression.warnings.iter().map(|warning| format!("schedule: {warning}")).collect();
     warnings.extend(warnings::about_schedule(&spec.schedule));
+    warnings.extend(cron::explain::about_seconds(expression).map(|it| format!("schedule: {it}")));
     let traits = JobTraits { zone, name: &spec.name, anchor: context.now };
     let schedule = &expression.schedule;
     let after = spec.starts_at.map_or(context.now, |at| context.now.max(at.second().plus(-1)));
     let is_in_time = |due: &Second| spec.expires_at.is_none_or(|expires| *due <= expires.second());
     if !schedule.is_manual() && schedule.next_after(after, &traits).filter(is_in_time).is_none() {
-        warnings.push("schedule: it never fires from now on".into());
+        warnings.push(warnings::NEVER_FIRES.into());
     }
     warnings
 }

@@ -19,6 +19,11 @@ const SET_BACK_WAIT_MAX: i64 = 3 * 3_600;
 /// The due times of a skip are counted up to this number.
 const COUNT_MAX: u32 = 10_000;
 
+pub(super) fn time_of_at(spec: &Spec) -> Option<Second> {
+    let time = spec.schedule.strip_prefix("@at ").filter(|_| spec.parent_job.is_empty())?;
+    Some(cron::civil::parse_rfc3339(time).unwrap().second())
+}
+
 impl Oracle {
     /// The first undecided due time of `job`.
     pub(crate) fn owes(&mut self, job: &Job) -> Option<Second> {
@@ -72,6 +77,7 @@ impl Oracle {
         assert!(due <= wall.second(), "{}: no fire before its time", job.name);
         assert_eq!(self.state.owed_until(due), due, "{}: nothing is due in a pause", job.name);
         self.decide(job, due, due);
+        self.one_offs.extend(time_of_at(&spec).map(|at| (spec.name, at)));
     }
 
     pub(super) fn skip(&mut self, skip: &Skip, job: &Job, wall: Wall) {
@@ -167,7 +173,17 @@ impl Oracle {
         let spec = Spec::from_bytes(&put.spec).unwrap();
         let now = wall.second();
         let start = spec.starts_at.map_or(now, |at| at.second().plus(-1));
-        let expected = now.max(start);
+        let mut expected = now.max(start);
+        if let Some(at) = time_of_at(&spec).filter(|at| *at <= now)
+            && put.anchor == Some(at.plus(-1))
+        {
+            let is_new = !self.one_offs.contains(&(put.name.clone(), at));
+            assert!(is_new, "{}: an @at runs once for each name and time", put.name);
+            let is_in_time = now.wall() <= at.wall() + spec.start_deadline;
+            assert!(is_in_time && !spec.disabled, "{}: this @at is not owed", put.name);
+            expected = at.plus(-1);
+            self.decided.retain(|id, _| stored.is_none_or(|job| job.id != *id));
+        }
         let Some(job) = stored else {
             // The clock of a former leader may have been ahead.
             let was_decided = |former: &Job| {

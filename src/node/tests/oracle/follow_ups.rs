@@ -51,7 +51,13 @@ impl Oracle {
     /// Whether the job of `run`, which is open, must be deleted when it succeeds.
     pub(super) fn is_ephemeral(&self, run: RunId) -> bool {
         let job = self.state.open_run(run).and_then(|id| self.state.job(id));
-        job.is_some_and(|job| Spec::from_bytes(&job.spec).unwrap().ephemeral)
+        let Some(job) = job else { return false };
+        let spec = Spec::from_bytes(&job.spec).unwrap();
+        let due = job.execution(run).and_then(|execution| execution.due);
+        let is_moved = super::due_times::time_of_at(&spec).is_some_and(|at| {
+            spec.schedule != self.claimed[&run.group].schedule || due.is_some_and(|due| due < at)
+        });
+        spec.ephemeral && !(is_moved && self.state.supports(Feature::OneOffs))
     }
 
     /// Whether the last attempt of one target of the fire `group` has succeeded, and all others

@@ -35,6 +35,8 @@ pub(super) struct Oracle {
     pub(super) effects: BTreeMap<String, Vec<Index>>,
     /// The newest decided due time of each job, and the clock era to which it belongs.
     decided: BTreeMap<JobId, (u32, Second)>,
+    /// The name and the time of each `@at` that was claimed.
+    one_offs: BTreeSet<(String, Second)>,
     ended: BTreeMap<RunId, Ending>,
     /// Runs that were given up as lost, and whose node has reported the end later.
     told_late: BTreeSet<RunId>,
@@ -80,6 +82,7 @@ impl Oracle {
             state: State::new(),
             effects: BTreeMap::new(),
             decided: BTreeMap::new(),
+            one_offs: BTreeSet::new(),
             ended: BTreeMap::new(),
             told_late: BTreeSet::new(),
             claimed: BTreeMap::new(),

@@ -1,0 +1,31 @@
+//! How a node tells the cluster its `max-running`.
+//!
+//! It registers the limit as a tag, which servers of every version store. The default needs no tag.
+
+use bellwether_base::codec::Codec;
+
+use super::wire::MEMBER_MAX_BYTES;
+use crate::store::Member;
+
+/// The limit of a node without the tag. It must never change.
+const UNTAGGED: u16 = 4_096;
+const TAG: &str = "bellwether.max-running";
+
+/// Adds the tag to a registration, unless that would become too large.
+pub fn register(member: &mut Member, running_max: usize) {
+    member.tags.retain(|(key, _)| key != TAG);
+    if running_max == usize::from(UNTAGGED) {
+        return;
+    }
+    let at = member.tags.partition_point(|(key, _)| key.as_str() < TAG);
+    member.tags.insert(at, (TAG.into(), running_max.to_string()));
+    if member.to_bytes().len() > MEMBER_MAX_BYTES {
+        member.tags.remove(at);
+    }
+}
+
+/// How many runs the node has at most at once.
+pub(super) fn of(member: &Member) -> u16 {
+    let tag = member.tags.iter().find(|(key, _)| key == TAG);
+    tag.and_then(|(_, value)| value.parse().ok()).unwrap_or(UNTAGGED)
+}
