@@ -51,6 +51,16 @@ fn a_former_name_is_the_same_type() {
 }
 
 #[test]
+fn plain_curl_cannot_follow_the_redirect_of_every_method() {
+    for (method, wanted) in [("POST", false), ("DELETE", true)] {
+        let config = [("url", "http://a/"), ("method", method)];
+        let executor_config = config.map(|(key, value)| (key.into(), value.into())).into();
+        let spec = Spec { executor_config, ..Spec::default() };
+        assert_eq!(bellwether::job::fields::http::needs_more_than_curl(&spec), wanted);
+    }
+}
+
+#[test]
 fn an_actor_is_written_and_read() {
     let user = |uid, name: &str| Principal::User { uid, name: Some(name.into()) };
     let mut caller = CallerName::at_socket(user(0, "root"), Some(user(1000, "ann")));

@@ -260,6 +260,16 @@ pub fn percent_encoded(text: &str) -> String {
 
 /// The standard alphabet of base64 (RFC 4648, section 4).
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/// The position of each byte in [`ALPHABET`].
+const SYMBOL_VALUES: [Option<u8>; 256] = {
+    let mut values = [None; 256];
+    let mut at = 0;
+    while at < ALPHABET.len() {
+        values[ALPHABET[at] as usize] = Some(at as u8);
+        at += 1;
+    }
+    values
+};
 
 /// `bytes` in base64 with the standard alphabet and padding.
 pub fn to_base64(bytes: &[u8]) -> String {
@@ -290,11 +300,18 @@ pub fn from_base64(text: &str) -> Result<Vec<u8>, usize> {
     let symbols = text.trim_end_matches('=').as_bytes();
     let padding = text.len() - symbols.len();
     let mut bytes = Vec::with_capacity(symbols.len() / 4 * 3 + 2);
+    // Whole groups are faster than single symbols, and each HTTPS request decodes a trust store.
+    for group in symbols.as_chunks::<4>().0 {
+        let values = group.map(|symbol| SYMBOL_VALUES[usize::from(symbol)]);
+        let [Some(a), Some(b), Some(c), Some(d)] = values else { break };
+        bytes.extend_from_slice(&[(a << 2) | (b >> 4), (b << 4) | (c >> 2), (c << 6) | d]);
+    }
+    let decoded_symbols = bytes.len() / 3 * 4;
     let mut word = 0_u32;
     let mut bits = 0;
-    for (at, symbol) in symbols.iter().enumerate() {
-        let Some(value) = ALPHABET.iter().position(|known| known == symbol) else { return Err(at) };
-        word = (word << 6) | value as u32;
+    for (at, symbol) in symbols.iter().enumerate().skip(decoded_symbols) {
+        let Some(value) = SYMBOL_VALUES[usize::from(*symbol)] else { return Err(at) };
+        word = (word << 6) | u32::from(value);
         bits += 6;
         if bits >= 8 {
             bits -= 8;

@@ -21,6 +21,7 @@ pub mod crontab;
 pub mod datadir;
 mod format;
 mod help;
+mod http;
 mod lexer;
 mod messages;
 mod parser;
@@ -210,7 +211,7 @@ pub fn run(
         Invocation::ExampleConfig => Ok(print(&help::example_config(), out)),
         Invocation::Completion(shell) => Ok(print(&completion::text(shell), out)),
         Invocation::Candidates(line) => Ok(print(&candidates::lines(line, world), out)),
-        Invocation::JobRequest => Ok(request::run(out)),
+        Invocation::JobRequest => Ok(request::run(world, out)),
         Invocation::Version => {
             Ok(print(concat!("bellwether ", env!("CARGO_PKG_VERSION"), "\n"), out))
         }

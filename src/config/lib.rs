@@ -8,6 +8,7 @@
 
 pub mod args;
 pub mod credentials;
+mod crypto_policy;
 mod dkron;
 pub mod file;
 pub mod given;

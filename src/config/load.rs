@@ -24,7 +24,7 @@ use bellwether_notification::NotificationSettings;
 use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::notify_value::split_headers;
 use super::value::{Value, Values};
-use super::{World, credentials, dkron, file, pass_env, value};
+use super::{World, credentials, crypto_policy, dkron, file, pass_env, value};
 use bellwether_agent as agent;
 use bellwether_agent::AgentSettings;
 
@@ -282,8 +282,12 @@ impl Sum {
             return Err(errors.into_iter().map(|error| error.text).collect());
         }
         let node_name = values.text("node-name").unwrap_or_else(|| clean_name(&world.hostname));
+        let mut settings = values.settings.clone();
+        if settings.prefers_curl.is_none() && crypto_policy::is_in_force(world) {
+            settings.prefers_curl = Some(true);
+        }
         Ok(AgentSettings {
-            values: values.settings.clone(),
+            values: settings,
             http_addrs,
             hosts: HostRule {
                 names: sorted(values.texts("http-host")),

@@ -3,6 +3,7 @@
 //!
 //! Dkron's settings for notifications are among them. Its webhooks get a request for each run.
 
+use bellwether_base::exec::PROXY_VARIABLES;
 use bellwether_core::settings::SMTP_PORT;
 use bellwether_job::fields::notify::kinds;
 use bellwether_job::fields::url::is_url;
@@ -14,10 +15,6 @@ use bellwether_notification::{
 use super::World;
 use super::given::{Findings, SettingSource};
 use super::value::{Address, Value, Values};
-
-/// The variables from which curl takes a proxy.
-const PROXY_VARIABLES: [&str; 5] =
-    ["http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
 
 impl Findings {
     /// The settings of the agent for notifications, without the password in `mail-password-file`.

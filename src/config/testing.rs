@@ -5,6 +5,7 @@ use std::path::Path;
 
 use bellwether_core::settings;
 
+use crate::crypto_policy::{FIPS_FILE, POLICY_FILE};
 use crate::{World, args, load};
 use bellwether_agent::{Account, AgentSettings};
 
@@ -16,7 +17,7 @@ pub fn world(variables: &[(&str, &str)]) -> World {
         hostname: "alpha.example".into(),
         is_first_process: false,
         read_file: |path, max_bytes| {
-            if path == Path::new(settings::CONFIG_FILE) {
+            if [settings::CONFIG_FILE, FIPS_FILE, POLICY_FILE].map(Path::new).contains(&path) {
                 return Err(io::ErrorKind::NotFound.into());
             }
             (World::real().read_file)(path, max_bytes)

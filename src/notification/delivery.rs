@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_base::exec::REQUEST;
 use bellwether_base::exec::order::{INPUT_MAX_BYTES, Program, TAIL_MAX_BYTES};
 use bellwether_base::ident::{Index, NotificationId};
 use bellwether_base::text::shortened;
@@ -124,7 +125,7 @@ fn deliver(
     let settings = message.context.settings;
     match recipient {
         Recipient::Mail(addresses) => send_mail(message, addresses, limits),
-        Recipient::Webhook(url) => run_curl(settings, post(message, url, limits)),
+        Recipient::Webhook(url) => send(&REQUEST, settings, post(message, url, limits)),
         Recipient::Command(command) => {
             run_command(settings, command, payload(message, limits) + "\n")
         }
@@ -149,7 +150,7 @@ fn send_mail(
     };
     let mut options = smtp::options(server, &mail, addresses, message.context.attempt);
     options.push(("max-time", Some(SECONDS_MAX.into())));
-    run_curl(settings, options)
+    send(&CURL, settings, options)
 }
 
 /// `template`, filled once for each notification: its names are those of one run.
@@ -179,7 +180,7 @@ pub fn heartbeat(settings: &NotificationSettings) -> Option<Delivery> {
             let mut options = request(url);
             options.push(("location", None));
             options.push(("max-redirs", Some(redirect::REDIRECTS_MAX.into())));
-            Some(run_curl(settings, options))
+            Some(send(&REQUEST, settings, options))
         }
     }
 }
@@ -193,8 +194,8 @@ fn run_command(settings: &NotificationSettings, command: &str, input: String) ->
     Delivery { program: Program::Words(argv), env: settings.env(), input }
 }
 
-fn run_curl(settings: &NotificationSettings, options: Vec<CurlOption>) -> Delivery {
-    Delivery { program: Program::of(&CURL), env: settings.env(), input: config(options) }
+fn send(program: &[&str], settings: &NotificationSettings, options: Vec<CurlOption>) -> Delivery {
+    Delivery { program: Program::of(program), env: settings.env(), input: config(options) }
 }
 
 /// The options of each request over HTTP.

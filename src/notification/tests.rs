@@ -626,10 +626,9 @@ fn a_notice_about_a_deleted_job_is_still_right() {
 
 /// The options in the input of curl, without its quotes.
 fn options(delivery: &Delivery) -> Vec<String> {
-    assert_eq!(
-        delivery.program,
-        Program::Words(bellwether_job::fields::http::CURL.map(Into::into).into())
-    );
+    use bellwether_base::exec::{CURL, REQUEST};
+    let is_http = delivery.input.starts_with("url = \"http");
+    assert_eq!(delivery.program, Program::of(if is_http { &REQUEST } else { &CURL }));
     delivery.input.lines().map(str::to_owned).collect()
 }
 

@@ -23,6 +23,17 @@ pub fn give_up_after(socket: &impl AsFd, timeout: Duration) -> io::Result<()> {
     Ok(sockopt::set_socket_keepalive(socket, true)?)
 }
 
+/// Sends a keepalive probe after each `interval` of silence, so that no firewall forgets the
+/// connection.
+///
+/// # Errors
+/// Those of setsockopt(2).
+pub fn keep_alive(socket: &impl AsFd, interval: Duration) -> io::Result<()> {
+    sockopt::set_tcp_keepidle(socket, interval)?;
+    sockopt::set_tcp_keepintvl(socket, interval)?;
+    Ok(sockopt::set_socket_keepalive(socket, true)?)
+}
+
 /// Lets up to `count` connections wait until `listener` accepts them, or fewer if the system has a
 /// lower limit (`net.core.somaxconn`). The kernel drops further ones, and their clients try again
 /// only after a second.

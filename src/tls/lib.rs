@@ -1,20 +1,20 @@
-//! TLS 1.2 and 1.3 for the API and the command line.
+//! TLS 1.2 and 1.3 for the API, the command line and the requests of jobs.
 //!
-//! The agent gets a [`Server`] from [`server`], and a command gets a [`Client`] from [`client`].
-//! Both take the contents of files; `agent::certificates` reads them. `engine` implements the
-//! traits with rustls. Without the Cargo feature `tls`, both functions return an error.
+//! The agent gets a [`Server`] from [`server`], a command gets a [`Client`] from [`client`], and a
+//! request calls [`handshake`]. All take the contents of files; `agent::certificates` reads them.
+//! `engine` implements them with rustls. Without the Cargo feature `tls`, they return an error.
 //! `docs/tls.md` has the rules.
 #![forbid(unsafe_code)]
 
 #[cfg(feature = "tls")]
 mod engine;
 #[cfg(feature = "tls")]
-pub use engine::{client, server};
+pub use engine::{client, handshake, server};
 
 #[cfg(not(feature = "tls"))]
 mod absent;
 #[cfg(not(feature = "tls"))]
-pub use absent::{client, server};
+pub use absent::{client, handshake, server};
 
 use std::fmt::Debug;
 use std::io::{self, Read, Write};
@@ -65,6 +65,17 @@ impl Trusted {
             Self::System { name, .. } => name,
         }
     }
+}
+
+/// Why a [`handshake`] has failed, with a message.
+#[derive(Debug)]
+pub enum HandshakeError {
+    /// The certificate or the key of the client cannot be used.
+    Identity(String),
+    /// The certificate of the server is refused.
+    Certificate(String),
+    /// The two sides have not agreed, or the connection has failed.
+    Protocol(String),
 }
 
 /// A certificate in the file for clients.

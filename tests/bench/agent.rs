@@ -3,13 +3,14 @@
 //! in the same run, because only the ratio says anything on another machine. Asserts no times.
 //!
 //! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
-//! [burst] [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
+//! [burst] [callbacks] [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
 //! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
 mod audit;
+mod callbacks;
 mod cluster;
 #[path = "../system/common/mod.rs"]
 #[allow(dead_code, unused_imports, reason = "the tests use the rest")]
@@ -51,6 +52,7 @@ fn main() {
         ("single", &|| lateness::measure(&tools, lateness::SINGLE, runs)),
         ("thousand", &|| lateness::measure(&tools, lateness::THOUSAND, runs)),
         ("burst", &|| lateness::measure_rate(&tools)),
+        ("callbacks", &|| callbacks::measure(runs)),
         ("posts", &|| posts::measure_all(Path::new(env!("CARGO_TARGET_TMPDIR")), runs)),
         ("large", &|| large::measure(runs)),
         ("snapshot", &|| large::snapshot(&tools, runs)),

@@ -94,7 +94,7 @@ fails_for script '"notify": {"command": "/usr/share/bellwether/notify/mail /etc/
 until_true 30 "Ann has the mail" has_mail '^Subject: '
 until_true 10 "the log names the address" logs "lost@$name: 550 5.1.1"
 
-step "the user of jobs can run the wrapper of curl"
+step "the user of jobs can run the HTTP client"
 job request '"schedule": "@manually", "executor": "http", "executor_config":
     {"url": "http://127.0.0.1:8080/health", "body": "x", "expectBody": "{\"status\""}'
 check "the request succeeds" bellwether run request -f

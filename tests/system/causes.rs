@@ -2,7 +2,6 @@
 
 use crate::common::server::read_request;
 use crate::common::{Agent, DEADLINE, wait_until};
-use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
@@ -85,9 +84,6 @@ fn a_command_that_fails_has_its_cause_everywhere() {
 
 #[test]
 fn a_request_that_fails_has_its_cause_everywhere() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
     for (mut config, cause) in [
         (json!({"url": format!("http://{}/", closed.expect("a port"))}), "Failed to connect"),

@@ -13,6 +13,7 @@ mod audit;
 mod backup;
 mod bad_input;
 mod browser;
+mod callbacks;
 mod causes;
 mod cli;
 mod cluster;

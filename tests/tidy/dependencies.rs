@@ -21,10 +21,11 @@ const NOUNS: [(&str, &[&str], &str); 3] = [
 const KNOWS_JOBS: &str = "src/sys/logger.rs";
 
 /// Dependencies that only a part of a crate may name.
-const PLACES: [(&str, &[&str]); 6] = [
-    ("httparse", &["src/http/request.rs", "src/cli/client/http.rs"]),
+const PLACES: [(&str, &[&str]); 7] = [
+    ("flate2", &["src/cli/request/built_in.rs"]),
+    ("httparse", &["src/http/request.rs", "src/cli/http/"]),
     ("jiff", &["src/cron/"]),
-    ("mio", &["src/agent/", "src/launcher/"]),
+    ("mio", &["src/agent/", "src/launcher/", "src/cli/http/tcp.rs"]),
     ("regex_lite", &["src/job/fields/expression.rs"]),
     ("rustls", &["src/tls/engine/"]),
     (

@@ -8,12 +8,12 @@ use std::process::Command;
 /// The crates that the program may be built from. CONTRIBUTING.md argues each direct dependency;
 /// the others come with them.
 const ALLOWED_CRATES: &str = "\
-    bitflags cc cfg-if crc32fast crossbeam-channel crossbeam-utils errno fastrand \
-    find-msvc-tools getopts getrandom httparse itoa jiff jiff-core jiff-static libc \
-    linux-raw-sys log memchr mio once_cell portable-atomic portable-atomic-util proc-macro2 \
-    quote regex-lite ring rustix rustls rustls-pki-types rustls-webpki serde serde_core \
-    serde_derive serde_json shlex simple_logger subtle syn tempfile unicode-ident untrusted \
-    zeroize zmij";
+    adler2 bitflags cc cfg-if crc32fast crossbeam-channel crossbeam-utils errno fastrand \
+    find-msvc-tools flate2 getopts getrandom httparse itoa jiff jiff-core jiff-static libc \
+    linux-raw-sys log memchr miniz_oxide mio once_cell portable-atomic portable-atomic-util \
+    proc-macro2 quote regex-lite ring rustix rustls rustls-pki-types rustls-webpki serde \
+    serde_core serde_derive serde_json shlex simd-adler32 simple_logger subtle syn tempfile \
+    unicode-ident untrusted zeroize zmij";
 
 /// The files that are compiled, found by their `mod` lines from the root of each crate;
 /// those behind `#[cfg(test)]` are marked as tests. With complaints about the others.

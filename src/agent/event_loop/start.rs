@@ -193,6 +193,7 @@ fn launcher_link(
     let spool = SpoolLimits { bytes: settings.values.spool_bytes, reserve_bytes };
     let mut link = LauncherLink::new(dir, path, LAUNCHER, env, spool);
     link.budget = budget;
+    link.prefers_curl = settings.values.prefers_curl == Some(true);
     link.has_own_launcher = settings.values.has_own_launcher;
     if link.has_own_launcher {
         // If the launcher is killed, its jobs become children of this process, which then learns

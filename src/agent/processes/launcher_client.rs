@@ -15,7 +15,7 @@ use bellwether_base::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage,
 };
 use bellwether_base::exec::policy::PolicyStatus;
-use bellwether_base::exec::{Tracking, is_delivery};
+use bellwether_base::exec::{PREFERS_CURL, Tracking, is_delivery};
 use bellwether_base::time::{Mono, Now};
 use bellwether_core::settings::DiskBudget;
 use bellwether_launcher::protocol::{self, EventReader};
@@ -69,6 +69,8 @@ pub(crate) struct LauncherLink {
     pub(crate) budget: DiskBudget,
     /// Whether to start a launcher if none is running.
     pub(crate) has_own_launcher: bool,
+    /// Whether curl sends all HTTP requests.
+    pub(crate) prefers_curl: bool,
 }
 
 #[derive(Debug)]
@@ -135,6 +137,7 @@ impl LauncherLink {
             spool,
             budget: DiskBudget::default(),
             has_own_launcher: true,
+            prefers_curl: false,
         }
     }
 
@@ -190,6 +193,10 @@ impl LauncherLink {
         if let LauncherCommand::Spawn(order) = &mut command {
             // The launcher uses the last value of a variable.
             order.env.splice(..0, self.job_env.iter().cloned());
+            if self.prefers_curl && order.program.sends_request() {
+                let (name, value) = PREFERS_CURL;
+                order.env.push((name.into(), value.into()));
+            }
             if *version < protocol::SPOOL_VERSION {
                 order.extras.output_limit = None;
             }

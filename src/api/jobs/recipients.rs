@@ -46,6 +46,8 @@ impl KnownRecipients {
 pub struct DeliveryTools<'a> {
     /// Whether `mail-host` is set.
     pub has_mail_server: bool,
+    /// Whether `http-client` is `curl`.
+    pub prefers_curl: bool,
     /// Whether the program with this name or path is known to be missing.
     pub is_missing: &'a dyn Fn(&str) -> bool,
 }
@@ -61,6 +63,7 @@ impl DeliveryTools<'_> {
             Recipient::Mail(_) if !self.has_mail_server => {
                 ("sendmail".to_owned(), "; install a mail server, or set mail-host")
             }
+            Recipient::Webhook(_) if !self.prefers_curl => return None,
             Recipient::Mail(_) | Recipient::Webhook(_) => ("curl".to_owned(), "; install it"),
             Recipient::Command(command) => {
                 let program = command_words(command).ok()?.into_argv().into_iter().next()?;

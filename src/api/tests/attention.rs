@@ -221,12 +221,25 @@ fn a_rule_that_can_never_deliver_is_a_warning() {
         let mut world = World::new();
         let rule = NotificationRule { mail: "owner_email".into(), ..NotificationRule::default() };
         world.notification_rules = vec![rule];
-        world.delivery = DeliveryTools { has_mail_server, is_missing: &|name| name != "curl" };
+        world.delivery = DeliveryTools {
+            has_mail_server,
+            prefers_curl: true,
+            is_missing: &|name| name != "curl",
+        };
         let job = world.body(&put("a", keys), 201);
         let warnings = job["warnings"].as_array().into_iter().flatten();
         let found: Vec<&str> = warnings.filter_map(|warning| warning.as_str()).collect();
         assert_eq!(found.len(), usize::from(!wanted.is_empty()), "{keys}: {found:?}");
         assert!(found.iter().all(|warning| warning.contains(wanted)), "{keys}: {found:?}");
+    }
+}
+
+#[test]
+fn a_webhook_lacks_curl_only_if_the_settings_prefer_it() {
+    let rules = [NotificationRule { webhook: "http://a/".into(), ..NotificationRule::default() }];
+    for (prefers_curl, wanted) in [(false, 0), (true, 1)] {
+        let tools = DeliveryTools { has_mail_server: false, prefers_curl, is_missing: &|_| true };
+        assert_eq!(tools.warnings(&rules, "n1").len(), wanted);
     }
 }
 

@@ -23,9 +23,16 @@ pub const OUTPUT_FILE: &str = "BELLWETHER_OUTPUT_FILE";
 pub const DELIVERY: u64 = 1 << 63;
 /// curl, with its options on the standard input. `-q` ignores the file with a user's own options.
 pub const CURL: [&str; 4] = ["curl", "-q", "-K", "-"];
-/// The launcher's own program as a wrapper of [`CURL`], with the same input. `bellwether-launcher`
-/// passes this on to `bellwether`.
+/// The launcher's own program as an HTTP client, with the input and the output of [`CURL`].
+/// `bellwether-launcher` passes this on to `bellwether`.
 pub const REQUEST: [&str; 2] = ["/proc/self/exe", "job-request"];
+/// The variable and its value with which [`REQUEST`] leaves all to curl, as older versions do.
+#[doc(hidden)]
+pub const PREFERS_CURL: (&str, &str) = ("BELLWETHER_HTTP_CLIENT", "curl");
+/// The variables from which curl takes a proxy.
+#[doc(hidden)]
+pub const PROXY_VARIABLES: [&str; 5] =
+    ["http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
 /// Commands that only a shell has. On some systems a few of them are also programs, but these can't
 /// change the shell that the author of the command has in mind.
 pub const SHELL_COMMANDS: [&str; 38] = [

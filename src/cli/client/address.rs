@@ -4,6 +4,8 @@ use std::net::{Ipv6Addr, TcpStream};
 
 use bellwether_base::text::escape_control;
 
+use crate::http::tcp::{self, Deadline};
+
 const SCHEMES: &str = "a URL begins with https:// or http://";
 
 /// Where an agent listens.
@@ -71,7 +73,8 @@ impl Address {
 
 impl Url {
     pub(super) fn connect(&self) -> std::io::Result<TcpStream> {
-        TcpStream::connect((self.host.as_str(), self.port))
+        let never = Deadline(None);
+        tcp::connect(&tcp::resolve(&self.host, self.port, never)?, never)
     }
 }
 

@@ -8,12 +8,11 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use bellwether_base::english::any_of;
-use bellwether_base::text::escape_control;
 use bellwether_core::settings::types::variable_name;
 
 use super::address::{Address, Url, without_secrets};
 use crate::command::{CA_FILE, CLIENT_CERT, CLIENT_KEY, CommandLine, Opt};
+use crate::http::trust;
 use crate::messages::CLIENT;
 use bellwether_agent::secrets::Reader;
 use bellwether_agent::{API_SOCKET, certificates};
@@ -26,13 +25,8 @@ const SOCKETS: [&str; 2] = ["/run/bellwether/api.sock", "./bellwether.data/api.s
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
 /// The packaged service, if it is installed.
 const SERVICE_UNIT: &str = "/usr/lib/systemd/system/bellwether.service";
-/// The trust store of Debian and Alpine, of Fedora, of openSUSE, and of other systems.
-const TRUST_STORES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
+const NO_TRUST_STORE: &str =
+    "this host has no trust store; give --ca-file, or install ca-certificates";
 /// How long a server may be silent in a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -172,8 +166,6 @@ impl<'a> Connector<'a> {
             limit(&socket, timeout)?;
             return Ok(Box::new(socket));
         }
-        // Without this option, the request waits for the acknowledgement of the handshake.
-        let _ = socket.set_nodelay(true);
         limit(&socket, Some(timeout.unwrap_or(Duration::MAX).min(HANDSHAKE_TIMEOUT)))?;
         let copy = Box::new(socket.try_clone().map_err(ConnectError::Absent)?);
         let stream = self.tls(endpoint)?.connect(&url.host, copy).map_err(|why| about(&why))?;
@@ -189,7 +181,7 @@ impl<'a> Connector<'a> {
             Some(path) => Trusted::Exactly(certificates::read_public(path)?),
             None => match self.given(CA_FILE.name) {
                 Some(path) => Trusted::Authorities(certificates::read_public(Path::new(&path))?),
-                None => self.trust_store()?,
+                None => trust::of_system(self.world)?.ok_or(NO_TRUST_STORE)?,
             },
         };
         let identity = match (self.given(CLIENT_CERT.name), self.given(CLIENT_KEY.name)) {
@@ -208,30 +200,6 @@ impl<'a> Connector<'a> {
             log::debug!(target: CLIENT, "{remark}");
         }
         Ok(Rc::clone(self.tls.insert(client.into())))
-    }
-
-    /// The CAs of the system. As for OpenSSL, the directories add to the file.
-    fn trust_store(&self) -> Result<Trusted, String> {
-        let of_system = || TRUST_STORES.iter().map(PathBuf::from).find(|path| path.exists());
-        let mut files = Vec::new();
-        if let Some(path) = self.variable("SSL_CERT_FILE").map(PathBuf::from).or_else(of_system) {
-            files.push(certificates::read_public(&path)?);
-        }
-        let mut names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
-        let directories = self.variable("SSL_CERT_DIR").unwrap_or_default();
-        for directory in directories.split(':').filter(|directory| !directory.is_empty()) {
-            let (found, errors) = certificates::read_directory(Path::new(directory))?;
-            for error in errors {
-                log::debug!(target: CLIENT, "{error}");
-            }
-            files.extend(found);
-            names.push(escape_control(directory));
-        }
-        if names.is_empty() {
-            let remedy = "give --ca-file, or install ca-certificates";
-            return Err(format!("this host has no trust store; {remedy}"));
-        }
-        Ok(Trusted::System { name: any_of(names), files })
     }
 
     /// The value of an option, or else of its variable.

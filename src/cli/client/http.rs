@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read, Write};
+use std::io::{self, BufReader, Cursor, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -14,17 +14,14 @@ use bellwether_http::HTTPS_REQUIRED;
 use super::address::{Url, without_query, without_secrets};
 use super::connect::{Connector, Endpoint, Link};
 use crate::command::CommandLine;
+use crate::http::body::Body;
+use crate::http::head::{Head, HeadError};
 use crate::messages::CLIENT;
 use bellwether_agent::secrets;
 use bellwether_config::World;
 
 /// How much of an error response is read to find its code.
 const ERROR_MAX_BYTES: u64 = 1024;
-/// The longest head of a response that is read.
-const HEAD_MAX_BYTES: u64 = 64 * 1024;
-const HEADERS_MAX: usize = 64;
-/// The longest line before a chunk: its size, and extensions that are ignored.
-const CHUNK_LINE_MAX_BYTES: u64 = 1024;
 
 /// The variable that names the file with the user's token. An agent has its own file there.
 const TOKEN_VARIABLE: &str = "BELLWETHER_TOKEN_FILE";
@@ -292,39 +289,18 @@ impl ClientResponse {
     /// have.
     pub fn read(stream: impl Read + 'static, may_have_body: bool) -> io::Result<Self> {
         let mut reader = BufReader::new(stream);
-        let mut head = Vec::new();
-        while !head.ends_with(b"\r\n\r\n") {
-            let left = HEAD_MAX_BYTES - head.len() as u64;
-            if reader.by_ref().take(left).read_until(b'\n', &mut head)? == 0 {
-                return Err(wrong("the response header is incomplete"));
-            }
+        let head = Head::read(&mut reader, &mut Vec::new())?;
+        if head.is_cut {
+            return Err(HeadError::Empty.into());
         }
-        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-        let mut parsed = httparse::Response::new(&mut headers);
-        if parsed.parse(&head) != Ok(httparse::Status::Complete(head.len())) {
-            return Err(wrong("the response is not HTTP"));
+        let body = Box::new(Body::new(reader, head.framing(may_have_body)?));
+        let total = head.items("X-Total-Count").find_map(|text| text.parse().ok());
+        let group = head.items("X-Execution-Group").find_map(|text| text.parse().ok());
+        let mut fields = Vec::new();
+        for (name, value) in head.fields {
+            fields.push((name, String::from_utf8_lossy(&value).into_owned()));
         }
-        let header = |name: &str| {
-            let found = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
-            found.map(|header| std::str::from_utf8(header.value).unwrap_or_default())
-        };
-        let length = header("Content-Length").map(str::parse).transpose();
-        let length = length.map_err(|_| wrong("the response has an invalid Content-Length"))?;
-        let is_chunked = header("Transfer-Encoding").is_some();
-        let total = header("X-Total-Count").and_then(|text| text.parse().ok());
-        let group = header("X-Execution-Group").and_then(|text| text.parse().ok());
-        let status = parsed.code.unwrap_or(0);
-        let field = |header: &httparse::Header<'_>| {
-            (header.name.to_owned(), String::from_utf8_lossy(header.value).into_owned())
-        };
-        let fields = parsed.headers.iter().map(field).collect();
-        let body: Box<dyn Read> = match (is_chunked, length) {
-            _ if !may_have_body || matches!(status, 204 | 304) => Box::new(io::empty()),
-            (true, _) => Box::new(ChunkedBody { reader, left: 0, is_first: true, is_over: false }),
-            (false, Some(left)) => Box::new(SizedBody { reader, left }),
-            (false, None) => Box::new(reader),
-        };
-        Ok(Self { status, total, group, fields, body })
+        Ok(Self { status: head.status, total, group, fields, body })
     }
 }
 
@@ -408,71 +384,6 @@ fn token_lines(text: &str) -> impl Iterator<Item = (usize, Vec<&str>)> {
     (1..).zip(lines).filter(|(_, words)| !words.is_empty())
 }
 
-/// A body whose length was sent.
-struct SizedBody<R> {
-    reader: R,
-    left: u64,
-}
-
-impl<R: Read> Read for SizedBody<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.reader.by_ref().take(self.left).read(buffer)?;
-        self.left -= count as u64;
-        if count == 0 && self.left > 0 && !buffer.is_empty() {
-            return Err(ErrorKind::UnexpectedEof.into());
-        }
-        Ok(count)
-    }
-}
-
-/// A body in chunks, RFC 9112, section 7.1.
-struct ChunkedBody<R> {
-    reader: R,
-    /// Bytes of the current chunk that were not read yet.
-    left: u64,
-    is_first: bool,
-    is_over: bool,
-}
-
-impl<R: BufRead> ChunkedBody<R> {
-    /// Reads the line before the next chunk.
-    fn next(&mut self) -> io::Result<()> {
-        let mut line = Vec::new();
-        // A line end follows each chunk.
-        let lines = if self.is_first { 1 } else { 2 };
-        for index in 0..lines {
-            if index > 0 && line != b"\r\n" && !line.is_empty() {
-                return Err(wrong("the response has a chunk without a line end"));
-            }
-            line.clear();
-            self.reader.by_ref().take(CHUNK_LINE_MAX_BYTES).read_until(b'\n', &mut line)?;
-        }
-        self.is_first = false;
-        match httparse::parse_chunk_size(&line) {
-            // httparse takes a line without digits for the last chunk.
-            Ok(httparse::Status::Complete((_, size))) if line[0].is_ascii_hexdigit() => {
-                self.left = size;
-            }
-            Ok(httparse::Status::Partial) => return Err(ErrorKind::UnexpectedEof.into()),
-            Ok(_) | Err(_) => return Err(wrong("the response has an invalid chunk")),
-        }
-        self.is_over = self.left == 0;
-        Ok(())
-    }
-}
-
-impl<R: BufRead> Read for ChunkedBody<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.left == 0 && !self.is_over {
-            self.next()?;
-        }
-        let mut chunk = SizedBody { reader: &mut self.reader, left: self.left };
-        let count = chunk.read(buffer)?;
-        self.left = chunk.left;
-        Ok(count)
-    }
-}
-
 fn copy_exactly(body: impl Read, length: u64, to: &mut impl Write) -> io::Result<()> {
     match io::copy(&mut body.take(length), to)? {
         copied if copied == length => Ok(()),
@@ -535,16 +446,12 @@ impl fmt::Display for NoResponse {
 mod tests {
     use std::fs::{Permissions, create_dir_all, set_permissions, write};
     use std::os::unix::fs::PermissionsExt;
-    use std::os::unix::net::UnixStream;
 
     use super::*;
 
     /// The body of a response that a server sends as `text`.
     fn body(text: &str) -> io::Result<(u16, String)> {
-        let (mut server, client) = UnixStream::pair().unwrap();
-        server.write_all(text.as_bytes()).unwrap();
-        drop(server);
-        let mut response = ClientResponse::read(client, true)?;
+        let mut response = ClientResponse::read(Cursor::new(text.to_owned()), true)?;
         let mut body = String::new();
         response.body.read_to_string(&mut body).map(|_| (response.status, body))
     }
@@ -570,8 +477,16 @@ mod tests {
             let found = found.as_ref().map(|(status, body)| (*status, body.as_str()));
             assert_eq!(found, expected, "{text}");
         }
-        let long = format!("HTTP/1.1 200 OK\r\nX: {}\r\n\r\n", "x".repeat(70_000));
-        assert!(body(&long).is_err());
+        let max = crate::http::head::HEADS_MAX_BYTES;
+        for (long, why) in [
+            (format!("HTTP/1.1 200 OK\r\nX: {}\r\n\r\n", "x".repeat(max)), "has over"),
+            ("HTTP/1.1 100\n\n".repeat(max), "has over"),
+            (format!("{chunked}1;{}", "x".repeat(5_000)), "too much text"),
+            (format!("{chunked}0\r\n{}", "A: b\r\n".repeat(max)), "too much text"),
+        ] {
+            let error = body(&long).unwrap_err().to_string();
+            assert!(error.contains(why), "{error}");
+        }
     }
 
     #[test]

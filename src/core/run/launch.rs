@@ -54,8 +54,8 @@ pub fn run_time_left(fire: &Fire, run: &Run, spec: &Spec, now: Wall) -> Duration
     wait_left(run, now) + remaining(since, start_within(fire, run, spec), now)
 }
 
-/// The start deadline of `run`. A retry after a shutdown waits for the reboot, as long as the run
-/// would have been awaited, unless it would keep a lock meanwhile.
+/// The start deadline of `run`. A retry after a shutdown waits for the reboot, as long as a
+/// command would have been awaited, unless it would keep a lock meanwhile.
 fn start_within(fire: &Fire, run: &Run, spec: &Spec) -> Duration {
     if !run.is_retry() || !spec.lock.is_empty() {
         return spec.start_deadline;
@@ -65,7 +65,7 @@ fn start_within(fire: &Fire, run: &Run, spec: &Spec) -> Duration {
         && let Some(ending) = previous.outcome()
         && ending.is_interrupted()
     {
-        spec.start_deadline.max(rules::lost_after(Some(spec)))
+        spec.start_deadline.max(rules::ended_after(spec, spec.timeout))
     } else {
         spec.start_deadline
     }
@@ -199,15 +199,10 @@ fn invocation(state: &State, node: NodeId, spec: &Spec) -> Option<Invocation> {
 
 fn http_invocation(state: &State, node: NodeId, spec: &Spec) -> Option<Invocation> {
     let secrets = secret_options(&spec.secrets);
-    let wraps_curl = if !secrets.is_empty() {
-        true
-    } else if http::needs_more_than_curl(spec) {
-        // An older node gets plain curl, if the job works with that.
-        Feature::Request.is_in(schema_of(state, node)) || !http::works_with_curl(spec)
-    } else {
-        false
-    };
-    let program = Program::of(if wraps_curl { &REQUEST } else { &CURL });
+    let gets_plain_curl = !Feature::Request.is_in(schema_of(state, node))
+        && secrets.is_empty()
+        && http::works_with_curl(spec);
+    let program = Program::of(if gets_plain_curl { &CURL } else { &REQUEST });
     let input = http::options(spec).ok()? + &secrets;
     Some(Invocation { program, input })
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{Epoch, RunId};
 use bellwether_base::time::Mono;
-use bellwether_job::Spec;
+use bellwether_job::fields::http::DEFAULT_TIMEOUT;
+use bellwether_job::{Executor, Spec};
 
 /// The longest time that a run stays open while its node has no session. After that, the run is
 /// lost.
@@ -58,9 +59,17 @@ pub(super) fn started_run_is_lost() -> bool {
 /// How long after the end of the last session a run of `spec` is lost: when its timeout must have
 /// ended it, or after [`LOST_AFTER`].
 pub(super) fn lost_after(spec: Option<&Spec>) -> Duration {
-    let ends_after =
-        |spec: &Spec| Some(spec.start_deadline + spec.timeout? + spec.kill_grace + LOST_GRACE);
-    spec.and_then(ends_after).unwrap_or(LOST_AFTER).min(LOST_AFTER)
+    let Some(spec) = spec else { return LOST_AFTER };
+    match spec.executor {
+        Executor::Http => ended_after(spec, spec.timeout.or(Some(DEFAULT_TIMEOUT))),
+        Executor::Shell => ended_after(spec, spec.timeout),
+    }
+}
+
+/// How long after its order a run with this `timeout` is over; at most [`LOST_AFTER`].
+pub(super) fn ended_after(spec: &Spec, timeout: Option<Duration>) -> Duration {
+    let Some(timeout) = timeout else { return LOST_AFTER };
+    LOST_AFTER.min(spec.start_deadline + timeout + spec.kill_grace + LOST_GRACE)
 }
 
 /// How many of the targets of a claim are ordered to start their runs: all.

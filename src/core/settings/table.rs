@@ -303,10 +303,19 @@ settings! {
     count::<usize>("max-running", "COUNT", 1..=10_000)
         .or("4096")
         .help(
-            "Runs at most COUNT jobs at once on this node. Further ones wait in the order in which \
-             they were due, at most for their start_deadline.",
+            "Runs at most COUNT jobs at once on this node. Further ones move to a node that has \
+             room, or wait in the order in which they were due, at most for their start_deadline.",
         )
         => running_max: usize = 4_096;
+    text("http-client", "CLIENT", ValueKind::Word(&["built-in", "curl"], &[]))
+        .parsed_by(|word| Some(word == "curl"))
+        .or_else("curl under FIPS or a system crypto policy other than DEFAULT, else built-in")
+        .help(
+            "Sends the requests of HTTP jobs, webhooks and the heartbeat with the built-in \
+             client, or always with curl. Only curl has HTTP/2 and follows the crypto policy of \
+             the system.",
+        )
+        => prefers_curl: Option<bool>;
     count::<usize>("max-connections", "COUNT", 1..=CONNECTIONS_MAX)
         .or("4096")
         .help(

@@ -1,11 +1,12 @@
 //! `"executor": "http"`: a job that sends an HTTP request, with Dkron's keys in `executor_config`.
 //!
-//! Its process is curl(1). It reads all its options from its standard input, so that neither the
-//! list of processes nor a shell ever has a text of the user. After the body of the response, it
-//! prints the status. The leader compares both with what the job expects, see [`judge`].
-//! For some requests, another process runs curl, see [`request`](super::request).
+//! Its process is this program, see [`request`](super::request), or curl(1) on an older node. Both
+//! read the options of curl from their standard input, so that neither the list of processes nor a
+//! shell ever has a text of the user. After the body of the response, they print the status. The
+//! leader compares both with what the job expects, see [`judge`].
 
 use std::ops::Range;
+use std::time::Duration;
 
 use super::config::{HEADERS, URL};
 use super::expression;
@@ -25,8 +26,8 @@ const UNKNOWN_ENCODING: &str = "the response has an unknown Content-Encoding; wi
 
 /// Most bytes of options for curl.
 pub const OPTIONS_MAX_BYTES: usize = 64 * 1024;
-/// How long a request may take if the job has no `timeout`, in seconds. Dkron has the same limit.
-const SECONDS_MAX: &str = "30";
+/// How long a request may take if the job has no `timeout`. Dkron has the same limit.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Like Dkron, curl follows so many redirections.
 pub const REDIRECTIONS_MAX: u32 = 10;
 /// The exit code of a run with an unexpected response. With its option `--fail`, curl has the same.
@@ -68,6 +69,7 @@ pub fn options(spec: &Spec) -> Result<String, DefinitionError> {
 }
 
 /// Whether curl alone would not treat the response as Dkron does.
+#[deprecated(since = "0.5.0", note = "every request is a process of this program")]
 pub fn needs_more_than_curl(spec: &Spec) -> bool {
     !get(spec, "expectBody").is_empty()
         || request(spec).is_ok_and(|options| options.iter().any(|(name, _)| *name == "request"))
@@ -208,7 +210,7 @@ pub fn header(line: &str) -> Option<String> {
 fn response(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     let mut options = vec![("silent", None), ("show-error", None), ("no-buffer", None)];
     if spec.timeout.is_none() {
-        options.push(("max-time", Some(SECONDS_MAX.into())));
+        options.push(("max-time", Some(DEFAULT_TIMEOUT.as_secs().to_string())));
     }
     if is_on(spec, "tlsNoVerifyPeer")? {
         options.push(("insecure", None));
@@ -489,19 +491,19 @@ mod tests {
     fn only_what_older_nodes_cannot_do_needs_newer_ones() {
         let longest = "x".repeat(VALUE_MAX_BYTES);
         let long = "x".repeat(VALUE_MAX_BYTES + 1);
-        for (config, needed, is_more, works) in [
-            (("body", &*longest), 3, true, true),
-            (("body", &long), Feature::Request.schema(), true, true),
-            (("method", "POST"), 3, false, true),
-            (("method", "DELETE"), 3, true, true),
-            (("expectBody", "ok"), 3, true, true),
-            (("expectBody", "{\"a\""), Feature::Request.schema(), true, false),
-            (("expectBody", ".{1,100}"), Feature::Request.schema(), true, false),
+        for (config, needed, works) in [
+            (("body", &*longest), 3, true),
+            (("body", &long), Feature::Request.schema(), true),
+            (("method", "POST"), 3, true),
+            (("method", "DELETE"), 3, true),
+            (("expectBody", "ok"), 3, true),
+            (("expectBody", "{\"a\""), Feature::Request.schema(), false),
+            (("expectBody", ".{1,100}"), Feature::Request.schema(), false),
         ] {
             let spec = with(&[config]);
             let schema = crate::format::canonical::schema(&spec.to_bytes());
-            let found = (schema, needs_more_than_curl(&spec), works_with_curl(&spec));
-            assert_eq!(found, (needed, is_more, works), "{config:?}");
+            let found = (schema, works_with_curl(&spec));
+            assert_eq!(found, (needed, works), "{config:?}");
         }
     }
 

@@ -1,10 +1,8 @@
-//! An HTTP request for which curl alone is not enough.
+//! An HTTP request in the process that sends it: its secrets, and what a redirect makes of it.
 //!
-//! After a redirect, curl repeats a method such as `DELETE` even where HTTP wants `GET`. And the
-//! leader gets only the end of a response, in which `expectBody` may not be. The process of such a
-//! job is therefore this program, which runs curl once for each URL and searches the whole body.
-//! Its input is the options of curl, so that plain curl can replace it on an older node.
-//! It also puts secrets into headers; no older node gets such a job.
+//! It is written as the options of curl, because an older node runs plain curl, and a newer one may
+//! hand a request over. curl alone is not enough: after a redirect, it repeats a method such as
+//! `DELETE` even where HTTP wants `GET`, and would send the headers with secrets to any server.
 
 use std::time::Duration;
 
@@ -32,6 +30,8 @@ pub struct HttpRequest {
     /// The headers with secrets. Only the server in the job's URL gets them.
     secret_headers: Vec<String>,
     redirects: u32,
+    /// Whether redirects follow the rules of curl, and not those of Go.
+    is_like_curl: bool,
 }
 
 /// What curl has printed on its standard error after the head of a response.
@@ -56,6 +56,7 @@ impl HttpRequest {
             options: text.lines().map(option).collect(),
             secret_headers: Vec::new(),
             redirects: 0,
+            is_like_curl: false,
         }
     }
 
@@ -88,11 +89,22 @@ impl HttpRequest {
 
     /// Whether the caller must follow redirects. curl then prints each head on its standard error.
     pub fn needs_heads(&self) -> bool {
-        self.options.iter().all(|(name, _)| name != "location")
+        !self.has("location")
+    }
+
+    /// Lets the caller follow the redirects that curl would follow. Returns whether it would.
+    #[doc(hidden)]
+    pub fn follow_in_place_of_curl(&mut self) -> bool {
+        self.is_like_curl = self.has("location");
+        self.options.retain(|(name, _)| name != "location");
+        self.is_like_curl
     }
 
     /// Whether the caller must follow a response with this status, if it has a location.
     pub fn is_redirect(&self, status: u16) -> bool {
+        if self.is_like_curl {
+            return (300..400).contains(&status);
+        }
         self.needs_heads() && matches!(status, 301..=303 | 307 | 308)
     }
 
@@ -120,30 +132,77 @@ impl HttpRequest {
         config(options.chain(secrets).chain(heads))
     }
 
-    /// Becomes the request that follows a redirect, as in Go's package `net/http`. Returns false if
-    /// there were too many.
+    /// Becomes the request that follows a redirect. Returns false if there were too many.
     pub fn follow(&mut self, status: u16, location: &str) -> bool {
-        let server = self.get("url").and_then(origin);
-        let is_same_server = server.is_some() && server == origin(location);
-        let keeps_body = matches!(status, 307 | 308);
+        let mut is_same_host = false;
+        let mut is_same_server = false;
+        let mut url = location.to_owned();
+        if let Some(Ok(old)) = self.get("url").map(Url::parse)
+            && let Ok(mut new) = Url::parse(location)
+        {
+            is_same_host = old.host().eq_ignore_ascii_case(new.host());
+            is_same_server =
+                is_same_host && old.is_https() == new.is_https() && old.port() == new.port();
+            if self.is_like_curl && is_same_server && new.credentials.is_empty() {
+                new.credentials = old.credentials;
+                url = new.for_curl();
+            }
+        }
+        let keeps_body = match status {
+            301 => self.has("post301"),
+            302 => self.has("post302"),
+            _ => status != 303,
+        };
+        let is_like_curl = self.is_like_curl;
         self.options.retain(|(name, value)| match (&**name, value) {
             ("url", _) => false,
             ("request" | "data-raw", _) => keeps_body,
-            ("header", Some(header)) => {
-                let name = header.split([':', ';']).next().unwrap_or_default().to_ascii_lowercase();
-                (is_same_server || !PRIVATE_HEADERS.contains(&&*name))
-                    && (keeps_body || !BODY_HEADERS.contains(&&*name))
-            }
+            ("header", Some(header)) => match &*header_name(header) {
+                "host" if is_like_curl => is_same_host,
+                "content-type" if is_like_curl => true,
+                name if PRIVATE_HEADERS.contains(&name) => is_same_server,
+                name => keeps_body || !BODY_HEADERS.contains(&name),
+            },
             _ => true,
         });
-        self.secret_headers.retain(|_| is_same_server);
-        self.options.push(("url".into(), Some(location.into())));
+        if !is_same_server {
+            self.secret_headers.clear();
+        }
+        self.options.push(("url".into(), Some(url)));
         self.redirects += 1;
         self.redirects <= REDIRECTIONS_MAX
     }
 
-    fn get(&self, name: &str) -> Option<&str> {
-        self.options.iter().find(|(known, _)| known == name)?.1.as_deref()
+    /// How many redirects the caller has followed.
+    #[doc(hidden)]
+    pub fn redirects(&self) -> u32 {
+        self.redirects
+    }
+
+    /// The names of all options.
+    #[doc(hidden)]
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.options.iter().map(|(name, _)| name.as_str())
+    }
+
+    /// The headers as curl wants them, including those with secrets.
+    #[doc(hidden)]
+    pub fn headers(&self) -> impl Iterator<Item = &str> {
+        let options = self.options.iter().filter(|(name, _)| name == "header");
+        let lines = options.filter_map(|(_, line)| line.as_ref()).chain(&self.secret_headers);
+        lines.map(String::as_str)
+    }
+
+    /// Whether there is the option `name`.
+    #[doc(hidden)]
+    pub fn has(&self, name: &str) -> bool {
+        self.names().any(|known| known == name)
+    }
+
+    /// The value of the option `name`. Of several, the last applies.
+    #[doc(hidden)]
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.options.iter().rfind(|(known, _)| known == name)?.1.as_deref()
     }
 }
 
@@ -179,9 +238,9 @@ pub(crate) fn check_secrets(spec: &Spec) -> Result<(), DefinitionError> {
     Ok(())
 }
 
-/// The scheme, the host and the port of `url`; `None` if it is invalid.
-fn origin(url: &str) -> Option<String> {
-    Some(Url::parse(url).ok()?.origin().to_ascii_lowercase())
+/// The name in a line of a header, in lower case.
+fn header_name(line: &str) -> String {
+    line.split([':', ';']).next().unwrap_or_default().to_ascii_lowercase()
 }
 
 /// The value that [`config`] has written as `text`.

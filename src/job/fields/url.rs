@@ -58,6 +58,22 @@ impl<'a> Url<'a> {
         format!("{}://{}", self.scheme, self.server)
     }
 
+    /// Whether the scheme is `https`.
+    pub fn is_https(&self) -> bool {
+        self.scheme.eq_ignore_ascii_case("https")
+    }
+
+    /// The host. An IPv6 address has its brackets.
+    pub fn host(&self) -> &'a str {
+        host_and_port(self.server).0
+    }
+
+    /// The port, or else that of the scheme.
+    pub fn port(&self) -> u16 {
+        let written = host_and_port(self.server).1.and_then(|port| port.parse().ok());
+        written.unwrap_or(if self.is_https() { 443 } else { 80 })
+    }
+
     /// The position of the password in the text; `None` if there is none.
     pub(crate) fn password(&self) -> Option<Range<usize>> {
         let found = password_in(self.credentials)?;

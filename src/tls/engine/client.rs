@@ -4,12 +4,15 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::sync::Arc;
 
 use rustls::client::Resumption;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::{AlertDescription, CertificateError, ClientConfig, ClientConnection, Error};
 
 use bellwether_base::text::{abridged, escape_control, quoted};
 
 use super::algorithms::VERIFIED_KEYS;
+use super::identity::OwnCertificate;
 use super::trust::TrustedServers;
 use super::{PROVIDER, identity, limited, listed};
 use crate::{Client, Identity, Stream, Trusted};
@@ -22,25 +25,17 @@ const NAMES_MAX: usize = 5;
 /// # Errors
 /// A message that names the unusable file.
 pub fn client(trusted: &Trusted, identity: Option<&Identity>) -> Result<Box<dyn Client>, String> {
-    let builder = ClientConfig::builder_with_provider(PROVIDER.clone());
-    let builder = builder.with_safe_default_protocol_versions().map_err(|why| why.to_string())?;
     let now = listed::wall(UnixTime::now());
     let mut warnings = Vec::new();
     let mut remarks = Vec::new();
     let is_of_system = matches!(trusted, Trusted::System { .. });
     let messages = if is_of_system { &mut remarks } else { &mut warnings };
     let servers = Arc::new(TrustedServers::new(trusted, now, messages)?);
-    let builder = builder.dangerous().with_custom_certificate_verifier(servers);
-    let mut config = match identity {
-        Some(identity) => {
-            let own = identity::load(identity, now)?;
-            warnings.extend(own.warnings);
-            builder.with_client_cert_resolver(own.resolver)
-        }
-        None => builder.with_no_client_auth(),
-    };
-    config.alpn_protocols = vec![b"http/1.1".into()];
-    config.resumption = Resumption::disabled();
+    let own = identity.map(|files| identity::load(files, now)).transpose()?;
+    let config = config(PROVIDER.clone(), servers, own.as_ref()).map_err(|why| why.to_string())?;
+    if let Some(own) = own {
+        warnings.extend(own.warnings);
+    }
     Ok(Box::new(RustlsClient {
         config: Arc::new(config),
         trusted_file: trusted.name().to_owned(),
@@ -48,6 +43,23 @@ pub fn client(trusted: &Trusted, identity: Option<&Identity>) -> Result<Box<dyn 
         warnings: limited(warnings),
         remarks: limited(remarks),
     }))
+}
+
+pub(super) fn config(
+    provider: Arc<CryptoProvider>,
+    servers: Arc<dyn ServerCertVerifier>,
+    own: Option<&OwnCertificate>,
+) -> Result<ClientConfig, Error> {
+    let builder = ClientConfig::builder_with_provider(provider);
+    let builder = builder.with_safe_default_protocol_versions()?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(servers);
+    let mut config = match own {
+        Some(own) => builder.with_client_cert_resolver(own.resolver.clone()),
+        None => builder.with_no_client_auth(),
+    };
+    config.alpn_protocols = vec![b"http/1.1".into()];
+    config.resumption = Resumption::disabled();
+    Ok(config)
 }
 
 struct RustlsClient {
@@ -130,9 +142,9 @@ impl RustlsClient {
 
 /// A blocking connection. Unlike that of rustls, it can be read after a write has failed: a server
 /// may refuse a long body and close, and its response says why.
-struct RustlsStream {
-    tls: ClientConnection,
-    socket: Box<dyn Stream>,
+pub(super) struct RustlsStream {
+    pub(super) tls: ClientConnection,
+    pub(super) socket: Box<dyn Stream>,
 }
 
 impl Read for RustlsStream {
@@ -167,7 +179,7 @@ impl Write for RustlsStream {
 }
 
 /// `presented` has the names in the certificate, as in `DnsName("a")` and `IpAddress(::1)`.
-fn wrong_name(host: &str, presented: &[String]) -> String {
+pub(super) fn wrong_name(host: &str, presented: &[String]) -> String {
     let bare = |name: &String| {
         let inner = name.split_once('(').map_or(&**name, |(_, inner)| inner);
         escape_control(inner.trim_matches(['"', ')']))

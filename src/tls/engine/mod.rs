@@ -6,6 +6,7 @@
 mod algorithms;
 mod client;
 mod der;
+mod handshake;
 mod identity;
 mod key;
 mod listed;
@@ -15,6 +16,7 @@ mod trust;
 mod x509;
 
 pub use client::client;
+pub use handshake::handshake;
 pub use server::server;
 
 use std::sync::{Arc, LazyLock};

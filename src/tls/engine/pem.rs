@@ -7,10 +7,10 @@
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use bellwether_base::text::{BYTE_ORDER_MARK, other_format};
+use bellwether_base::text::{BYTE_ORDER_MARK, from_base64, other_format};
 
 use super::der::{self, CONTEXT, OID, SEQUENCE};
-use super::x509::Certificate;
+use super::x509::{Certificate, subject_of};
 use crate::Pem;
 
 const BEGIN: &[u8] = b"-----BEGIN ";
@@ -19,6 +19,8 @@ const DASHES: &[u8] = b"-----";
 /// Text between blocks that must have been meant as one.
 const REMAINS: [&[u8]; 4] = [END, b"BEGIN CERTIFICATE", b"END CERTIFICATE", b"PRIVATE KEY"];
 const COMMENTS: [&[u8]; 3] = [b"#", b";", b"//"];
+/// So many symbols of base64 hold the subject of nearly every certificate.
+const START_SYMBOLS: usize = 640;
 const ANY_PURPOSE: &[u8] = b"\x55\x1d\x25\x00";
 
 /// All that a file has.
@@ -59,6 +61,16 @@ struct Fault {
 
 impl<'a> Contents<'a> {
     pub(super) fn read(file: &'a Pem) -> Self {
+        Self::read_blocks(file, &|_| true)
+    }
+
+    /// Passes over the certificates whose subject is certainly not wanted. A trust store has well
+    /// over a hundred, and parsing them takes longer than a handshake.
+    pub(super) fn read_subjects(file: &'a Pem, is_wanted: &dyn Fn(&[u8]) -> bool) -> Self {
+        Self::read_blocks(file, &|block| subject_of(&block.start()).is_none_or(is_wanted))
+    }
+
+    fn read_blocks(file: &'a Pem, is_wanted: &dyn Fn(&Block<'_>) -> bool) -> Self {
         let name = &file.name;
         let mut contents = Self { name, certificates: vec![], keys: vec![], faults: vec![] };
         let mut rest = file.bytes.as_slice();
@@ -76,6 +88,7 @@ impl<'a> Contents<'a> {
             let length = block.as_ref().map_or(until_next.len(), |block| block.length);
             match block {
                 _ if ends_in_comment(text) => contents.skip(line, "the block is in a comment"),
+                Some(block) if !is_wanted(&block) => {}
                 Some(block) => contents.add_block(block.label, block.body, line),
                 None => contents.damage(line, "the block is truncated, or lacks its hyphens"),
             }
@@ -215,6 +228,20 @@ impl<'a> Block<'a> {
         let after = rest.strip_prefix(END)?.strip_prefix(label)?.strip_prefix(DASHES)?;
         Some(Self { label, body, length: bytes.len() - after.len() })
     }
+
+    /// The first bytes of its content; empty unless it is a certificate in the usual form.
+    fn start(&self) -> Vec<u8> {
+        let mut symbols = String::with_capacity(START_SYMBOLS);
+        if self.label == b"CERTIFICATE" {
+            for line in std::str::from_utf8(self.body).unwrap_or_default().lines() {
+                if symbols.len() >= START_SYMBOLS {
+                    break;
+                }
+                symbols.push_str(line);
+            }
+        }
+        from_base64(&symbols).unwrap_or_default()
+    }
 }
 
 /// Whether the last line of `text` is a comment. Whoever has locked a client out in this way must
@@ -240,11 +267,11 @@ fn other_block(label: &[u8]) -> &'static str {
 }
 
 fn find(bytes: &[u8], word: &[u8]) -> Option<usize> {
-    bytes.windows(word.len()).position(|window| window[0] == word[0] && window == word)
+    memchr::memchr_iter(word[0], bytes).find(|&at| bytes[at..].starts_with(word))
 }
 
 fn line_ends(bytes: &[u8]) -> usize {
-    bytes.iter().filter(|byte| **byte == b'\n').count()
+    memchr::memchr_iter(b'\n', bytes).count()
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Decides for rustls whether to accept the certificate of the other side.
 
-use std::sync::Arc;
+use std::fmt;
+use std::sync::{Arc, Mutex};
 
 use ring::digest::{SHA256, digest};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -27,6 +28,14 @@ pub(super) struct TrustedServers {
     is_pinned: bool,
 }
 
+/// The server that a single handshake accepts.
+pub(super) enum OneServer {
+    /// Any that has the key of its certificate.
+    Any,
+    /// The check takes the files, and so frees their memory.
+    Trusted(Mutex<Option<Trusted>>),
+}
+
 /// The clients that a server accepts.
 #[derive(Debug)]
 pub(super) struct TrustedClients {
@@ -44,11 +53,7 @@ impl TrustedServers {
         now: Wall,
         warnings: &mut Vec<String>,
     ) -> Result<Self, String> {
-        let files = match trusted {
-            Trusted::Authorities(file) | Trusted::Exactly(file) => std::slice::from_ref(file),
-            Trusted::System { files, .. } => files,
-        };
-        let files: Vec<_> = files.iter().map(Contents::read).collect();
+        let files: Vec<_> = files_of(trusted).iter().map(Contents::read).collect();
         if files.iter().all(|file| file.certificates.is_empty()) {
             return Err(match &files[..] {
                 [file] => file.lacks("certificate", "CERTIFICATE"),
@@ -65,6 +70,39 @@ impl TrustedServers {
             }
         }
         Ok(Self { listed, is_pinned })
+    }
+
+    /// Has only the certificates that may vouch for `chain`: those with a name that occurs in it.
+    fn for_chain(trusted: &Trusted, chain: &[Certificate], now: Wall) -> Result<Self, String> {
+        if matches!(trusted, Trusted::Exactly(_)) {
+            return Self::new(trusted, now, &mut Vec::new());
+        }
+        let is_named =
+            |name: &[u8]| chain.iter().any(|link| link.issuer == name || link.subject == name);
+        let mut listed = Listed::default();
+        for file in files_of(trusted) {
+            listed.add(&Contents::read_subjects(file, &is_named), FOR_SERVERS, now);
+        }
+        Ok(Self { listed, is_pinned: false })
+    }
+}
+
+impl OneServer {
+    pub(super) fn new(trusted: Option<Trusted>) -> Self {
+        if trusted.is_some() { Self::Trusted(Mutex::new(trusted)) } else { Self::Any }
+    }
+}
+
+impl fmt::Debug for OneServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("OneServer")
+    }
+}
+
+fn files_of(trusted: &Trusted) -> &[Pem] {
+    match trusted {
+        Trusted::Authorities(file) | Trusted::Exactly(file) => std::slice::from_ref(file),
+        Trusted::System { files, .. } => files,
     }
 }
 
@@ -179,6 +217,27 @@ impl ServerCertVerifier for TrustedServers {
             verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
         }
         Ok(ServerCertVerified::assertion())
+    }
+
+    check_signatures!();
+}
+
+impl ServerCertVerifier for OneServer {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let Self::Trusted(trusted) = self else { return Ok(ServerCertVerified::assertion()) };
+        let trusted = trusted.lock().ok().and_then(|mut trusted| trusted.take());
+        let trusted = trusted.ok_or(CertificateError::UnknownIssuer)?;
+        let chain: Vec<Certificate> =
+            between.iter().chain([own]).filter_map(|der| Certificate::parse(der)).collect();
+        let servers = TrustedServers::for_chain(&trusted, &chain, wall(now));
+        servers.map_err(Error::General)?.verify_server_cert(own, between, name, ocsp_response, now)
     }
 
     check_signatures!();

@@ -145,6 +145,19 @@ impl Certificate {
     }
 }
 
+/// The subject in the first bytes of a certificate; `None` if they do not tell it.
+pub(super) fn subject_of(start: &[u8]) -> Option<&[u8]> {
+    // The certificate and its fields, each with a length of two bytes.
+    let [SEQUENCE, 0x82, _, _, SEQUENCE, 0x82, _, _, fields @ ..] = start else { return None };
+    let mut fields = fields;
+    let _version = der::take(&mut fields, CONTEXT);
+    let _serial_number = der::take(&mut fields, INTEGER)?;
+    let _signature_algorithm = der::take(&mut fields, SEQUENCE)?;
+    let _issuer = der::take(&mut fields, SEQUENCE)?;
+    let _times = der::take(&mut fields, SEQUENCE)?;
+    der::take(&mut fields, SEQUENCE)
+}
+
 /// Whether these extensions mark a CA, and none of them denies it.
 fn allows_issuing(mut extensions: &[u8]) -> Option<bool> {
     let mut is_marked = false;

@@ -6,6 +6,7 @@
 
 use super::baselines::{Baseline, selected};
 use super::program;
+use crate::callbacks::Receivers;
 use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
 use crate::processes::programs::check_upgrade_from;
 use crate::survival::audit::{Job, Losses, audit};
@@ -448,6 +449,27 @@ fn a_run_of_the_released_launcher_outlives_an_upgrade() {
     run(&agent, "second", &cat);
     assert_eq!(end(&agent, "second")["output"], "x");
     assert!(upgrades || agent.launcher_pid() != launcher);
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn the_released_launcher_sends_requests_with_curl() {
+    // The first one has no standard input for them.
+    if !baseline().upgrades_launcher {
+        return;
+    }
+    let mut old = Agent::builder().program(Version::Released.program()).start();
+    run(&old, "long", &json!({"command": "sleep 600"}));
+    wait_until(DEADLINE, "it runs", || {
+        (old.get("/v1/busy").json()[0]["state"] == "running").then_some(())
+    });
+    old.stop();
+    // A launcher upgrades itself to the program of its agent, unless that file is gone.
+    let deleted = r#"cp "$1" new && exec 9<new && rm new && shift && exec /proc/self/fd/9 "$@""#;
+    let receivers = Receivers::start();
+    let flags = receivers.flags().chain(["--own-launcher=false"]);
+    let agent = Agent::builder().through(deleted).data_dir(old.data_dir()).args(flags).start();
+    receivers.check(&agent, "curl/");
 }
 
 #[test]

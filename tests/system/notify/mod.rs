@@ -554,9 +554,6 @@ fn an_agent_mails_through_sendmail_and_sends_heartbeats() {
 
 #[test]
 fn dkrons_webhooks_get_the_facts_of_each_run() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let (hook, requests) = serve();
     let agent = Agent::builder()
         .flag("--pre-webhook-endpoint", &format!("http://{hook}/pre"))
@@ -611,9 +608,6 @@ fn the_output_of_each_run_is_mailed_and_a_missing_program_is_a_warning() {
 /// The first attempt gets no answer, the second one an error, and the third one is sent elsewhere.
 #[test]
 fn a_webhook_that_fails_at_first_gets_the_same_notice_again() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let (hook, requests) = serve_with(&[
         "",
         "500 Internal Server Error\r\nContent-Length: 0",
@@ -638,9 +632,6 @@ fn a_webhook_that_fails_at_first_gets_the_same_notice_again() {
 
 #[test]
 fn a_webhook_that_redirects_to_a_page_has_the_message_and_a_test_names_the_page() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let (hook, requests) = serve_with(&[
         "303 See Other\r\nLocation: /page?key\r\nContent-Length: 0",
         OK,
@@ -663,9 +654,6 @@ fn a_webhook_that_redirects_to_a_page_has_the_message_and_a_test_names_the_page(
 
 #[test]
 fn the_log_and_a_test_have_the_reason_of_a_webhook() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let (hook, _requests) = serve_with(&["400 Bad Request\r\n\r\nno channel\nat /hook/key"; 20]);
     let url = format!("http://{hook}/hook/key");
     let mut agent =
@@ -704,9 +692,6 @@ fn a_webhook_uses_a_proxy_that_is_passed_and_the_log_names_one_that_is_not() {
 
 #[test]
 fn a_run_that_fails_after_its_job_was_deleted_is_notified() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let (hook, requests) = serve();
     let agent = Agent::builder().flag("--notify-webhook", &format!("http://{hook}/hook")).start();
     let dir = tempfile::tempdir().expect("a directory");

@@ -105,9 +105,6 @@ pub(crate) fn check_upgrade_from(old: &Path) {
 
 #[test]
 fn the_separate_launcher_leaves_a_request_to_the_main_program() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let Some((home, agent)) = start(&[]) else { return };
     assert_eq!(text(&request(&agent, "title.{0,100}UP"), "state"), "succeeded");
     assert_eq!(text(&request(&agent, "^x"), "reason"), "expectBody does not match the response");

@@ -4,7 +4,6 @@ use super::demands::run_with;
 use super::text;
 use crate::common::Agent;
 use crate::common::server::read_request;
-use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
@@ -78,9 +77,6 @@ fn processes_with(text: &str) -> usize {
 
 #[test]
 fn a_job_sends_a_request_and_checks_the_response() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let agent = Agent::start();
     let server = serve();
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
@@ -129,8 +125,8 @@ fn a_job_sends_a_request_and_checks_the_response() {
     for (keys, reason) in [
         (json!({}), "curl: (7) Failed to connect to 127.0.0.1 port "),
         (
-            json!({"env": {"PATH": "/none"}}),
-            "there is no program \"curl\" in PATH, \"/none\": inst",
+            json!({"env": {"PATH": "/none", "https_proxy": refused}}),
+            "install curl, which https_proxy needs",
         ),
     ] {
         let mut keys: Value = keys;
@@ -144,9 +140,6 @@ fn a_job_sends_a_request_and_checks_the_response() {
 /// Texts that would be options, names of files or lines of a configuration file elsewhere.
 #[test]
 fn a_request_has_exactly_the_texts_of_its_job() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let agent = Agent::start();
     let server = serve();
     let url = format!("http://{server}/200/echo");
@@ -173,21 +166,18 @@ fn a_request_has_exactly_the_texts_of_its_job() {
         let config =
             json!({"method": method, "url": url, "headers": headers.to_string(), "body": body});
         let run = run_with(&agent, &json!({"executor": "http", "executor_config": config}));
-        let is_of_curl = |line: &&str| {
-            line.starts_with("User-Agent: curl")
+        let is_of_client = |line: &&str| {
+            line.starts_with("User-Agent: ")
                 || ["Accept: */*\n", "Accept-Encoding: gzip\n"].contains(line)
         };
         let lines = text(&run, "output").split_inclusive('\n');
-        let sent: String = lines.filter(|line| !is_of_curl(line)).collect();
+        let sent: String = lines.filter(|line| !is_of_client(line)).collect();
         assert_eq!(sent, wanted.replace("Host: X", &format!("Host: {address}")));
     }
 }
 
 #[test]
 fn a_request_is_redirected_as_in_dkron() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let agent = Agent::start();
     let server = serve();
     let long = "b".repeat(5_000);
@@ -211,9 +201,6 @@ fn a_request_is_redirected_as_in_dkron() {
 
 #[test]
 fn the_whole_body_is_searched_and_a_failure_keeps_its_reason() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let agent = Agent::start();
     let server = serve();
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
@@ -222,7 +209,7 @@ fn the_whole_body_is_searched_and_a_failure_keeps_its_reason() {
         (server, "title.{0,100}UP", "/usr/bin:/bin", ""),
         (server, "^x", "/usr/bin:/bin", "expectBody does not match the response"),
         (closed, "x", "/usr/bin:/bin", "curl: (7) Failed to connect"),
-        (server, "x", "/none", "curl: (127) No such file or directory (os error 2); install curl"),
+        (server, "x", "/none", ""),
     ] {
         let url = format!("http://{address}/200/long");
         let config = json!({"method": "PUT", "url": url, "expectBody": expected});

@@ -6,7 +6,6 @@ use super::upgrades::{install, make_pipe, release, wait_for_program};
 use super::users::{self, POLICY, run_as};
 use super::{run_to_end, text, wait_for_state};
 use crate::common::{Agent, DEADLINE, NOBODY, send, wait_until};
-use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::io::Write;
@@ -251,9 +250,6 @@ fn a_file_with_the_output_of_a_job_with_secrets_is_private() {
 
 #[test]
 fn a_secret_header_reaches_only_the_server_of_the_job() {
-    if !has(&[Need::Program("curl")]) {
-        return;
-    }
     let agent = start_alone();
     let own = serve();
     let other = serve();

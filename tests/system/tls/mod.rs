@@ -5,6 +5,7 @@ mod files;
 mod formats;
 mod issuers;
 mod manual;
+mod requests;
 mod server;
 
 use std::fs;

@@ -1,4 +1,4 @@
-//! A response as the client of the command line reads it.
+//! A response as the HTTP client of commands and jobs reads it.
 
 use super::checks::{check_message, in_pieces};
 use bellwether::cli::ClientResponse;
@@ -30,14 +30,23 @@ pub(crate) fn response_read(bytes: &[u8]) {
         Err(error) => return check_message(&error),
     };
     let Received { status, fields, body } = &received;
-    let (head, rest) = split_head(bytes).expect("an accepted head has an end");
-    assert!(String::from_utf8_lossy(head).contains(&format!(" {status:03}")), "{received:?}");
-    let field = |name: &str| fields.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-    let expected = match (field("Transfer-Encoding"), field("Content-Length")) {
-        _ if matches!(status, 204 | 304) => Some(Vec::new()),
-        (Some(_), _) => dechunk(rest),
-        (None, Some((_, length))) => length.parse().ok().and_then(|n| rest.get(..n)).map(Vec::from),
-        (None, None) => Some(rest.to_vec()),
+    let (mut head, mut rest) = split_head(bytes).expect("an accepted head has an end");
+    while matches!(status_of(head), 100 | 102..200) {
+        (head, rest) = split_head(rest).expect("a final head follows");
+    }
+    assert_eq!(status_of(head), *status);
+    let items = |name: &str| {
+        let named = fields.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
+        Vec::from_iter(named.flat_map(|(_, value)| value.split(',')).map(str::trim_ascii))
+    };
+    let expected = if matches!(status, 204 | 304) {
+        Some(Vec::new())
+    } else if items("Transfer-Encoding").iter().any(|it| it.eq_ignore_ascii_case("chunked")) {
+        dechunk(rest)
+    } else if let Some(length) = items("Content-Length").last() {
+        length.parse().ok().and_then(|length| rest.get(..length)).map(Vec::from)
+    } else {
+        Some(rest.to_vec())
     };
     assert_eq!(Some(body), expected.as_ref(), "{received:?}");
 }
@@ -47,6 +56,11 @@ fn read(bytes: &[u8], size: usize) -> io::Result<Received> {
     let mut body = Vec::new();
     response.body.read_to_end(&mut body)?;
     Ok(Received { status: response.status, fields: response.fields, body })
+}
+
+fn status_of(head: &[u8]) -> u16 {
+    let head = String::from_utf8_lossy(head);
+    head.split_whitespace().nth(1).and_then(|word| word.parse().ok()).expect("a status")
 }
 
 /// Splits after the first empty line that follows the status line.
@@ -64,12 +78,12 @@ fn dechunk(mut rest: &[u8]) -> Option<Vec<u8>> {
     loop {
         let digits = rest.iter().take_while(|byte| byte.is_ascii_hexdigit()).count();
         let size = usize::from_str_radix(str::from_utf8(&rest[..digits]).ok()?, 16).ok()?;
-        let line_bytes = rest.windows(2).position(|end| end == b"\r\n")? + 2;
+        let line_bytes = rest.iter().position(|byte| *byte == b'\n')? + 1;
         if size == 0 {
             return Some(body);
         }
         let (chunk, after) = rest[line_bytes..].split_at_checked(size)?;
         body.extend_from_slice(chunk);
-        rest = after.strip_prefix(b"\r\n")?;
+        rest = after.strip_prefix(b"\r\n").or(after.strip_prefix(b"\n"))?;
     }
 }

@@ -65,7 +65,8 @@ fn leader(spec: &Spec) -> Leader {
         work: true,
         tags: Vec::new(),
         version: "1.0".into(),
-        schema: 1,
+        // The first version has no requests.
+        schema: if spec.executor == Executor::Http { crate::store::SCHEMA } else { 1 },
         refused: None,
         state: MemberState::Registered,
     };
@@ -582,7 +583,8 @@ fn an_older_node_sends_a_request_with_plain_curl_if_that_can_do() {
     use bellwether_base::exec::order::Program;
     use bellwether_base::exec::{CURL, REQUEST};
     for (expected, schema, wanted) in [
-        ("", 7, Some(&CURL[..])),
+        ("", 6, Some(&CURL[..])),
+        ("", 7, Some(&REQUEST)),
         ("ok", 7, Some(&REQUEST)),
         ("ok", 5, Some(&CURL)),
         (".{1,100}", 5, None),
@@ -649,6 +651,8 @@ fn a_run_that_ended_with_its_nodes_directory_is_settled_and_not_ordered() {
 #[test]
 fn a_run_on_an_unreachable_node_is_missed_only_if_it_was_never_ordered() {
     let timeout = Spec { timeout: Some(Duration::from_secs(100)), ..spec() };
+    let executor_config = [("url".into(), "http://a/".into())].into();
+    let request = Spec { executor: Executor::Http, executor_config, ..spec() };
     let lost_after = LOST_AFTER.as_secs() as i64;
     for (spec, away_from, back_at, says) in [
         // The run was claimed at second 10, so it may start until second 70.
@@ -660,6 +664,7 @@ fn a_run_on_an_unreachable_node_is_missed_only_if_it_was_never_ordered() {
         // 12 + start deadline + timeout + grace + 60 s.
         (timeout.clone(), 12, None, "242: finish lost"),
         (timeout, 12, Some(240), "ask"),
+        (request, 12, None, "172: finish lost"),
     ] {
         let Leader { state, mut dispatch, job, run } = leader(&spec);
         let mut tasks = String::new();

@@ -1,0 +1,260 @@
+//! Sends a hop over an open connection, and prints its response.
+
+use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::net::SocketAddr;
+
+use flate2::read::{MultiGzDecoder, ZlibDecoder};
+
+use bellwether_tls::Stream;
+
+use super::connect::Connection;
+use super::failure::{Code, Failure};
+use super::hop::{Hop, HopEnd, Output};
+use super::url;
+use crate::http::body::Body;
+use crate::http::head::{Framing, Head, HeadError};
+
+const BUFFER_BYTES: usize = 16 << 10;
+/// Most encodings of one body, as in curl.
+const ENCODINGS_MAX: usize = 5;
+
+/// What is known about a hop so far.
+#[derive(Default)]
+struct Progress {
+    address: Option<SocketAddr>,
+    head: Option<Head>,
+    framing: Option<Framing>,
+    body_bytes: u64,
+    redirect: Option<(u16, String)>,
+}
+
+enum Stop {
+    Failed(Failure),
+    /// Nobody reads the output.
+    Unread(io::Error),
+}
+
+pub(super) fn exchange(
+    hop: &Hop<'_>,
+    connection: Connection,
+    output: &mut Output<'_>,
+) -> io::Result<HopEnd> {
+    let mut progress = Progress { address: connection.address, ..Progress::default() };
+    let end = match progress.exchange(hop, connection, output) {
+        Ok(()) => HopEnd::default(),
+        Err(Stop::Failed(failure)) => failure.into(),
+        Err(Stop::Unread(error)) => return Err(error),
+    };
+    Ok(HopEnd { status_line: progress.status_line(hop), redirect: progress.redirect, ..end })
+}
+
+/// The end of a hop that has got no connection.
+pub(super) fn unsent(hop: &Hop<'_>, failure: Failure) -> HopEnd {
+    HopEnd { status_line: Progress::default().status_line(hop), ..failure.into() }
+}
+
+impl Progress {
+    fn exchange(
+        &mut self,
+        hop: &Hop<'_>,
+        Connection { mut stream, message, .. }: Connection,
+        output: &mut Output<'_>,
+    ) -> Result<(), Stop> {
+        // A server may respond and close before it has read the body.
+        let sent = stream.write_all(message.as_bytes());
+        let mut reader = BufReader::with_capacity(BUFFER_BYTES, Closable(stream));
+        let mut heads = Vec::new();
+        let head = Head::read(&mut reader, &mut heads);
+        if hop.prints_heads() {
+            output.print(&heads).map_err(Stop::Unread)?;
+        }
+        if hop.request.has("head") {
+            output.print_body(&heads).map_err(Stop::Unread)?;
+        }
+        let head = match (head, sent) {
+            (Ok(head), _) => self.head.insert(head),
+            (Err(HeadError::Empty), Err(error)) => {
+                return Err(failed(Code::NotSent, format!("Send failure: {}", text_of(&error))));
+            }
+            (Err(error), _) => return Err(self.head_failure(hop, error)),
+        };
+        if hop.request.is_redirect(head.status)
+            && !head.is_cut
+            && let Some(location) = head.values("Location").find(|value| !value.is_empty())
+        {
+            self.redirect = Some((head.status, url::resolve(hop.url(), location)));
+            return Ok(());
+        }
+        let mut encodings = Vec::new();
+        if hop.request.has("compressed") {
+            encodings.extend(head.items("Content-Encoding"));
+        }
+        let framing = head.framing(!hop.request.has("head"));
+        let framing = framing.map_err(|error| self.head_failure(hop, error))?;
+        self.framing = Some(framing);
+        let mut source = Source { body: Body::new(reader, framing), error: None };
+        let printed = print_body(&mut source, &encodings, hop, output);
+        self.body_bytes = source.body.received;
+        match source.error {
+            Some(error) => Err(self.read_failure(hop, &error)),
+            None => printed,
+        }
+    }
+
+    fn head_failure(&self, hop: &Hop<'_>, error: HeadError) -> Stop {
+        match error {
+            HeadError::Io(error) => self.read_failure(hop, &error),
+            HeadError::Empty => failed(Code::EmptyResponse, "Empty reply from server"),
+            HeadError::NotHttp => failed(Code::NotHttp, "Received HTTP/0.9 when not allowed"),
+            HeadError::TooLong => failed(Code::NotReceived, error.to_string()),
+            HeadError::Malformed | HeadError::InvalidLength => {
+                failed(Code::BadResponse, error.to_string())
+            }
+        }
+    }
+
+    fn read_failure(&self, hop: &Hop<'_>, error: &io::Error) -> Stop {
+        let received = self.body_bytes;
+        match (error.kind(), self.framing) {
+            (ErrorKind::TimedOut, Some(Framing::Length(length))) => {
+                timed_out(hop, &format!(" with {received} out of {length} bytes received"))
+            }
+            (ErrorKind::TimedOut, _) => timed_out(hop, &format!(" with {received} bytes received")),
+            (ErrorKind::UnexpectedEof, Some(Framing::Length(length))) => {
+                let left = length - received;
+                failed(
+                    Code::CutBody,
+                    format!("transfer closed with {left} bytes remaining to read"),
+                )
+            }
+            (ErrorKind::UnexpectedEof, _) => {
+                failed(Code::CutBody, "transfer closed with outstanding read data remaining")
+            }
+            _ => failed(Code::NotReceived, format!("Recv failure: {}", text_of(error))),
+        }
+    }
+
+    /// Fills in the variables of the option `write-out`.
+    fn status_line(&self, hop: &Hop<'_>) -> String {
+        let status = self.head.as_ref().map_or(hop.last_status, |head| head.status);
+        let version = match &self.head {
+            Some(Head { minor_version: 0, .. }) => "1",
+            Some(_) => "1.1",
+            None => "0",
+        };
+        let mut line = hop.request.get("write-out").unwrap_or_default().to_owned();
+        for (variable, value) in [
+            ("%{http_code}", format!("{status:03}")),
+            ("%{http_version}", version.to_owned()),
+            ("%{num_redirects}", hop.request.redirects().to_string()),
+            ("%{remote_ip}", self.address.map(|it| it.ip().to_string()).unwrap_or_default()),
+            ("%{remote_port}", self.address.map_or(0, |it| it.port()).to_string()),
+            ("%{size_download}", self.body_bytes.to_string()),
+            ("%{time_total}", format!("{:.6}", hop.started.elapsed().as_secs_f64())),
+            // Last, because a server can put anything into it.
+            ("%{url_effective}", hop.url().to_owned()),
+        ] {
+            line = line.replace(variable, &value);
+        }
+        line
+    }
+}
+
+/// Prints `body` without its `encodings`, which are in the order in which they were applied.
+fn print_body(
+    body: &mut dyn Read,
+    encodings: &[String],
+    hop: &Hop<'_>,
+    output: &mut Output<'_>,
+) -> Result<(), Stop> {
+    let mut first = [0];
+    // An empty body is in no encoding.
+    if body.read_exact(&mut first).is_err() {
+        return Ok(());
+    }
+    let mut decoded = decoder(Box::new(first.chain(&mut *body)), encodings)?;
+    let mut buffer = vec![0; BUFFER_BYTES];
+    let mut has_printed = false;
+    loop {
+        match decoded.read(&mut buffer) {
+            Ok(0) => break,
+            Ok(length) => output.print_body(&buffer[..length]).map_err(Stop::Unread)?,
+            // As for curl, only HTTP says whether a body is complete.
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof && has_printed => break,
+            Err(error) => {
+                return Err(failed(Code::BadEncoding, format!("cannot unpack the body: {error}")));
+            }
+        }
+        has_printed = true;
+        // A few bytes can take hours to unpack.
+        hop.deadline().left().map_err(|_| timed_out(hop, ""))?;
+    }
+    drop(decoded);
+    // The source keeps its own error.
+    let _ = io::copy(body, &mut io::sink());
+    Ok(())
+}
+
+fn decoder<'a>(
+    mut body: Box<dyn Read + 'a>,
+    encodings: &[String],
+) -> Result<Box<dyn Read + 'a>, Stop> {
+    // The leader knows these words, and lets such a run succeed.
+    let unknown = || failed(Code::BadEncoding, "Unrecognized content encoding type");
+    if encodings.len() > ENCODINGS_MAX {
+        return Err(unknown());
+    }
+    for encoding in encodings.iter().rev() {
+        body = match encoding.as_str() {
+            "" | "identity" | "none" => body,
+            "gzip" | "x-gzip" => Box::new(MultiGzDecoder::new(body)),
+            "deflate" => Box::new(ZlibDecoder::new(body)),
+            _ => return Err(unknown()),
+        };
+    }
+    Ok(body)
+}
+
+/// A body that ends at its first error, and keeps that apart from those of a decoder.
+struct Source {
+    body: Body<BufReader<Closable>>,
+    error: Option<io::Error>,
+}
+
+impl Read for Source {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.error.is_none() {
+            match self.body.read(buffer) {
+                Ok(count) => return Ok(count),
+                Err(error) => self.error = Some(error),
+            }
+        }
+        Ok(0)
+    }
+}
+
+/// A connection that may end without the last record of TLS, which many servers leave out.
+struct Closable(Box<dyn Stream>);
+
+impl Read for Closable {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.0.read(buffer) {
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(0),
+            result => result,
+        }
+    }
+}
+
+fn failed(code: Code, message: impl Into<String>) -> Stop {
+    Stop::Failed(Failure::new(code, message))
+}
+
+fn timed_out(hop: &Hop<'_>, detail: &str) -> Stop {
+    let elapsed_ms = hop.elapsed_ms();
+    failed(Code::TimedOut, format!("Operation timed out after {elapsed_ms} milliseconds{detail}"))
+}
+
+/// The text of `error` without its number.
+fn text_of(error: &io::Error) -> String {
+    error.to_string().split(" (os error").next().unwrap_or_default().to_owned()
+}

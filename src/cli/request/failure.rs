@@ -1,0 +1,54 @@
+//! Why a request has failed, with the exit code that curl has for it.
+
+use std::fmt;
+
+/// An exit code, see EXIT CODES in curl(1).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Code {
+    NotHttp = 1,
+    BadUrl = 3,
+    NotBuiltIn = 4,
+    UnknownHost = 6,
+    NoConnection = 7,
+    BadResponse = 8,
+    CutBody = 18,
+    TimedOut = 28,
+    Handshake = 35,
+    BadArgument = 43,
+    TooManyRedirects = 47,
+    EmptyResponse = 52,
+    NotSent = 55,
+    NotReceived = 56,
+    OwnCertificate = 58,
+    ServerCertificate = 60,
+    BadEncoding = 61,
+    TrustStore = 77,
+    /// That of a shell that does not find a program.
+    NotStarted = 127,
+}
+
+impl Code {
+    /// Whether curl may get a connection where the built-in client has failed like this.
+    pub(super) fn may_work_with_curl(self) -> bool {
+        !matches!(self, Self::UnknownHost | Self::NoConnection | Self::TimedOut)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Failure {
+    pub(super) code: Code,
+    message: String,
+}
+
+impl Failure {
+    pub(super) fn new(code: Code, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
+    }
+}
+
+/// The line in which leaders of all versions look for the reason.
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "curl: ({}) {}", self.code as i32, self.message)
+    }
+}

@@ -1,0 +1,123 @@
+//! What both clients get for one hop of a request, and what they return.
+
+use std::collections::VecDeque;
+use std::io::{self, Write};
+use std::time::{Duration, Instant};
+
+use bellwether_config::World;
+use bellwether_job::fields::request::HttpRequest;
+
+use super::failure::Failure;
+use crate::http::tcp::Deadline;
+
+pub(super) struct Hop<'a> {
+    pub(super) request: &'a HttpRequest,
+    pub(super) world: &'a World,
+    /// When the first hop began.
+    pub(super) started: Instant,
+    /// The status to report if there is no response.
+    pub(super) last_status: u16,
+}
+
+impl Hop<'_> {
+    pub(super) fn url(&self) -> &str {
+        self.request.get("url").unwrap_or_default()
+    }
+
+    /// Without one, the launcher ends the process at the `timeout` of the job.
+    pub(super) fn deadline(&self) -> Deadline {
+        let seconds = self.request.get("max-time").and_then(|text| text.parse().ok());
+        Deadline(seconds.and_then(|it| self.started.checked_add(Duration::from_secs(it))))
+    }
+
+    pub(super) fn elapsed_ms(&self) -> u128 {
+        self.started.elapsed().as_millis()
+    }
+
+    /// Whether the heads of the responses belong to the output.
+    pub(super) fn prints_heads(&self) -> bool {
+        self.request.get("dump-header").is_some()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct HopEnd {
+    /// The exit code.
+    pub(super) code: i32,
+    /// The lines that explain it.
+    pub(super) error: String,
+    /// The status and the absolute URL of a redirect that is to be followed.
+    pub(super) redirect: Option<(u16, String)>,
+    /// The option `write-out` with its values.
+    pub(super) status_line: String,
+}
+
+impl From<Failure> for HopEnd {
+    fn from(failure: Failure) -> Self {
+        Self { code: failure.code as i32, error: failure.to_string(), ..Self::default() }
+    }
+}
+
+/// The output of the run.
+pub(super) struct Output<'a> {
+    pub(super) out: &'a mut dyn Write,
+    /// The part of the body in which `expectBody` is searched.
+    pub(super) body: LastBytes,
+}
+
+impl Output<'_> {
+    pub(super) fn print(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.out.write_all(bytes)?;
+        self.out.flush()
+    }
+
+    pub(super) fn print_body(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.print(bytes)?;
+        self.body.write_all(bytes)
+    }
+}
+
+/// The end of what was written.
+pub(super) struct LastBytes {
+    bytes: VecDeque<u8>,
+    max: usize,
+}
+
+impl LastBytes {
+    pub(super) fn new(max: usize) -> Self {
+        Self { bytes: VecDeque::new(), max }
+    }
+
+    pub(super) fn text(&mut self) -> String {
+        String::from_utf8_lossy(self.bytes.make_contiguous()).into_owned()
+    }
+}
+
+impl Write for LastBytes {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let kept = &bytes[bytes.len().saturating_sub(self.max)..];
+        self.bytes.drain(..(self.bytes.len() + kept.len()).saturating_sub(self.max));
+        self.bytes.extend(kept);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_a_text_above_the_limit_the_end_is_kept() {
+        for (max, pieces, wanted) in
+            [(3, ["ab", "cd"], "bcd"), (3, ["a", "bcde"], "cde"), (0, ["a", "b"], "")]
+        {
+            let mut last = LastBytes::new(max);
+            pieces.iter().for_each(|piece| last.write_all(piece.as_bytes()).unwrap());
+            assert_eq!(last.text(), wanted);
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The process of an HTTP job, a webhook or a heartbeat, see [`HttpRequest`]. The launcher starts
+//! it as the user of the job. It prints what curl would print, and exits as curl would.
+//!
+//! A request has one *hop* for each URL that it is redirected to. `built_in` sends a hop. If that
+//! cannot `connect`, for a reason that curl may overcome, `curl` gets this hop. No byte of it has
+//! been sent then, so nothing arrives twice.
+
+mod built_in;
+mod connect;
+mod curl;
+mod failure;
+mod hop;
+mod message;
+mod url;
+
+use std::io::{self, Read, Write};
+use std::process::ExitCode;
+use std::time::Instant;
+
+use bellwether_base::exec::{PREFERS_CURL, PROXY_VARIABLES};
+use bellwether_config::World;
+use bellwether_job::fields::expression;
+use bellwether_job::fields::http::{
+    BODY_DIFFERS, BODY_MATCHES, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, WRITE_FAILED,
+};
+use bellwether_job::fields::request::HttpRequest;
+
+use failure::{Code, Failure};
+use hop::{Hop, HopEnd, LastBytes, Output};
+
+/// How many of the last bytes of a body are searched.
+const BODY_MAX_BYTES: usize = 16 << 20;
+
+/// Sends the request on the standard input, and writes the response to `out`.
+pub(super) fn run(world: &World, out: &mut dyn Write) -> ExitCode {
+    let mut input = String::new();
+    let read = io::stdin().take(OPTIONS_MAX_BYTES as u64).read_to_string(&mut input);
+    let code = read.and_then(|_| send(HttpRequest::read(&input), world, out));
+    ExitCode::from(code.unwrap_or(WRITE_FAILED) as u8)
+}
+
+fn send(mut request: HttpRequest, world: &World, out: &mut dyn Write) -> io::Result<i32> {
+    let expression = request.expected_body().and_then(|text| expression::compile(text).ok());
+    let body = LastBytes::new(if expression.is_some() { BODY_MAX_BYTES } else { 0 });
+    let mut output = Output { out, body };
+    let end = match request.add_secrets(&|name| world.variable(name)) {
+        Ok(()) => send_hops(request, world, &mut output)?,
+        Err(why) => Failure::new(Code::BadArgument, why).into(),
+    };
+    let verdict = match expression {
+        Some(_) if end.code != 0 => "",
+        Some(expression) if expression.is_match(&output.body.text()) => BODY_MATCHES,
+        Some(_) => BODY_DIFFERS,
+        None => "",
+    };
+    // In one piece: with the status, the output counts as complete.
+    output.print([&end.error, &end.status_line, verdict].concat().as_bytes())?;
+    Ok(end.code)
+}
+
+/// Follows the redirects, and returns the end of the last hop.
+fn send_hops(
+    mut request: HttpRequest,
+    world: &World,
+    output: &mut Output<'_>,
+) -> io::Result<HopEnd> {
+    let needs_curl = why_only_curl(world);
+    let is_like_curl = needs_curl.is_none() && request.follow_in_place_of_curl();
+    let started = Instant::now();
+    let mut last_status = 0;
+    loop {
+        let hop = Hop { request: &request, world, started, last_status };
+        let end = match &needs_curl {
+            Some(why) => send_with_curl(&hop, why, output)?,
+            None => send_hop(&hop, output)?,
+        };
+        let Some((status, location)) = &end.redirect else { return Ok(end) };
+        if is_like_curl {
+            last_status = *status;
+        }
+        if request.follow(*status, location) {
+            continue;
+        }
+        if is_like_curl {
+            let why = format!("Maximum ({REDIRECTIONS_MAX}) redirects followed");
+            let failure = Failure::new(Code::TooManyRedirects, why);
+            return Ok(HopEnd { status_line: end.status_line, ..failure.into() });
+        }
+        let why = format!("more than {REDIRECTIONS_MAX} redirects");
+        return Ok(Failure::new(Code::TooManyRedirects, why).into());
+    }
+}
+
+fn send_hop(hop: &Hop<'_>, output: &mut Output<'_>) -> io::Result<HopEnd> {
+    let failure = match connect::open(hop) {
+        Ok(connection) => return built_in::exchange(hop, connection, output),
+        Err(failure) => failure,
+    };
+    if failure.code.may_work_with_curl()
+        && let Ok(curl) = curl::start(hop)
+    {
+        return curl::finish(hop, curl, output);
+    }
+    Ok(built_in::unsent(hop, failure))
+}
+
+fn send_with_curl(hop: &Hop<'_>, why: &str, output: &mut Output<'_>) -> io::Result<HopEnd> {
+    match curl::start(hop) {
+        Ok(curl) => curl::finish(hop, curl, output),
+        Err(error) => {
+            let message = format!("{error}; install curl, which {why} needs");
+            Ok(Failure::new(Code::NotStarted, message).into())
+        }
+    }
+}
+
+/// The setting or the variable because of which curl gets all hops.
+fn why_only_curl(world: &World) -> Option<&'static str> {
+    let (name, value) = PREFERS_CURL;
+    if world.variable(name).is_some_and(|own| own == value) {
+        return Some("http-client = curl");
+    }
+    let is_set =
+        |name: &&str| world.variables.iter().any(|(key, it)| key == name && !it.is_empty());
+    PROXY_VARIABLES.into_iter().find(is_set)
+}

@@ -1,0 +1,145 @@
+//! An application's callbacks: when the last of many arrives, and how much memory open ones take.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::lateness::unix_time;
+use super::load::pass;
+use super::numbers::Spread;
+use crate::common::{
+    Agent, Certificate, DEADLINE, Keeper, LOCAL, Pid, raise_descriptors, wait_until,
+};
+
+const CALLS: usize = 1_000;
+const MANY_CALLS: usize = 10_000;
+const OPEN_CALLS: usize = 300;
+/// With more, curl does not finish its handshakes in time.
+const CURL_RUNNING_MAX: &str = "--max-running=300";
+const START_DEADLINE: Duration = Duration::from_secs(600);
+const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
+
+pub(crate) fn measure(runs: usize) {
+    if Command::new("nginx").arg("-v").output().is_err() {
+        return println!("\ncallbacks: needs nginx");
+    }
+    assert!(raise_descriptors() > MANY_CALLS, "the system allows too few open files");
+    let built_in = ["--http-client=built-in"];
+    let curl = ["--http-client=curl", CURL_RUNNING_MAX];
+    for scheme in ["http", "https"] {
+        println!("\n{CALLS} calls over {scheme} in one second: the last arrives after, in seconds");
+        compare(
+            runs,
+            || last_arrival(&built_in, scheme, CALLS),
+            || last_arrival(&curl, scheme, CALLS),
+        );
+    }
+    println!("\n{OPEN_CALLS} open calls over https: proportional set size of all processes, in MB");
+    compare(runs, || open_memory(&built_in), || open_memory(&curl));
+    let last = Spread::of((0..runs).map(|_| last_arrival(&built_in, "https", MANY_CALLS)));
+    println!("\n{MANY_CALLS} calls over https in one second: the last arrives after {last} s");
+}
+
+fn compare(runs: usize, built_in: impl Fn() -> f64, curl: impl Fn() -> f64) {
+    let pairs = Vec::from_iter((0..runs).map(|_| (built_in(), curl())));
+    println!("built-in        {}", Spread::of(pairs.iter().map(|pair| pair.0)));
+    println!("curl            {}", Spread::of(pairs.iter().map(|pair| pair.1)));
+    println!("built-in / curl {}", Spread::of(pairs.iter().map(|pair| pair.0 / pair.1)));
+}
+
+/// Seconds from the due time to the last call. Each must arrive once, and succeed.
+fn last_arrival(flags: &[&str], scheme: &str, count: usize) -> f64 {
+    let receiver = Receiver::start(scheme, "return 200 ok");
+    let agent = Agent::builder().args(flags.iter().copied()).start();
+    let due = receiver.schedule(&agent, count, "");
+    wait_until(START_DEADLINE, "all jobs have succeeded", || {
+        pass(Duration::from_secs(1));
+        (agent.get("/v1/jobs?_end=0").header("x-total-count") == Some("0")).then_some(())
+    });
+    let log = fs::read_to_string(receiver.dir.path().join("calls")).expect("nginx has a log");
+    let calls = Vec::from_iter(log.lines().filter_map(|line| line.split_once(' ')));
+    let paths = BTreeSet::from_iter(calls.iter().map(|(_, path)| path));
+    assert_eq!((calls.len(), paths.len()), (count, count));
+    calls[count - 1].0.parse::<f64>().expect("a time") - due as f64
+}
+
+fn open_memory(flags: &[&str]) -> f64 {
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = silent.local_addr().expect("it listens");
+    let receiver = Receiver::start("https", &format!("proxy_pass http://{address}"));
+    let agent = Agent::builder().args(flags.iter().copied()).start();
+    receiver.schedule(&agent, OPEN_CALLS, "2m");
+    silent.set_nonblocking(true).expect("it is ours");
+    let mut open = Vec::new();
+    wait_until(START_DEADLINE, "all calls are open", || {
+        open.extend(silent.incoming().map_while(Result::ok));
+        (open.len() == OPEN_CALLS).then_some(())
+    });
+    agent.others().into_iter().chain([agent.pid()]).filter_map(proportional_mb).sum()
+}
+
+fn proportional_mb(pid: Pid) -> Option<f64> {
+    let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).ok()?;
+    let kib: f64 = text.split_once("Pss:")?.1.split_whitespace().next()?.parse().ok()?;
+    Some(kib * 1_024.0 / 1e6)
+}
+
+/// nginx, whose CA follows those of the system in `roots.pem`.
+struct Receiver {
+    _nginx: Keeper,
+    dir: TempDir,
+    url: String,
+}
+
+impl Receiver {
+    fn start(scheme: &str, action: &str) -> Self {
+        let dir = tempfile::tempdir().expect("a directory");
+        let ca = Certificate::new(dir.path(), "ca", "");
+        Certificate::new(dir.path(), "own", &format!("{LOCAL} {}", ca.issues()));
+        let roots = [SYSTEM_ROOTS, &ca.file].map(|path| fs::read(path).expect(path));
+        fs::write(dir.path().join("roots.pem"), roots.concat()).expect("room");
+        let address: SocketAddr =
+            TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a free port");
+        let ssl = if scheme == "https" { "ssl" } else { "" };
+        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+            .map(|name| format!("{name}_temp_path temp;"))
+            .concat();
+        let settings = format!(
+            "daemon off; master_process off; pid pid; events {{ worker_connections 8192; }}
+             http {{ log_format short '$msec $uri'; access_log calls short; {temporary}
+             server {{ listen {address} {ssl} backlog=4096; ssl_protocols TLSv1.3;
+             ssl_certificate own.crt; ssl_certificate_key own.key; location / {{ {action}; }} }} }}"
+        );
+        fs::write(dir.path().join("nginx.conf"), settings).expect("room");
+        let mut nginx = Command::new("nginx");
+        nginx.args(["-e", "errors", "-c", "nginx.conf", "-p"]).arg(dir.path());
+        let nginx = Keeper::start(nginx).expect("it starts");
+        wait_until(DEADLINE, "nginx listens", || TcpStream::connect(address).ok());
+        Self { _nginx: nginx, dir, url: format!("{scheme}://{address}") }
+    }
+
+    /// Stores `count` callbacks, and returns their due time.
+    fn schedule(&self, agent: &Agent, count: usize, timeout: &str) -> u64 {
+        let due = unix_time().as_secs() + 4;
+        let at = jiff::Timestamp::from_second(due as i64).expect("a time");
+        let mut jobs = Vec::new();
+        for number in 0..count {
+            jobs.push(json!({
+                "name": format!("job-{number}"), "schedule": format!("@at {at}"),
+                "ephemeral": true, "start_deadline": "10m", "timeout": timeout, "executor": "http",
+                "executor_config": {
+                    "method": "POST", "url": format!("{}/{number}", self.url), "body": "{}",
+                    "tlsRootCAsFile": self.dir.path().join("roots.pem"),
+                },
+            }));
+        }
+        agent.post("/v1/restore", json!(jobs)).expect(200);
+        assert!(unix_time().as_secs() < due, "storing the jobs took too long");
+        due
+    }
+}

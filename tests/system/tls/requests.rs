@@ -1,0 +1,151 @@
+//! The requests of jobs to nginx, with the built-in client and with curl.
+
+use std::net::{SocketAddr, TcpListener, TcpStream};
+
+use bellwether_needs::{Need, has};
+
+use super::{DAY_S, Site, free_address};
+use crate::callbacks::process::{BOTH, HttpClient, impatient, job, webhook};
+use crate::callbacks::receiver::{OK, Receiver, redirect};
+use crate::common::{Certificate, DEADLINE, Keeper, LOCAL, wait_until};
+
+/// nginx, which passes each request on to a receiver.
+struct Front {
+    url: String,
+    _nginx: Keeper,
+}
+
+impl Front {
+    fn start(site: &Site, own: &Certificate, more: &str, receiver: &Receiver) -> Self {
+        let address: SocketAddr = free_address();
+        let Certificate { file, key } = own;
+        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+            .map(|name| format!("{name}_temp_path temp;"))
+            .concat();
+        let settings = format!(
+            "daemon off; master_process off; pid pid; events {{}}
+             http {{ access_log off; ssl_protocols TLSv1.2 TLSv1.3; {temporary}
+             server {{ listen {address} ssl; ssl_certificate {file}; ssl_certificate_key {key};
+             {more} location / {{ proxy_pass {}; }} }} }}",
+            receiver.url()
+        );
+        site.write("nginx.conf", &settings);
+        let nginx = Keeper::start(site.shell("exec nginx -p \"$PWD\" -e errors -c nginx.conf"));
+        wait_until(DEADLINE, "nginx listens", || TcpStream::connect(address).ok());
+        Self { url: format!("https://{address}/"), _nginx: nginx.expect("it starts") }
+    }
+}
+
+fn site() -> Option<Site> {
+    if has(&[Need::Program("nginx")]) { Site::new() } else { None }
+}
+
+#[test]
+fn both_clients_accept_and_refuse_the_same_certificates() {
+    let Some(site) = site() else { return };
+    let dir = site.path();
+    let receiver = Receiver::always(OK);
+    let ca = Certificate::new(dir, "ca", "");
+    let expired_ca = Certificate::made_at(-9 * DAY_S, dir, "expired", "-days 2");
+    let no_ca = Certificate::new(dir, "leaf", "-addext basicConstraints=CA:FALSE");
+    let namesake = Certificate::new(dir, "namesake", "-subj /CN=ca");
+    let between = Certificate::new(dir, "between", &format!("-CA {} -CAkey {}", ca.file, ca.key));
+    let long_name = format!("/OU={}", "x".repeat(60)).repeat(9);
+    let long = Certificate::new(dir, "long", &format!("-subj {long_name}"));
+    site.check("cat expired.crt leaf.crt ca.crt long.crt > roots.pem", 0, "");
+    let roots = site.file("roots.pem");
+    let for_clients = format!("{LOCAL} -addext extendedKeyUsage=clientAuth");
+    for (age_days, options, issuer, sends_issuer, code) in [
+        (0, LOCAL, &ca, false, 0),
+        (0, LOCAL, &long, false, 0),
+        (0, LOCAL, &between, true, 0),
+        (0, LOCAL, &between, false, 60),
+        (0, LOCAL, &namesake, true, 60),
+        (0, LOCAL, &expired_ca, false, 60),
+        (0, LOCAL, &no_ca, false, 60),
+        (100, LOCAL, &ca, false, 60),
+        (-9, LOCAL, &ca, false, 60),
+        (0, "-addext subjectAltName=IP:127.0.0.2", &ca, false, 60),
+        (0, &for_clients, &ca, false, 60),
+    ] {
+        let options = format!("{options} {}", issuer.issues());
+        let own = Certificate::made_at(-age_days * DAY_S, dir, "own", &options);
+        if sends_issuer {
+            site.check(&format!("cat {} >> own.crt", issuer.file), 0, "");
+        }
+        let front = Front::start(&site, &own, "", &receiver);
+        for client in [HttpClient::BuiltIn, HttpClient::Curl, HttpClient::Either] {
+            let found = client.send(&job(&front.url, &[("tlsRootCAsFile", &roots)]), &[]).0;
+            let wanted = (code, usize::from(code == 0));
+            assert_eq!((found, receiver.take().len()), wanted, "{client:?} {age_days} {options}");
+        }
+    }
+}
+
+#[test]
+fn both_clients_find_the_roots_and_their_own_certificate() {
+    let Some(site) = site() else { return };
+    let receiver = Receiver::always(OK);
+    let ann = Certificate::new(site.path(), "a:nn", "");
+    let gate = format!("ssl_verify_client on; ssl_client_certificate {};", ann.file);
+    let front = Front::start(&site, &site.certificate, &gate, &receiver);
+    site.check("mkdir roots; cp tls.crt roots; openssl rehash roots; chmod 644 a:nn.key", 0, "");
+    let root = &*site.certificate.file;
+    let own = [("tlsCertificateFile", &*ann.file), ("tlsCertificateKeyFile", &ann.key)];
+    for (keys, env, code) in [
+        (&[("tlsRootCAsFile", root)][..], &[][..], 0),
+        (&[], &[("CURL_CA_BUNDLE", root)], 0),
+        (&[], &[("SSL_CERT_FILE", root)], 0),
+        (&[], &[("SSL_CERT_DIR", &site.file("roots"))], 0),
+        (&[], &[("SSL_CERT_FILE", &ann.file)], 60),
+        (&[("tlsRootCAsFile", &ann.file)], &[("CURL_CA_BUNDLE", root)], 60),
+        (&[("tlsNoVerifyPeer", "true")], &[], 0),
+        (&[("tlsNoVerifyPeer", "true"), ("tlsCertificateFile", "/none")], &[], 58),
+    ] {
+        for client in BOTH {
+            let found = client.send(&job(&front.url, &[&own, keys].concat()), env).0;
+            let wanted = (code, usize::from(code == 0));
+            assert_eq!((found, receiver.take().len()), wanted, "{client:?} {keys:?} {env:?}");
+        }
+    }
+}
+
+#[test]
+fn curl_gets_only_the_hop_whose_handshake_has_failed() {
+    let Some(site) = site() else { return };
+    let last = Receiver::always(OK);
+    let second = Receiver::always(&redirect(302, &last.url()));
+    let p521 = format!("{LOCAL} -newkey ec -pkeyopt ec_paramgen_curve:P-521");
+    for (options, more, code_without_curl) in [
+        ("-subj /CN=127.0.0.1", "", 60),
+        (&p521, "", 35),
+        (LOCAL, "ssl_protocols TLSv1.2; ssl_ciphers ECDHE-ECDSA-AES128-SHA256;", 35),
+    ] {
+        let own = Certificate::new(site.path(), "own", options);
+        let front = Front::start(&site, &own, more, &second);
+        let first = Receiver::always(&redirect(301, &front.url));
+        let env = [("CURL_CA_BUNDLE", &*own.file)];
+        let (code, output) = HttpClient::Either.send(&webhook(&first.url()), &env);
+        assert_eq!((code, output.matches("HTTP/1.1 ").count()), (0, 3), "{output}");
+        assert!(output.ends_with(&format!("ok\nHTTP status 200 2 {}\n", last.url())), "{output}");
+        for (receiver, agent) in
+            [(&first, "bellwether/"), (&second, "curl/"), (&last, "bellwether/")]
+        {
+            let requests = receiver.take();
+            let [only] = &requests[..] else { panic!("{options} {more}: {requests:?}") };
+            assert!(only.contains(agent) && only.ends_with("{}"), "{options} {more}: {only}");
+        }
+        let found = HttpClient::BuiltIn.send(&webhook(&front.url), &env).0;
+        assert_eq!((found, second.take().len()), (code_without_curl, 0), "{options} {more}");
+    }
+}
+
+#[test]
+fn a_stalled_handshake_times_out_and_is_not_handed_over() {
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("https://{}/", silent.local_addr().expect("it listens"));
+    let input = impatient(&job(&url, &[("tlsNoVerifyPeer", "true")]));
+    assert_eq!(HttpClient::Either.send(&input, &[]).0, 28);
+    silent.set_nonblocking(true).expect("it is ours");
+    assert_eq!(silent.incoming().map_while(Result::ok).count(), 1);
+}
