@@ -71,7 +71,7 @@
 //! | [`timers`] | | the timers of systemd |
 //! | [`agent`] | | the event loop: sockets, disks and the launcher |
 //! | [`config`] | | flags, variables and the configuration file |
-//! | [`cli`] | | the command line |
+//! | [`cli`] | | the command line, and the process that sends an HTTP request |
 //!
 //! Cargo keeps the crates in their layers. `tests/tidy` checks the order of the modules inside a
 //! crate, that the crates up to `node` stay pure, and the code style.

@@ -51,12 +51,19 @@ fn a_former_name_is_the_same_type() {
 }
 
 #[test]
-fn plain_curl_cannot_follow_the_redirect_of_every_method() {
-    for (method, wanted) in [("POST", false), ("DELETE", true)] {
-        let config = [("url", "http://a/"), ("method", method)];
+fn plain_curl_cannot_treat_every_response_as_dkron_does() {
+    for (entry, wanted) in [
+        (("body", "x"), true),
+        (("method", "POST"), false),
+        (("method", "DELETE"), true),
+        (("expectBody", "ok"), true),
+        (("expectBody", "{\"a\""), true),
+        (("expectBody", ".{1,100}"), true),
+    ] {
+        let config = [("url", "http://a/"), entry];
         let executor_config = config.map(|(key, value)| (key.into(), value.into())).into();
         let spec = Spec { executor_config, ..Spec::default() };
-        assert_eq!(bellwether::job::fields::http::needs_more_than_curl(&spec), wanted);
+        assert_eq!(bellwether::job::fields::http::needs_more_than_curl(&spec), wanted, "{entry:?}");
     }
 }
 
