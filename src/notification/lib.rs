@@ -7,48 +7,25 @@
 //! delivers it.
 #![forbid(unsafe_code)]
 
-mod alerts;
-mod batch;
-mod cluster;
-mod context;
-mod deleted;
-mod delivery;
-mod dropped;
-mod escaping;
-mod facts;
-mod mail;
-mod message;
-mod misses;
-mod nodes;
-mod outbox;
-pub(crate) mod outcome;
-mod output;
-mod params;
-mod payload;
-mod problems;
-mod readable;
-mod redirect;
-mod runs;
+mod decide;
+mod deliver;
 mod settings;
-mod smtp;
-mod subscribers;
-mod template;
-mod watch;
+mod wording;
 
 pub use bellwether_job::fields::recipient::{OWNER, Recipient, recipients, rules};
-pub use context::MessageContext;
-pub use delivery::{Delivery, compose, heartbeat};
-pub use dropped::DropCause;
-pub use escaping::{BodyType, TemplateFlaw, TemplateValue};
-pub use message::{OUTPUTS_MAX, grouped_jobs, output_records};
-pub use nodes::{NODE_ALERTS_MAX, examine_nodes};
-pub use outbox::{DeliveryStep, MESSAGE_MAX, NotificationCounts, OpenMessage, Outbox};
-pub use outcome::{Caveat, caveat, deferred, is_rejection, outcome};
-pub use problems::examine_problems;
+pub use decide::nodes::{NODE_ALERTS_MAX, examine_nodes};
+pub use decide::problems::examine_problems;
+pub use decide::subscribers::abandoned_alerts;
+pub use decide::watch::{Watch, heartbeat_run, test_run};
+pub use deliver::delivery::{Delivery, compose, heartbeat};
+pub use deliver::dropped::DropCause;
+pub use deliver::outbox::{DeliveryStep, MESSAGE_MAX, NotificationCounts, OpenMessage, Outbox};
+pub use deliver::outcome::{Caveat, caveat, deferred, is_rejection, outcome};
 pub use settings::{Heartbeat, MailServer, NotificationSettings, WebhookFormat};
-pub use subscribers::abandoned_alerts;
-pub use template::{TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template};
-pub use watch::{Watch, heartbeat_run, test_run};
+pub use wording::context::MessageContext;
+pub use wording::escaping::{BodyType, TemplateFlaw, TemplateValue};
+pub use wording::message::{OUTPUTS_MAX, grouped_jobs, output_records};
+pub use wording::template::{TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template};
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 use bellwether_job::NotificationRule;
 use bellwether_job::fields::recipient::Recipient;
 
-use super::template::Template;
+use crate::wording::template::Template;
 
 /// The settings of the agent for notifications.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -1070,7 +1070,7 @@ fn a_new_leader_tells_what_its_predecessor_has_missed_also_if_the_job_runs_at_on
 /// A leader that wants to act at once, but cannot, uses a whole processor until it can.
 #[test]
 fn recipients_that_fail_leave_room_for_others_and_waiting_messages_want_no_turn() {
-    use outbox::{DELIVERIES_MAX, RETRIES_MAX};
+    use deliver::outbox::{DELIVERIES_MAX, RETRIES_MAX};
     let mut world = World::new();
     let job = world.job(named("backup"));
     let rule = |number| NotificationRule {

@@ -13,10 +13,9 @@ use bellwether_core::store::{Execution, Notification, State, subject_node};
 use bellwether_job::NotificationKind;
 use bellwether_report::listed;
 
-use super::cluster::ClusterFacts;
+use super::cluster::{ClusterFacts, voters_text};
 use super::context::MessageContext;
 use super::facts::{NotificationFacts, execution_of};
-use super::nodes::voters_text;
 
 /// Most outputs that one message shows.
 pub const OUTPUTS_MAX: usize = 5;
@@ -25,13 +24,13 @@ const GROUPS_MAX: usize = 3;
 
 /// How much of the users' texts a message has.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct MessageLimits {
+pub(crate) struct MessageLimits {
     /// Most bytes of each output.
-    pub(super) output: usize,
+    pub(crate) output: usize,
     /// Most bytes of a note.
-    pub(super) note: usize,
+    pub(crate) note: usize,
     /// Most notifications that are shown one by one.
-    pub(super) notifications: usize,
+    pub(crate) notifications: usize,
 }
 
 /// The records with the outputs that a message about `notices` shows, at most [`OUTPUTS_MAX`].
@@ -65,18 +64,18 @@ pub fn grouped_jobs(
     jobs
 }
 
-pub(super) fn output_record(execution: &Execution) -> Option<Index> {
+pub(crate) fn output_record(execution: &Execution) -> Option<Index> {
     execution.may_have_output().then_some(execution.run.record)
 }
 
 /// Whether a notification of this kind replaces the earlier ones about the alert of its job.
-pub(super) fn changes_alert(kind: NotificationKind) -> bool {
+pub(crate) fn changes_alert(kind: NotificationKind) -> bool {
     kind.is_alert() || kind.ends_alert() || kind == NotificationKind::Reminder
 }
 
 /// The notifications that still matter, worst first: not the alert of a job that is over when the
 /// message is sent.
-pub(super) fn relevant(
+pub(crate) fn relevant(
     notifications: Vec<(NotificationId, &Notification)>,
 ) -> Vec<(NotificationId, &Notification)> {
     let mut newest = BTreeMap::<JobId, usize>::new();
@@ -109,20 +108,20 @@ pub(super) fn relevant(
 }
 
 /// What a message says, whatever its format.
-pub(super) struct NotificationMessage<'m, 'a> {
-    pub(super) context: &'m MessageContext<'a>,
+pub(crate) struct NotificationMessage<'m, 'a> {
+    pub(crate) context: &'m MessageContext<'a>,
     /// The first notice that the message settles.
-    pub(super) id: NotificationId,
-    pub(super) facts: &'m [NotificationFacts<'m>],
+    pub(crate) id: NotificationId,
+    pub(crate) facts: &'m [NotificationFacts<'m>],
     /// How many notifications are only counted.
-    pub(super) dropped: u32,
+    pub(crate) dropped: u32,
     /// Whether the recipient gets the output of runs, so that a text may quote it.
-    pub(super) has_output: bool,
+    pub(crate) has_output: bool,
 }
 
 impl<'m> NotificationMessage<'m, '_> {
     /// The only notification; `None` if the message is a summary.
-    pub(super) fn single(&self) -> Option<&NotificationFacts<'m>> {
+    pub(crate) fn single(&self) -> Option<&NotificationFacts<'m>> {
         match self.facts {
             [only] if self.dropped == 0 => Some(only),
             _ => None,
@@ -130,27 +129,27 @@ impl<'m> NotificationMessage<'m, '_> {
     }
 
     /// The only notification, if it is about the output of a run.
-    pub(super) fn about_output(&self) -> Option<&NotificationFacts<'m>> {
+    pub(crate) fn about_output(&self) -> Option<&NotificationFacts<'m>> {
         self.single().filter(|facts| facts.notification.kind == NotificationKind::Output)
     }
 
     /// The name of the event for programs.
-    pub(super) fn event(&self) -> &'static str {
+    pub(crate) fn event(&self) -> &'static str {
         self.single().map_or("summary", NotificationFacts::event)
     }
 
     /// An id that no other message of any cluster has.
-    pub(super) fn unique_id(&self) -> String {
+    pub(crate) fn unique_id(&self) -> String {
         format!("{}-{}", self.id, self.cluster())
     }
 
     /// The id of the cluster.
-    pub(super) fn cluster(&self) -> String {
+    pub(crate) fn cluster(&self) -> String {
         format!("{:016x}", self.context.state.servers().cluster.0)
     }
 
     /// The message in a few words, for the subject of a mail.
-    pub(super) fn headline(&self) -> String {
+    pub(crate) fn headline(&self) -> String {
         if let Some(facts) = self.single() {
             return format!("[{}] {}", facts.label(), facts.headline());
         }
@@ -172,7 +171,7 @@ impl<'m> NotificationMessage<'m, '_> {
     }
 
     /// The message in sentences with full stops.
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let mut text = match self.single() {
             Some(facts) => facts.text(self.has_output),
             None => self.summary() + &self.first_cause() + &self.about_cluster(),
@@ -230,7 +229,7 @@ impl<'m> NotificationMessage<'m, '_> {
 
     /// The address of the run, of the job or of all jobs in the dashboard; empty if the agent does
     /// not know how people reach that.
-    pub(super) fn url(&self, facts: Option<&NotificationFacts<'_>>) -> String {
+    pub(crate) fn url(&self, facts: Option<&NotificationFacts<'_>>) -> String {
         let base = &self.context.settings.url;
         if base.is_empty() {
             return String::new();
@@ -248,7 +247,7 @@ impl<'m> NotificationMessage<'m, '_> {
     }
 
     /// How many notifications had no place.
-    pub(super) fn uncounted(&self) -> String {
+    pub(crate) fn uncounted(&self) -> String {
         match self.dropped {
             1 => "1 more notification was dropped".into(),
             count => format!("{count} more notifications were dropped"),

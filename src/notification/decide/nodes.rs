@@ -1,4 +1,4 @@
-//! Notifications about nodes: which are due, and what they say.
+//! Decides which notifications about nodes are due.
 //!
 //! They go to the recipients in the settings of the agent. A condition that lasts is a `failure`,
 //! and its end a `recovery`. A change of the cause is another `failure` of the same alert.
@@ -7,19 +7,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_base::ident::{NodeId, RecipientId};
-use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
-use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::store::{
-    Condition, Feature, Impairment, Member, MemberState, Notification, NotificationChanges, State,
-    WAITING_MAX, node_subject,
+    Condition, Feature, Impairment, Member, NotificationChanges, State, WAITING_MAX, node_subject,
 };
-use bellwether_job::fields::value::Word;
-use bellwether_job::{NotificationKind, NotificationRule};
+use bellwether_job::NotificationRule;
 
-use super::cluster::{ClusterAlerts, ClusterFacts, ClusterSubject, Course};
-use super::context::MessageContext;
-use super::readable::{LocalClock, between, spoken};
+use super::cluster::{ClusterAlerts, Course};
 
 /// A condition that has lasted for this time is reported. An agent or a launcher restarts in less.
 const REPORTED_AFTER: Duration = Duration::from_secs(60);
@@ -86,64 +80,4 @@ fn is_other(state: &State, node: NodeId, condition: Condition, known: Wall, now:
     state.condition(node) == Some(condition)
         && condition.since > known + ROUNDING
         && (condition.cause == Impairment::DiskFull || condition.since + REPORTED_AFTER <= now)
-}
-
-/// Whether the cluster counts on `node`. A voter that has left still counts for the majority.
-fn is_expected(state: &State, node: NodeId) -> bool {
-    state.member(node).is_some_and(|member| {
-        member.state == MemberState::Registered || state.servers().voters.contains(&node)
-    })
-}
-
-/// What `notification` says about `node`.
-pub(super) fn node_facts(
-    context: &MessageContext<'_>,
-    notification: &Notification,
-    node: NodeId,
-    clock: &LocalClock,
-) -> ClusterFacts {
-    let state = context.state;
-    let name = state.last_name(node).map_or_else(|| node.to_string(), escape_control);
-    let is_voter = state.servers().voters.contains(&node);
-    let voters = if is_voter { voters_text(context) } else { String::new() };
-    let (event, label, text) = if notification.kind != NotificationKind::Recovery {
-        let since = clock.show(notification.since);
-        let cause = cause_of(notification);
-        let advice = cause.remedy(&name).unwrap_or_else(|| advice_if_lost(state, node, None));
-        let label = if cause == Impairment::NoResponse { "unreachable" } else { "impaired" };
-        let mut what = format!("{} since {since}", cause.lasting());
-        if let Some(outlook) = cause.outlook(context.runs_left.get(&node).copied()) {
-            what += &format!("; {outlook}");
-        }
-        ("node_failure", label, format!("Node {name} {what}.{voters} {advice}."))
-    } else if is_expected(state, node) {
-        let time = spoken(between(notification.since, notification.at));
-        // Its session may be back a moment before its vote.
-        let voters = if context.failed.contains(&node) { "" } else { &voters };
-        let text = format!("Node {name} works again, after {time}.{voters}");
-        ("node_recovery", "reachable", text)
-    } else {
-        let text = format!("Node {name} has left the cluster, or was removed or replaced.");
-        ("node_recovery", "removed", text)
-    };
-    ClusterFacts { name, event, label, text, subject: ClusterSubject::Node { is_voter } }
-}
-
-/// The `count` of a notification about a node is the number of its impairment.
-fn cause_of(notification: &Notification) -> Impairment {
-    let mut causes = Impairment::WORDS.iter().map(|&(cause, _)| cause);
-    let cause = causes.find(|cause| u32::from(cause.kind()) == notification.count);
-    cause.unwrap_or(Impairment::NoResponse)
-}
-
-/// How many voters may fail, as a sentence after a blank; empty if there is only one.
-pub(super) fn voters_text(context: &MessageContext<'_>) -> String {
-    if !context.quorum.is_worth_naming() {
-        return String::new();
-    }
-    let mut clause = context.quorum.describe();
-    if let Some(first) = clause.get_mut(..1) {
-        first.make_ascii_uppercase();
-    }
-    format!(" {clause}.")
 }

@@ -6,10 +6,10 @@ use bellwether_base::exec::order::INPUT_MAX_BYTES;
 use bellwether_base::ident::NotificationId;
 use bellwether_core::store::Notification;
 
-use super::context::MessageContext;
-use super::facts::NotificationFacts;
-use super::message::{MessageLimits, NotificationMessage, changes_alert};
-use super::payload::payload;
+use crate::wording::context::MessageContext;
+use crate::wording::facts::NotificationFacts;
+use crate::wording::message::{MessageLimits, NotificationMessage, changes_alert};
+use crate::wording::payload::payload;
 
 /// Most bytes of the notifications in a summary. The rest of the input is for outputs and headers,
 /// and for texts that grow between two attempts.

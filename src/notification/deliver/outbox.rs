@@ -21,9 +21,9 @@ use bellwether_job::NotificationKind;
 use bellwether_job::fields::recipient::{Recipient, recipients};
 
 use super::batch::{capacity, compatible};
-use super::context::MessageContext;
 use super::dropped::{DropCause, DropLog};
-use super::readable::between;
+use crate::wording::context::MessageContext;
+use crate::wording::readable::between;
 
 /// How long notifications are gathered after a message.
 const GATHERED: Duration = Duration::from_secs(60);
@@ -44,8 +44,8 @@ const ORDER_TIMEOUT: Duration = Duration::from_secs(60);
 const ORDER_EVERY: Duration = Duration::from_secs(1);
 /// Most messages that are being delivered at the same time, and most of them to recipients whose
 /// last attempt has failed.
-pub(super) const DELIVERIES_MAX: usize = 32;
-pub(super) const RETRIES_MAX: usize = 16;
+pub(crate) const DELIVERIES_MAX: usize = 32;
+pub(crate) const RETRIES_MAX: usize = 16;
 /// Most notifications that one message settles.
 pub const MESSAGE_MAX: usize = 9_000;
 /// Most notifications that a mail is made from. It only counts the others.

@@ -15,7 +15,7 @@ use super::message::{MessageLimits, NotificationMessage};
 
 /// A message as a JSON object.
 #[derive(Serialize)]
-pub(super) struct Payload<'a> {
+pub(crate) struct Payload<'a> {
     id: String,
     #[serde(flatten)]
     content: Content<'a>,
@@ -51,7 +51,7 @@ struct JobEvent<'a> {
 }
 
 impl<'a> Payload<'a> {
-    pub(super) fn new(message: &'a NotificationMessage<'_, '_>, limits: MessageLimits) -> Self {
+    pub(crate) fn new(message: &'a NotificationMessage<'_, '_>, limits: MessageLimits) -> Self {
         let content = match message.single() {
             Some(facts) => Content::Single(Box::new(JobEvent::new(message, facts, limits))),
             None => {
@@ -70,7 +70,7 @@ impl<'a> Payload<'a> {
     }
 
     /// The value under `key`, for a template.
-    pub(super) fn value(&self, key: &str) -> TemplateValue {
+    pub(crate) fn value(&self, key: &str) -> TemplateValue {
         let (text, json) = match serde_json::to_value(self).unwrap_or_default().get(key) {
             Some(serde_json::Value::String(string)) => (string.clone(), None),
             Some(other) => (other.to_string(), Some(other.to_string())),
@@ -116,6 +116,6 @@ impl<'a> JobEvent<'a> {
 }
 
 /// The message as a JSON object. A summary has an object for each notification in `jobs`.
-pub(super) fn payload(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
+pub(crate) fn payload(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
     serde_json::to_string(&Payload::new(message, limits)).unwrap_or_default()
 }

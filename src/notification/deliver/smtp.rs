@@ -8,8 +8,8 @@ use core::net::IpAddr;
 use bellwether_base::text::percent_encoded;
 use bellwether_job::fields::http::CurlOption;
 
-use super::mail::NotificationMail;
-use super::settings::MailServer;
+use crate::settings::MailServer;
+use crate::wording::mail::NotificationMail;
 
 /// The port on which a connection begins with TLS.
 const TLS_PORT: u16 = 465;

@@ -9,7 +9,7 @@ use bellwether_core::store::State;
 use bellwether_cron::Zones;
 use bellwether_report::Quorum;
 
-use super::settings::NotificationSettings;
+use crate::settings::NotificationSettings;
 
 /// What the texts of a message are made from.
 #[derive(Clone, Copy)]
@@ -23,7 +23,7 @@ pub struct MessageContext<'a> {
     /// The time zone of the agent, for what is not about a job.
     pub default_zone: &'a str,
     /// The state of the groups that the message is about, such as `backup: 11 of 12 hosts fine, 1
-    /// failing`. See [`grouped_jobs`](super::grouped_jobs).
+    /// failing`. See [`grouped_jobs`](crate::grouped_jobs).
     pub groups: &'a [String],
     /// The settings of the agent.
     pub settings: &'a NotificationSettings,

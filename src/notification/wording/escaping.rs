@@ -11,7 +11,7 @@ use bellwether_json::write::push_text;
 use super::readable::visible;
 
 /// Stands for a name in a skeleton.
-pub(super) const SLOT: char = '\0';
+pub(crate) const SLOT: char = '\0';
 
 /// The type of a body.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,7 +37,7 @@ pub struct TemplateValue {
 
 /// Where a value is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct SlotSyntax {
+pub(crate) struct SlotSyntax {
     syntax: Syntax,
     is_in_form: bool,
 }
@@ -67,7 +67,7 @@ pub enum TemplateFlaw {
 
 impl BodyType {
     /// The type that a header `Content-Type` declares. Without one, the whole skeleton decides.
-    pub(super) fn of(content_type: Option<&str>, skeleton: &str) -> Self {
+    pub(crate) fn of(content_type: Option<&str>, skeleton: &str) -> Self {
         let text = skeleton.trim();
         let is_of_key = |c: char| c.is_ascii_alphanumeric() || "_-.[]%".contains(c);
         let key = text.split_once('=').map(|(key, _)| key).filter(|key| !key.is_empty());
@@ -87,7 +87,7 @@ impl BodyType {
     }
 
     /// The value of the header `Content-Type`.
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Plain => "text/plain; charset=utf-8",
             Self::Json => "application/json",
@@ -97,7 +97,7 @@ impl BodyType {
     }
 
     /// The place of each slot in `skeleton`.
-    pub(super) fn slot_syntaxes(self, skeleton: &str) -> Vec<SlotSyntax> {
+    pub(crate) fn slot_syntaxes(self, skeleton: &str) -> Vec<SlotSyntax> {
         let slot = |is_in_form| move |syntax| SlotSyntax { syntax, is_in_form };
         let all = |text: &str, syntax| vec![syntax; text.matches(SLOT).count()];
         let syntaxes = match self {
@@ -119,7 +119,7 @@ impl BodyType {
     }
 
     /// What is wrong with the JSON in `skeleton`, if it has any.
-    pub(super) fn flaw(self, skeleton: &str) -> Option<TemplateFlaw> {
+    pub(crate) fn flaw(self, skeleton: &str) -> Option<TemplateFlaw> {
         match self {
             Self::Plain | Self::Markup => None,
             Self::Json => json_flaw(skeleton),
@@ -134,7 +134,7 @@ impl BodyType {
 
 impl SlotSyntax {
     /// `value` as it must be written here.
-    pub(super) fn escape(self, value: &TemplateValue) -> String {
+    pub(crate) fn escape(self, value: &TemplateValue) -> String {
         let text = &value.text;
         let string = || {
             let mut out = Vec::new();

@@ -24,10 +24,8 @@ use bellwether_job::SpecReader;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_report::reason::{self, Cause};
 
-use super::cluster::ClusterFacts;
+use super::cluster::{ClusterFacts, node_facts, problem_facts};
 use super::context::MessageContext;
-use super::nodes::node_facts;
-use super::problems::problem_facts;
 use super::readable::{LocalClock, between, spoken};
 
 /// Longest reason in a sentence, in bytes.
@@ -35,24 +33,24 @@ const REASON_MAX_BYTES: usize = 500;
 const LOST: &str = "nobody knows how it ended";
 
 /// One notification, and what the state knows about its job and its run. Both may be gone.
-pub(super) struct NotificationFacts<'a> {
-    pub(super) notification: &'a Notification,
-    pub(super) job: Option<&'a Job>,
+pub(crate) struct NotificationFacts<'a> {
+    pub(crate) notification: &'a Notification,
+    pub(crate) job: Option<&'a Job>,
     /// The name of the job, or a description if nothing is left of the job.
-    pub(super) name: String,
-    pub(super) execution: Option<Execution>,
+    pub(crate) name: String,
+    pub(crate) execution: Option<Execution>,
     cause: Option<Cause>,
     /// The name of the group of the job.
-    pub(super) group: Option<&'a GroupName>,
+    pub(crate) group: Option<&'a GroupName>,
     /// The end of the output of the run; `None` if there is none, or if it is no longer kept.
-    pub(super) output: Option<&'a [u8]>,
+    pub(crate) output: Option<&'a [u8]>,
     /// The node of the run; empty without a run.
-    pub(super) node: String,
+    pub(crate) node: String,
     /// What the notification says if it is about a node or a standing problem.
-    pub(super) about_cluster: Option<ClusterFacts>,
+    pub(crate) about_cluster: Option<ClusterFacts>,
     /// The node that is to blame because it does not respond, and sentences that say what to do.
     failed_node: Option<(String, String)>,
-    pub(super) clock: LocalClock,
+    pub(crate) clock: LocalClock,
     /// What the recipient knows of if the notification is a reminder, and otherwise the
     /// notification itself.
     alert: NotificationKind,
@@ -64,11 +62,11 @@ pub(super) struct NotificationFacts<'a> {
     /// Whether it reports a failed or lost run of a deleted job.
     is_deleted_failure: bool,
     now: Wall,
-    pub(super) next: Option<Wall>,
+    pub(crate) next: Option<Wall>,
 }
 
 impl<'a> NotificationFacts<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         context: &MessageContext<'a>,
         notification: &'a Notification,
         output: impl Fn(&Execution) -> Option<&'a [u8]>,
@@ -136,7 +134,7 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// One word for the subject of a mail.
-    pub(super) fn label(&self) -> &'static str {
+    pub(crate) fn label(&self) -> &'static str {
         if let Some(about) = &self.about_cluster {
             return about.label;
         }
@@ -165,7 +163,7 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// The notification in a few words, such as `backup on db1: exit 1`.
-    pub(super) fn headline(&self) -> String {
+    pub(crate) fn headline(&self) -> String {
         match (&self.about_cluster, &self.failed_node) {
             (Some(_), _) => self.name.clone(),
             (None, Some((node, _))) => format!("{}; {node} does not respond", self.job_headline()),
@@ -174,7 +172,7 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// The notification in sentences with full stops.
-    pub(super) fn text(&self, with_output: bool) -> String {
+    pub(crate) fn text(&self, with_output: bool) -> String {
         match (&self.about_cluster, &self.failed_node) {
             (Some(about), _) => about.text.clone(),
             (None, Some((_, advice))) => format!("{} {advice}", self.job_text(with_output)),
@@ -187,12 +185,12 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// The name of the event for programs.
-    pub(super) fn event(&self) -> &'static str {
+    pub(crate) fn event(&self) -> &'static str {
         self.about_cluster.as_ref().map_or(self.notification.kind.name(), |about| about.event)
     }
 
     /// What to do about the node that is to blame, in sentences.
-    pub(super) fn advice(&self) -> Option<&str> {
+    pub(crate) fn advice(&self) -> Option<&str> {
         self.failed_node.as_ref().map(|(_, advice)| &**advice)
     }
 
@@ -313,29 +311,29 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// The id of the run for users.
-    pub(super) fn execution_id(&self, state: &State) -> Option<String> {
+    pub(crate) fn execution_id(&self, state: &State) -> Option<String> {
         self.execution.map(|execution| execution_id(state, execution.id()))
     }
 
     /// Whether [`Notification::count`] is a number of failures.
-    pub(super) fn is_about_failures(&self) -> bool {
+    pub(crate) fn is_about_failures(&self) -> bool {
         use NotificationKind::{Failure, Recovery, Reminder};
         self.about_cluster.is_none()
             && matches!(self.notification.kind, Failure | Recovery | Reminder)
     }
 
     /// Whether the job fails.
-    pub(super) fn is_failing(&self) -> bool {
+    pub(crate) fn is_failing(&self) -> bool {
         matches!(self.alert, NotificationKind::Failure | NotificationKind::Reminder)
     }
 
     /// Whether the job exists, so that users can do something with it.
-    pub(super) fn is_live(&self, state: &State) -> bool {
+    pub(crate) fn is_live(&self, state: &State) -> bool {
         state.job(self.notification.job).is_some()
     }
 
     /// How the run has ended; `None` while it is open and without a run.
-    pub(super) fn ending(&self) -> Option<Ending> {
+    pub(crate) fn ending(&self) -> Option<Ending> {
         match self.execution?.run.state {
             RunState::Ended(ending) => Some(ending),
             RunState::Open | RunState::Queued(_) => None,
@@ -343,13 +341,13 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// Whether the run has succeeded.
-    pub(super) fn has_succeeded(&self) -> bool {
+    pub(crate) fn has_succeeded(&self) -> bool {
         self.ending().is_some_and(|ending| ending.end == FinalState::Succeeded)
     }
 
     /// When the job last succeeded. A message that says that it is late may be sent after the
     /// success that has ended that.
-    pub(super) fn last_success(&self) -> Option<Wall> {
+    pub(crate) fn last_success(&self) -> Option<Wall> {
         let job = self.job?;
         let last = job.counts().last_success;
         let since = self.notification.since;
@@ -362,7 +360,7 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// The note of the job; empty if it has none.
-    pub(super) fn note(&self) -> String {
+    pub(crate) fn note(&self) -> String {
         self.job.map_or_else(String::new, |job| SpecReader::new(&job.spec).note().get())
     }
 
@@ -392,7 +390,7 @@ impl<'a> NotificationFacts<'a> {
 
     /// Why the run has ended so, after a colon; empty if that is not known. It has the last line of
     /// the output only if the reader gets output.
-    pub(super) fn reason(&self, with_output: bool) -> String {
+    pub(crate) fn reason(&self, with_output: bool) -> String {
         let Some(cause) = &self.cause else { return String::new() };
         // Without an output, the reason would be that it was dropped.
         let output = self.output.unwrap_or_default();
@@ -508,7 +506,7 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// What a summary says of all its jobs or nodes that are like this one.
-    pub(super) fn condition(&self) -> &'static str {
+    pub(crate) fn condition(&self) -> &'static str {
         match self.label() {
             "missed" => "with missed runs",
             "lost" => "with lost runs",
@@ -585,7 +583,7 @@ impl Resolution {
 
 /// The run that a notification is about, if it is still known. If the history has dropped the run
 /// of a failure while the message waited, a later failure tells the cause.
-pub(super) fn execution_of(state: &State, notification: &Notification) -> Option<Execution> {
+pub(crate) fn execution_of(state: &State, notification: &Notification) -> Option<Execution> {
     let kept = || state.job_or_deleted(notification.job)?.execution(notification.run?);
     let later = || {
         if !matches!(notification.kind, NotificationKind::Failure | NotificationKind::Reminder) {

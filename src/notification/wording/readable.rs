@@ -14,18 +14,18 @@ const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /// Shows times in the zone of a job, as short as the distance from now allows.
-pub(super) struct LocalClock {
+pub(crate) struct LocalClock {
     zone: Zone,
     now: Wall,
 }
 
 impl LocalClock {
-    pub(super) fn new(zone: Zone, now: Wall) -> Self {
+    pub(crate) fn new(zone: Zone, now: Wall) -> Self {
         Self { zone, now }
     }
 
     /// A time with the name of its zone.
-    pub(super) fn show(&self, at: Wall) -> String {
+    pub(crate) fn show(&self, at: Wall) -> String {
         format!("{} ({})", self.short(at), self.zone.name())
     }
 
@@ -43,7 +43,7 @@ impl LocalClock {
     }
 
     /// `from A to B`. If one of the times needs its date, both have it.
-    pub(super) fn show_period(&self, from: Wall, until: Wall) -> String {
+    pub(crate) fn show_period(&self, from: Wall, until: Wall) -> String {
         let today = day(self.now.second(), &self.zone);
         let is_far = |at: Wall| day(at.second(), &self.zone).abs_diff(today) > 6;
         let show = if is_far(from) || is_far(until) { Self::show_with_date } else { Self::short };
@@ -67,7 +67,7 @@ fn weekday(day: i64) -> &'static str {
 }
 
 /// A duration in its largest unit that is not too coarse: `40s`, `31m`, `5h 20m`, `2 days`.
-pub(super) fn spoken(duration: Duration) -> String {
+pub(crate) fn spoken(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let minutes = seconds / 60;
     let hours = seconds / 3_600;
@@ -83,12 +83,12 @@ pub(super) fn spoken(duration: Duration) -> String {
 }
 
 /// The time between two moments; zero if `later` is not later.
-pub(super) fn between(earlier: Wall, later: Wall) -> Duration {
+pub(crate) fn between(earlier: Wall, later: Wall) -> Duration {
     Duration::from_millis(u64::try_from(later.ms_since(earlier)).unwrap_or(0))
 }
 
 /// A time as the header `Date` of a mail has it (RFC 5322, section 3.3).
-pub(super) fn mail_date(at: Wall) -> String {
+pub(crate) fn mail_date(at: Wall) -> String {
     let utc = Zone::utc();
     let text = format_in(at.second(), &utc);
     let part = |from: usize, to: usize| text.get(from..to).unwrap_or_default();
@@ -101,7 +101,7 @@ pub(super) fn mail_date(at: Wall) -> String {
 }
 
 /// The last lines of an output, at most `lines` of them and about `max` bytes, indented.
-pub(super) fn last_lines(output: &[u8], lines: usize, max: usize) -> String {
+pub(crate) fn last_lines(output: &[u8], lines: usize, max: usize) -> String {
     let output = String::from_utf8_lossy(output);
     let output = output.trim_end();
     let mut start = output.len().saturating_sub(max);
@@ -117,12 +117,12 @@ pub(super) fn last_lines(output: &[u8], lines: usize, max: usize) -> String {
 }
 
 /// `text` with two blanks before each line.
-pub(super) fn indented(text: &str) -> String {
+pub(crate) fn indented(text: &str) -> String {
     visible(text).split('\n').map(|line| format!("  {line}\n")).collect()
 }
 
 /// `text` without control characters, except line ends and tabs.
-pub(super) fn visible(text: &str) -> String {
+pub(crate) fn visible(text: &str) -> String {
     let visible = |line: &str| {
         // Programs write a carriage return to show their progress in one line.
         let line = line.trim_end_matches('\r');

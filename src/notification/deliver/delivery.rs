@@ -17,22 +17,22 @@ use bellwether_job::fields::url::Url;
 use bellwether_job::fields::value::ZERO_TIME;
 use bellwether_job::shell_words::command_words;
 
-use super::context::MessageContext;
-use super::escaping::{BodyType, TemplateValue};
-use super::facts::NotificationFacts;
-use super::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
-use super::message::{MessageLimits, NotificationMessage, output_record, relevant};
-use super::payload::{Payload, payload};
-use super::settings::{Heartbeat, NotificationSettings, WebhookFormat};
-use super::template::{Template, content_type};
 use super::{redirect, smtp};
+use crate::settings::{Heartbeat, NotificationSettings, WebhookFormat};
+use crate::wording::context::MessageContext;
+use crate::wording::escaping::{BodyType, TemplateValue};
+use crate::wording::facts::NotificationFacts;
+use crate::wording::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
+use crate::wording::message::{MessageLimits, NotificationMessage, output_record, relevant};
+use crate::wording::payload::{Payload, payload};
+use crate::wording::template::{Template, content_type};
 
 /// The program for mails, which every mail server has. It reads the recipients from the mail.
 const SENDMAIL: [&str; 3] = ["sendmail", "-i", "-t"];
 /// How long a request may take, in seconds.
 const SECONDS_MAX: &str = "20";
 
-/// A process that delivers a message. [`outcome`](super::outcome()) judges its end.
+/// A process that delivers a message. [`outcome`](crate::outcome()) judges its end.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Delivery {
     /// The program to execute.

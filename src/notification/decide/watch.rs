@@ -339,6 +339,6 @@ pub fn test_run(node: NodeId, number: u32) -> RunId {
 }
 
 /// The group of the process that delivers notifications from `first` on.
-pub(super) fn delivery_group(first: u64) -> Index {
+pub(crate) fn delivery_group(first: u64) -> Index {
     Index(DELIVERY | first)
 }

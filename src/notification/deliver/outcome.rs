@@ -11,8 +11,8 @@ use bellwether_job::shell_words::command_words;
 use bellwether_report::reason;
 
 use super::redirect::Exchange;
-use super::settings::NotificationSettings;
 use super::smtp::SmtpLog;
+use crate::settings::NotificationSettings;
 
 /// Most bytes of a message or of a response body that an error quotes.
 const QUOTE_MAX_BYTES: usize = 300;

@@ -5,7 +5,7 @@ use super::message::NotificationMessage;
 use super::readable::visible;
 
 /// The last `max` bytes of the output. If that is not all, a first line says where the rest is.
-pub(super) fn output_text(
+pub(crate) fn output_text(
     message: &NotificationMessage<'_, '_>,
     facts: &NotificationFacts<'_>,
     max: usize,

@@ -80,7 +80,7 @@ impl Template {
     }
 
     /// Whether a message from this template has the output of runs.
-    pub(super) fn has_output(&self) -> bool {
+    pub(crate) fn has_output(&self) -> bool {
         self.names.iter().any(|name| ["Output", "Report", "execution"].contains(name))
     }
 
@@ -109,7 +109,7 @@ impl Template {
 }
 
 /// The value of the header `Content-Type` among `headers`, which are as curl wants them.
-pub(super) fn content_type(headers: &[String]) -> Option<&str> {
+pub(crate) fn content_type(headers: &[String]) -> Option<&str> {
     let mut pairs = headers.iter().filter_map(|header| header.split_once([':', ';']));
     pairs.find(|(name, _)| name.eq_ignore_ascii_case("content-type")).map(|(_, value)| value.trim())
 }

@@ -11,48 +11,8 @@ use bellwether_base::time::Wall;
 use bellwether_core::store::{Notification, NotificationChanges, NotifiedAlert, State};
 use bellwether_job::fields::recipient::{node_rules, recipients};
 use bellwether_job::{NotificationKind, NotificationRule};
-use bellwether_report::types::StandingProblemItem;
 
 use super::subscribers::subscriptions;
-
-/// What a notification about a node or a standing problem says.
-pub(super) struct ClusterFacts {
-    /// The name of the node, or the title of the problem.
-    pub(super) name: String,
-    /// The name of the event for programs.
-    pub(super) event: &'static str,
-    /// One word for the subject of a mail.
-    pub(super) label: &'static str,
-    pub(super) text: String,
-    pub(super) subject: ClusterSubject,
-}
-
-pub(super) enum ClusterSubject {
-    Node { is_voter: bool },
-    Problem(Box<StandingProblemItem>),
-}
-
-impl ClusterFacts {
-    pub(super) fn is_node(&self) -> bool {
-        matches!(self.subject, ClusterSubject::Node { .. })
-    }
-
-    pub(super) fn is_voter(&self) -> bool {
-        matches!(self.subject, ClusterSubject::Node { is_voter: true })
-    }
-
-    pub(super) fn problem(&self) -> Option<&StandingProblemItem> {
-        match &self.subject {
-            ClusterSubject::Problem(problem) => Some(problem),
-            ClusterSubject::Node { .. } => None,
-        }
-    }
-
-    /// What it is about.
-    pub(super) fn noun(&self) -> &'static str {
-        if self.is_node() { "node" } else { "standing problem" }
-    }
-}
 
 /// What has become of the cause of an alert.
 #[derive(Clone, Copy)]

@@ -11,7 +11,7 @@ use super::output::output_text;
 use super::readable::{indented, last_lines, mail_date};
 
 /// Most bytes of a mail.
-pub(super) const MAIL_MAX_BYTES: usize = 10 * 1024;
+pub(crate) const MAIL_MAX_BYTES: usize = 10 * 1024;
 /// Longest subject, in bytes of UTF-8.
 const SUBJECT_MAX_BYTES: usize = 200;
 /// Most lines of output in a mail about one notification, and for each notification in a summary.
@@ -25,17 +25,17 @@ const ENCODED_LINE_MAX_BYTES: usize = 76;
 const WORD_MAX_BYTES: usize = 45;
 
 /// A mail. Its headers are in one line each.
-pub(super) struct NotificationMail {
+pub(crate) struct NotificationMail {
     headers: Vec<(&'static str, String)>,
     /// The address of the sender; empty if the mail program chooses it.
-    pub(super) sender: String,
+    pub(crate) sender: String,
     /// The text, with a line end after each line.
-    pub(super) text: String,
+    pub(crate) text: String,
 }
 
 impl NotificationMail {
     /// The mail to `addresses` with this text.
-    pub(super) fn new(
+    pub(crate) fn new(
         message: &NotificationMessage<'_, '_>,
         addresses: &str,
         text: String,
@@ -68,12 +68,12 @@ impl NotificationMail {
     }
 
     /// The headers, some of which have several lines.
-    pub(super) fn headers(&self) -> impl Iterator<Item = String> + '_ {
+    pub(crate) fn headers(&self) -> impl Iterator<Item = String> + '_ {
         self.headers.iter().map(|(name, value)| folded(&format!("{name}: {value}")))
     }
 
     /// The whole mail for sendmail(8), which ends lines as Unix does.
-    pub(super) fn to_message(&self) -> String {
+    pub(crate) fn to_message(&self) -> String {
         let mut message: String = self.headers().map(|header| header + "\n").collect();
         let is_plain =
             self.text.is_ascii() && self.text.lines().all(|line| line.len() <= LINE_MAX_BYTES);
@@ -111,7 +111,7 @@ fn folded(header: &str) -> String {
 }
 
 /// The text of the mail.
-pub(super) fn mail_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
+pub(crate) fn mail_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
     if let Some(facts) = message.about_output() {
         return output_text(message, facts, limits.output);
     }

@@ -1,0 +1,41 @@
+//! Decides which notifications about standing problems are due.
+
+use std::time::Duration;
+
+use bellwether_base::time::Wall;
+use bellwether_core::store::{NotificationChanges, State, problem_subject};
+use bellwether_job::NotificationRule;
+
+use super::cluster::{ClusterAlerts, Course};
+
+/// A problem, or its end, is notified when it has lasted for this time. A deployment or a restart
+/// takes less.
+const NOTIFIED_AFTER: Duration = Duration::from_secs(60);
+
+/// Adds the notifications that are due about standing problems at `now` to `changes`.
+pub fn examine_problems(
+    state: &State,
+    defaults: &[NotificationRule],
+    now: Wall,
+    changes: &mut NotificationChanges,
+) {
+    let mut alerts = ClusterAlerts::new(state, defaults, now, changes);
+    for (id, to, notified) in state.notifications().problem_alerts() {
+        let course = match state.problem(id).map(|problem| problem.ended) {
+            Some(None) => Course::Lasts,
+            Some(Some(ended)) if !has_lasted(ended, now) => continue,
+            Some(Some(_)) | None => Course::Over,
+        };
+        alerts.follow((problem_subject(id), to), notified, course, 0);
+    }
+    for (id, problem) in state.standing_problems().filter(|(_, it)| has_lasted(it.since, now)) {
+        for to in alerts.unaware_of(problem_subject(id)) {
+            alerts.begin((problem_subject(id), to), problem.since, 0);
+        }
+    }
+}
+
+/// Also if the clock was set back since.
+fn has_lasted(since: Wall, now: Wall) -> bool {
+    since + NOTIFIED_AFTER <= now || now + NOTIFIED_AFTER <= since
+}

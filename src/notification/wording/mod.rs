@@ -1,0 +1,12 @@
+//! What a notification says, and its form as a mail, as JSON or by a template.
+
+mod cluster;
+pub(crate) mod context;
+pub(crate) mod escaping;
+pub(crate) mod facts;
+pub(crate) mod mail;
+pub(crate) mod message;
+mod output;
+pub(crate) mod payload;
+pub(crate) mod readable;
+pub(crate) mod template;
